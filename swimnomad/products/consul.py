@@ -35,6 +35,7 @@ from swimnomad.products.product import (
     Product,
     ProductHints,
     Profile,
+    RejoinLimit,
     Shutdown,
 )
 from swimnomad.products.state.consul import CONSUL_API, parse_members
@@ -209,6 +210,8 @@ CONSUL = Product(
     shutdown=Shutdown(
         setting="leave_on_terminate", clients_leave=True, announced_after=4.0, leave_time=12.0
     ),
+    # Source: agent/agent.go, checkServerLastSeen.
+    rejoin_limit=RejoinLimit(setting="server_rejoin_age_max", file="server_metadata.json"),
     earlier=(
         Earlier(before="1.20", agent_defaults={"raft_prevote_disabled": True}),
         Earlier(before="1.11", transfers_leadership=False),  # hashicorp/consul#11376

@@ -19,6 +19,7 @@ from swimnomad.products.product import (
     WITHOUT_RECONNECT,
     ConfigLayout,
     HelmChart,
+    Ingesters,
     Product,
     ProductHints,
     Profile,
@@ -111,6 +112,13 @@ DSKIT = Product(
     note="Only memberlist was simulated, not the ring: ring entries can be unhealthy or left over, "
     "and fail requests, while membership is correct.",
     dskit=True,
+    ingesters=Ingesters(
+        directory_at=(
+            ("ingester.wal.dir", "-ingester.wal-dir"),
+            ("common.path_prefix", "-common.path-prefix"),
+        ),
+        flush_on_stop_at=("ingester.wal.flush_on_shutdown", "-ingester.flush-on-shutdown"),
+    ),
     packets="tcp",
     syntax=_syntax,
     layout=_LAYOUT,
@@ -178,6 +186,14 @@ MIMIR = msgspec.structs.replace(
         ),
     ),
     hints=DSKIT.hints._replace(http_port=8080),
+    ingesters=Ingesters(
+        directory_at=(("blocks_storage.tsdb.dir", "-blocks-storage.tsdb.dir"),),
+        flush_on_stop_at=(
+            "tsdb.flush_blocks_on_shutdown",
+            "-blocks-storage.tsdb.flush-blocks-on-shutdown",
+        ),
+        flush_path="/ingester/flush",
+    ),
     api=MIMIR_API,
 )
 
@@ -206,5 +222,9 @@ TEMPO = msgspec.structs.replace(
         ),
     ),
     hints=DSKIT.hints._replace(http_port=3200),
+    ingesters=Ingesters(
+        directory_at=(("storage.trace.wal.path", "-storage.trace.wal.path"),),
+        flush_on_stop_at=("ingester.flush_all_on_shutdown",),
+    ),
     api=TEMPO_API,
 )

@@ -22,7 +22,7 @@ from swimnomad.nomad.config.gossip_settings import (
     serf_settings,
 )
 from swimnomad.products.agent_settings import AgentDefaults
-from swimnomad.products.joining import Joining
+from swimnomad.products.joining import Joining, Places
 from swimnomad.products.launch import Launcher
 from swimnomad.products.log_format import LogFormat
 from swimnomad.products.state.api import StateApi
@@ -75,6 +75,27 @@ class Shutdown(Value, frozen=True, kw_only=True):
     """Seconds that a leaving server needs before its peers have been notified."""
     leave_time: float = 0.0
     """Seconds until a leaving server exits, if that takes longer than in the simulator."""
+
+
+class RejoinLimit(Value, frozen=True, kw_only=True):
+    """The refusal of a server to start after it has been offline for too long."""
+
+    setting: str
+    """The setting with that time. The error message names it too."""
+    file: str
+    """The file in `data_dir` that holds only the time at which the server last ran."""
+
+
+class Ingesters(Value, frozen=True, kw_only=True):
+    """The components that keep writes on their own disk until they flush them to storage."""
+
+    targets: tuple[str, ...] = ("ingester", "write", "all")
+    """The values of `-target` that run one."""
+    directory_at: tuple[Places, ...]
+    """The settings that decide where the write-ahead log is. The first that is set counts."""
+    flush_on_stop_at: Places
+    flush_path: str = "/flush"
+    """The HTTP endpoint that starts a flush."""
 
 
 class HelmChart(Value, frozen=True, kw_only=True):
@@ -198,6 +219,7 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     hold_time: float = 5.0
     """Seconds for which a server holds a request while it knows no leader."""
     shutdown: Shutdown = Shutdown()
+    rejoin_limit: RejoinLimit | None = None
     earlier: tuple[Earlier, ...] = ()
     """What differed in earlier versions. The other fields describe the current release."""
     oldest_version: str = ""
@@ -212,6 +234,7 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Whether the product runs Serf, with its events, queries and graceful leave."""
     dskit: bool = False
     """Whether it is built on Grafana's dskit, with its hash rings, flags and packet writers."""
+    ingesters: Ingesters | None = None
     packets: Literal["udp", "tcp"] = "udp"
     """The transport of probes and gossip."""
     compat: Literal["safe", "upstream"] = "upstream"

@@ -60,6 +60,22 @@ class Workload:
         self.pod_spec["volumes"] = [*others, {"name": name, **source}]
         self.container["volumeMounts"].append({"name": name, "mountPath": path})
 
+    def install(self, chart, component, *, manager="helm", upgraded=None):
+        """Add what a chart and Helm add to the metadata of the release `demo`."""
+        labels = {"helm.sh/chart": chart, "app.kubernetes.io/component": component}
+        labels["app.kubernetes.io/instance"] = "demo"
+        self.metadata["labels"] = self.metadata.get("labels", {}) | labels
+        if manager == "helm":
+            self.metadata["annotations"] = {"meta.helm.sh/release-name": "demo"}
+        self.metadata["creationTimestamp"] = ago(86_400)
+        self.metadata["managedFields"] = []
+        self.note_change(manager, upgraded or 86_400)
+
+    def note_change(self, manager, age):
+        """Record that a program changed the pod template, `age` seconds ago."""
+        entry = {"manager": manager, "time": ago(age), "fieldsV1": {"f:spec": {"f:template": {}}}}
+        self.metadata["managedFields"].append(entry)
+
     def to_json(self):
         return {key: getattr(self, key) for key in ("kind", "metadata", "spec", "status")}
 
@@ -73,6 +89,7 @@ class Pod:
         self.container_status = {"name": "app", "state": {"running": {}}}
         self.conditions = [{"type": "Ready", "status": "True"}]
         self.log = self.previous_log = ""
+        self.qos_class, self.resources = "Burstable", None
 
     def wait(self, reason, message=""):
         self.container_status["state"] = {"waiting": {"reason": reason, "message": message}}
@@ -94,6 +111,8 @@ class Pod:
         if workload.kind == "Deployment":
             owner = {"kind": "ReplicaSet", "name": f"{workload.name}-{self.revision}"}
             revision_label = "pod-template-hash"
+        container = {**workload.container, "resources": self.resources}
+        resized = {"containers": [container]} if self.resources else {}
         return {
             "metadata": {
                 "name": self.name,
@@ -103,8 +122,9 @@ class Pod:
                 "ownerReferences": [owner],
                 "creationTimestamp": self.created,
             },
-            "spec": {**workload.pod_spec, "nodeName": self.machine},
+            "spec": {**workload.pod_spec, **resized, "nodeName": self.machine},
             "status": {
+                "qosClass": self.qos_class,
                 "podIP": self.address,
                 "hostIP": "127.64.0.1",
                 "conditions": self.conditions,

@@ -9,7 +9,15 @@ from swimnomad.clusters.kubernetes.objects import Pod
 from swimnomad.clusters.kubernetes.programs import find_program
 from swimnomad.errors import ClusterRefusal
 from swimnomad.scenario.steps.rollout import RolloutStep
-from tests.kubernetes.charts import alertmanager, consul, from_field, loki, mimir, tempo
+from tests.kubernetes.charts import (
+    alertmanager,
+    consul,
+    distributed_loki,
+    from_field,
+    loki,
+    mimir,
+    tempo,
+)
 
 pytestmark = pytest.mark.live
 consul_with_clients = partial(consul, has_clients=True)
@@ -69,6 +77,21 @@ def test_rollout_follows_the_workload(likeness_of, chart, selected, rolled, orde
     target = tuple(f"{rolled}-{ordinal}" for ordinal in order)
     expected = RolloutStep(target=target, how="leave", address="new", **arguments)
     assert likeness_of(chart(), selected).rollout == expected
+
+
+@pytest.mark.parametrize(("selected", "zones"), [("", "abc"), ("ingester-zone-b", "b")])
+def test_zones_without_an_operator_restart_together(likeness_of, selected, zones):
+    rollout = likeness_of(distributed_loki(replicas=2), selected).rollout
+    pods = tuple(f"ingester-zone-{zone}-{ordinal}" for ordinal in (1, 0) for zone in zones)
+    assert (rollout.target, rollout.batch) == (pods, len(zones))
+
+
+def test_rollout_of_a_single_server_shows_its_outage(kubectl, swimnomad):
+    namespace = consul()
+    namespace.workloads["demo-server"].spec["replicas"] = 1
+    kubectl.serve_objects(namespace)
+    result = swimnomad("run", "rollout", "--like", "k8s:prod", "--json", "-").json()
+    assert result["write_outage_s"] > 5
 
 
 def test_copied_extra_config_is_read(likeness_of):

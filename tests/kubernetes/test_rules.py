@@ -41,18 +41,17 @@ def isolate_members(namespace):
         namespace.replies.update(dskit_replies([pod]))
 
 
-@pytest.mark.parametrize(("limit", "higher"), [("64Mi", 256), ("1.5Gi", 3072), ("1G", 1908)])
+@pytest.mark.parametrize(
+    ("limit", "higher"), [("64Mi", "256Mi"), ("1.5Gi", "3Gi"), ("1G", "1908Mi")]
+)
 def test_oom_kill_gets_a_higher_limit_and_no_removal_of_the_voter(diagnosis_of, limit, higher):
     namespace = consul()
     namespace.workloads[SERVER].container["resources"] = {"limits": {"memory": limit}}
     namespace.pods[LAST].crash("OOMKilled")
     change_entry(namespace, LAST, Status=FAILED)
     (repair,) = only_finding(diagnosis_of(namespace), "oom-killed")["repairs"]
-    assert commands(repair) == [
-        f"set resources statefulset/{SERVER} --containers=app --limits=memory={higher}Mi",
-        f"delete pod {LAST} --ignore-not-found",
-    ]
-    assert "can stop writes" in repair["risk"]
+    edit = f"set resources statefulset/{SERVER} --containers=app --limits=memory={higher}"
+    assert edit in commands(repair)
 
 
 @pytest.mark.parametrize(("code", "count"), [(137, 1), (1, 2)])
@@ -136,11 +135,9 @@ def test_undo_says_that_raft_data_in_empty_dir_is_lost(diagnosis_of):
     diagnosis = diagnosis_of(namespace)
     assert causes(diagnosis) == ["crash-loop", "volatile-data"]
     undo, fix = diagnosis["findings"][0]["repairs"]
-    assert commands(undo) == [
-        f"rollout undo statefulset/{SERVER}",
-        f"delete pod {LAST} --ignore-not-found",
-    ]
-    assert all("loses its Raft data" in repair["risk"] for repair in (undo, fix))
+    assert commands(undo)[0] == f"rollout undo statefulset/{SERVER}"
+    assert f"The Raft data in {LAST} is lost" in undo["risk"]
+    assert "loses its Raft data" in fix["risk"]
 
 
 def test_data_outside_any_volume_is_volatile(diagnosis_of):
@@ -168,7 +165,7 @@ def test_wrong_join_service_is_patched_unless_other_pods_use_it(diagnosis_of, se
     findings = {finding["cause"]: finding for finding in diagnosis_of(namespace)["findings"]}
     correct, restart = findings["join-service"]["repairs"]
     assert [command.split()[0] for command in commands(correct)] == verbs
-    assert "loses what is not on a persistent volume" in restart["risk"]
+    assert "send it `POST /flush`" in str(restart["steps"])
 
 
 def test_service_that_hides_all_pods_explains_their_isolation(diagnosis_of):
@@ -249,7 +246,9 @@ def test_mesh_patch_adds_the_gossip_port_to_the_exclusions(
     server.pod_spec.setdefault(field, []).append({"name": sidecar})
     server.annotations[annotation] = "25"
     (repair,) = only_finding(diagnosis_of(namespace), "mesh-sidecar")["repairs"]
-    patch = json.loads(shlex.split(commands(repair)[0])[-1].removeprefix("--patch="))
+    hold, annotate, *_ = commands(repair)
+    assert "OnDelete" in hold
+    patch = json.loads(shlex.split(annotate)[-1].removeprefix("--patch="))
     server.annotations.update(patch["spec"]["template"]["metadata"]["annotations"])
     assert server.annotations[annotation] == "25,8301"
     assert causes(diagnosis_of(namespace)) == []

@@ -1,11 +1,10 @@
-"""Turns the objects of a namespace into facts. It checks what they state, and models no network."""
+"""Turns the objects of a namespace into facts. `workloads.py` describes the workloads."""
 
 from __future__ import annotations
 
-import re
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
 
@@ -19,17 +18,14 @@ from swimnomad.clusters.kubernetes.objects import (
     Event,
     NetworkPolicy,
     Pod,
-    PolicyPort,
     StateDetails,
-    has_labels,
+    Versions,
 )
-from swimnomad.clusters.kubernetes.programs import mount_of
+from swimnomad.clusters.kubernetes.workloads import describe_workload
 from swimnomad.clusters.state.namespace import (
     Exit,
-    JoinService,
     NamespaceFacts,
     PodFacts,
-    WorkloadFacts,
 )
 from swimnomad.live.runtime.nurseries import run_for_each
 
@@ -38,17 +34,6 @@ LINES_MAX = 2
 TAILS_MAX = 5
 """The number of pods of which the end of the previous log is quoted."""
 _TEXT_MAX = 200
-_MESH_ANNOTATIONS = {
-    "istio-proxy": (
-        "traffic.sidecar.istio.io/excludeInboundPorts",
-        "traffic.sidecar.istio.io/excludeOutboundPorts",
-    ),
-    "linkerd-proxy": (
-        "config.linkerd.io/skip-inbound-ports",
-        "config.linkerd.io/skip-outbound-ports",
-    ),
-}
-"""For each mesh's container, the annotations that list the ports which bypass it."""
 
 
 async def read_facts(inventory: Inventory) -> NamespaceFacts:
@@ -67,16 +52,25 @@ async def read_facts(inventory: Inventory) -> NamespaceFacts:
             pods[pod.name] = replace(pod, last_lines=tuple(filter(None, lines))[-LINES_MAX:])
 
     await run_for_each(add_last_lines, [pod for pod in pods.values() if pod.last_exit][:TAILS_MAX])
-    workloads = (_workload_facts(group, inventory, policies) for group in inventory.groups.values())
+    workloads = (
+        describe_workload(group, inventory, policies) for group in inventory.groups.values()
+    )
     return NamespaceFacts(
         context=inventory.kubectl.context,
         name=inventory.kubectl.namespace,
         time=time.time(),
         pods=tuple(pods.values()),
         workloads=tuple(workloads),
+        version=await _version(inventory),
         unread=tuple(inventory.unread.values()),
         notes=tuple(dict.fromkeys(inventory.notes)),
     )
+
+
+async def _version(inventory: Inventory) -> str:
+    with suppress(KubectlError):
+        return (await inventory.kubectl.read(Versions, "version")).server_version.git_version
+    return ""
 
 
 def _excerpt(text: str) -> str:
@@ -85,9 +79,6 @@ def _excerpt(text: str) -> str:
 
 def _seconds(moment: datetime | None) -> float:
     return moment.timestamp() if moment else 0.0
-
-
-# --- pods -----------------------------------------------------------------------------------------
 
 
 def describe_pods(inventory: Inventory, events: Sequence[Event] = ()) -> dict[str, PodFacts]:
@@ -99,7 +90,7 @@ def describe_pods(inventory: Inventory, events: Sequence[Event] = ()) -> dict[st
     return {
         pod.metadata.name: _pod_facts(
             pod,
-            inventory.groups[pod.owner].program.container.name,
+            inventory.groups[pod.owner],
             events_by_uid[pod.metadata.uid],
             is_updated=pod.revision == new_revisions[pod.owner],
         )
@@ -107,7 +98,9 @@ def describe_pods(inventory: Inventory, events: Sequence[Event] = ()) -> dict[st
     }
 
 
-def _pod_facts(pod: Pod, container: str, events: Sequence[Event], *, is_updated: bool) -> PodFacts:
+def _pod_facts(pod: Pod, group: Group, events: Sequence[Event], *, is_updated: bool) -> PodFacts:
+    container = group.program.container.name
+    latest = group.workload.status.update_revision if group.workload else ""
     statuses = (status for status in pod.status.container_statuses if status.name == container)
     status = next(statuses, ContainerStatus(name=container))
     waiting = _obstacle(pod, status)
@@ -125,6 +118,10 @@ def _pod_facts(pod: Pod, container: str, events: Sequence[Event], *, is_updated:
         is_ready=pod.is_ready,
         is_terminating=pod.metadata.deletion_timestamp is not None,
         is_updated=is_updated,
+        revision=pod.revision,
+        is_outdated=latest not in ("", pod.revision),
+        is_resized=latest == pod.revision and _has_own_limit(pod, group),
+        is_guaranteed=pod.status.qos_class == "Guaranteed",
         waiting_reason=waiting.reason,
         waiting_message=_excerpt(waiting.message),
         restarts=status.restart_count,
@@ -132,6 +129,18 @@ def _pod_facts(pod: Pod, container: str, events: Sequence[Event], *, is_updated:
         failed_liveness=any(event.message.startswith(killed) for event in events),
         warnings=tuple(warnings)[-WARNINGS_MAX:],
     )
+
+
+def _has_own_limit(pod: Pod, group: Group) -> bool:
+    """Return whether a pod's memory limit differs from one that its workload's template sets."""
+
+    def limit_in(model: Pod) -> object:
+        containers = {container.name: container for container in model.spec.containers}
+        container = containers.get(group.program.container.name)
+        return container and container.resources.limits.get("memory")
+
+    declared = limit_in(group.workload.spec.template) if group.workload else None
+    return bool(declared) and limit_in(pod) != declared
 
 
 def _last_exit(status: ContainerStatus) -> Exit | None:
@@ -162,123 +171,3 @@ def _new_revision(group: Group) -> str | None:
             return status.update_revision
     revisions = {pod.revision for pod in group.pods}
     return group.model.revision if len(revisions) > 1 else None
-
-
-# --- workloads ------------------------------------------------------------------------------------
-
-
-def _workload_facts(
-    group: Group, inventory: Inventory, policies: Sequence[NetworkPolicy]
-) -> WorkloadFacts:
-    container, node, port = group.program.container, group.node(group.model), group.gossip_port
-    needs_udp = group.program.product.packets == "udp" and not node.is_client
-    declared = group.declared_gossip_ports
-    tcp_only = list(_tcp_only_policies(group, policies))
-    if {protocol for protocol, entry in declared.items() if entry.host_port} == {"TCP"}:
-        tcp_only.append("its `hostPort`")
-    names = {address: inventory.service_in(address) for address in group.joins}
-    services = {
-        name: _join_service(name, inventory) for name in sorted(set(names.values())) if name
-    }
-    sidecar, annotations = _capturing_sidecar(group.model, port)
-    return WorkloadFacts(
-        resource=group.resource,
-        container=container.name,
-        replicas=group.workload.spec.replicas if group.workload else None,
-        selector=group.workload.spec.selector.match_labels if group.workload else None,
-        is_server=node.is_server,
-        gossip_port=port,
-        memory_limit=container.resources.limits.get("memory", ""),
-        has_readiness_probe=container.readiness_probe is not None,
-        volatile_data=_volatile_data(group),
-        join_services=tuple(filter(None, services.values())),
-        other_joins=tuple(address for address, name in names.items() if not services.get(name)),
-        tcp_only=tuple(tcp_only) if needs_udp and not group.model.spec.host_network else (),
-        declares_udp=not needs_udp or set(declared) != {"TCP"},
-        sidecar="" if node.is_client else sidecar,
-        sidecar_annotations=annotations,
-    )
-
-
-def _volatile_data(group: Group) -> str:
-    """Return where the data directory is, if it does not outlast the pod."""
-    directory = group.setting(group.program.product.joining.keyring_at)
-    if not directory.startswith("/"):
-        return ""
-    if (mount := mount_of(group.program.container.volume_mounts, directory)) is None:
-        return "the container's own file system"
-    for volume in group.model.spec.volumes:
-        if volume.name == mount.name and volume.empty_dir is not None:
-            return f"the emptyDir volume {volume.name}"
-        if volume.name == mount.name and volume.ephemeral is not None:
-            return f"the ephemeral volume {volume.name}"
-    return ""
-
-
-def _join_service(name: str, inventory: Inventory) -> JoinService | None:
-    """Describe a Service; None if the Services are unread, or its endpoints are not pods."""
-    if inventory.services is None:
-        return None
-    if (service := inventory.services.get(name)) is None:
-        return JoinService(name=name, exists=False)
-    if not (selector := service.spec.selector):
-        return None
-    selected = [pod for pod in inventory.all_pods if has_labels(pod.metadata, selector)]
-    pods = [pod for pod in selected if pod.owner in inventory.groups]
-    return JoinService(
-        name=name,
-        exists=True,
-        selector=selector,
-        pods=len(pods),
-        ready_pods=sum(pod.is_ready for pod in pods),
-        other_pods=len(selected) - len(pods),
-        hides_unready=not service.spec.publish_not_ready_addresses,
-    )
-
-
-def _tcp_only_policies(group: Group, policies: Sequence[NetworkPolicy]) -> Iterator[str]:
-    """Yield the policies that admit TCP to the gossip port, if none admits UDP from any source."""
-    port, declared = group.gossip_port, group.declared_gossip_ports
-
-    def is_gossip(entry: PolicyPort) -> bool:
-        if isinstance(entry.port, str):
-            return entry.protocol in declared and declared[entry.protocol].name == entry.port
-        return entry.port is None or entry.port <= port <= (entry.end_port or entry.port)
-
-    def admits(policy: NetworkPolicy, protocol: str) -> bool:
-        rules = policy.spec.ingress
-        entries = (entry for rule in rules for entry in rule.ports if entry.protocol == protocol)
-        return any(not rule.ports for rule in rules) or any(map(is_gossip, entries))
-
-    applied = [
-        policy
-        for policy in policies
-        if "Ingress" in policy.spec.policy_types
-        and has_labels(group.model.metadata, policy.spec.pod_selector.match_labels)
-    ]
-    if any(admits(policy, "UDP") for policy in applied):
-        return
-    for policy in applied:
-        is_certain = not policy.spec.pod_selector.match_expressions
-        if is_certain and admits(policy, "TCP"):
-            yield f"the NetworkPolicy {policy.metadata.name}"
-
-
-def _capturing_sidecar(pod: Pod, port: int) -> tuple[str, dict[str, str] | None]:
-    """Return the mesh's container that captures a port, and the annotations that would stop it."""
-    for container in (*pod.spec.containers, *pod.spec.init_containers):
-        given = {
-            key: pod.metadata.annotations.get(key, "")
-            for key in _MESH_ANNOTATIONS.get(container.name, ())
-        }
-        lacking = {key: ports for key, ports in given.items() if not _lists_port(ports, port)}
-        if lacking:
-            return container.name, {
-                key: f"{ports},{port}".strip(",") for key, ports in lacking.items()
-            }
-    return "", None
-
-
-def _lists_port(ports: str, port: int) -> bool:
-    ranges = re.findall(r"(\d{1,5})(?:-(\d{1,5}))?", ports)
-    return any(int(first) <= port <= int(last or first) for first, last in ranges)

@@ -29,6 +29,7 @@ from swimnomad.clusters.kubernetes.programs import (
     find_program,
     read_pod_settings,
 )
+from swimnomad.clusters.kubernetes.releases import RELEASE_LABELS
 from swimnomad.clusters.state.namespace import UnreadObjects
 from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.runtime.nurseries import run_for_each
@@ -40,8 +41,6 @@ from swimnomad.products.product import Product
 from swimnomad.products.program import Program
 
 _WORKLOAD_KINDS = ("statefulsets", "deployments", "daemonsets")
-_RELEASE_LABELS = ("app.kubernetes.io/instance", "release")
-"""The labels with which charts and operators mark the pods of one installation."""
 _DNS_NAME = re.compile(r"[a-z0-9][a-z0-9-]*(?:\.[a-z0-9][a-z0-9-]*)*")
 T = TypeVar("T")
 
@@ -73,7 +72,7 @@ class Group:
     def installation(self) -> tuple[Product, str]:
         """Its product, and the name of its release, which may be empty."""
         labels = self.model.metadata.labels
-        release = next((labels[key] for key in _RELEASE_LABELS if key in labels), "")
+        release = next((labels[key] for key in RELEASE_LABELS if key in labels), "")
         return self.program.product, release
 
     @property
@@ -210,7 +209,7 @@ class Inventory:
         workloads: list[Workload] = []
 
         async def list_kind(resource: str) -> None:
-            workloads.extend(await self.list_all(Workload, resource) or ())
+            workloads.extend(await self.list_all(Workload, resource, "--show-managed-fields") or ())
 
         await run_for_each(list_kind, _WORKLOAD_KINDS)
         if (services := await self.list_all(Service, "services")) is not None:

@@ -33,12 +33,26 @@ class Reference(_Object, frozen=True):
     uid: str = ""
 
 
+class ManagedFields(_Object, frozen=True):
+    """The fields that one program has set, and when it last changed one of them."""
+
+    manager: str = ""
+    time: datetime | None = None
+    fields_v1: dict[str, dict[str, object]] = field(default_factory=dict)
+
+    @property
+    def has_template(self) -> bool:
+        """Whether some of them are in the pod template."""
+        return "f:template" in self.fields_v1.get("f:spec", {})
+
+
 class Metadata(_Object, frozen=True):
     name: str = ""
     uid: str = ""
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
     owner_references: tuple[Reference, ...] = ()
+    managed_fields: tuple[ManagedFields, ...] = ()
     creation_timestamp: datetime | None = None
     deletion_timestamp: datetime | None = None
 
@@ -122,7 +136,8 @@ class Lifecycle(_Object, frozen=True):
 
 
 class Resources(_Object, frozen=True):
-    limits: dict[str, str] = field(default_factory=dict)
+    limits: dict[str, IntOrString | float] = field(default_factory=dict)
+    requests: dict[str, IntOrString | float] = field(default_factory=dict)
 
 
 class Container(_Object, frozen=True):
@@ -173,6 +188,8 @@ class Volume(_Object, frozen=True):
     name: str
     config_map: ConfigMapSource | None = None
     projected: Projected | None = None
+    persistent_volume_claim: object = None
+    host_path: object = None
     empty_dir: object = None
     ephemeral: object = None
 
@@ -222,6 +239,7 @@ class PodCondition(_Object, frozen=True):
 
 class PodStatus(_Object, frozen=True):
     phase: str = ""
+    qos_class: str = ""
     pod_ip: str = field(default="", name="podIP")
     host_ip: str = field(default="", name="hostIP")
     conditions: tuple[PodCondition, ...] = ()
@@ -268,7 +286,7 @@ class RollingUpdate(_Object, frozen=True):
 
 class Strategy(_Object, frozen=True):
     type: str = "RollingUpdate"
-    rolling_update: RollingUpdate = field(default_factory=RollingUpdate)
+    rolling_update: RollingUpdate | None = None
 
 
 class WorkloadSpec(_Object, frozen=True):
@@ -302,7 +320,8 @@ class Workload(_Object, frozen=True):
     @property
     def strategy(self) -> Strategy:
         """How it replaces its pods. The field's name depends on the kind."""
-        return self.spec.strategy or self.spec.update_strategy or Strategy()
+        default = Strategy(rolling_update=RollingUpdate())
+        return self.spec.strategy or self.spec.update_strategy or default
 
 
 # --- other objects --------------------------------------------------------------------------------

@@ -32,6 +32,9 @@ _WRAPPER = re.compile(r"(?:.*/)?(?:exec|env|dumb-init|tini|(?:ba)?sh|entrypoint|
 """The programs that run the rest of their command line."""
 _USER_WRAPPERS = ("gosu", "su-exec")
 """The same, after the name of a user."""
+_IMAGES_WITH_SHELL = re.compile(
+    r"(?:^|/)(?:hashicorp|bitnami\w*)/(?:consul|nomad)(?:-enterprise)?$"
+)
 _VALUE_MAX = 10_000
 """Characters kept of a variable. Variables that refer to each other can grow exponentially."""
 
@@ -218,6 +221,18 @@ def _mounted_files(pod: Pod, container: Container, config_maps: ConfigMaps) -> d
                 if path.is_relative_to(mount.sub_path):
                     files[str(mount.mount_path / path.relative_to(mount.sub_path))] = data[key]
     return files
+
+
+def has_shell(container: Container) -> bool:
+    """Return whether a container's command or probe, or its image's entrypoint, needs a shell."""
+    probe = container.readiness_probe
+    commands = (
+        (*container.command, *container.args),
+        probe.exec.command if probe and probe.exec else (),
+    )
+    return any(map(_shell_script, commands)) or bool(
+        _IMAGES_WITH_SHELL.search(container.repository)
+    )
 
 
 def mount_of(mounts: Sequence[Mount], path: str) -> Mount | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import shlex
 
 from swimnomad.base.names import Value
+from swimnomad.products.charts import Chart, chart_named, key_for
 
 
 class Exit(Value, frozen=True):
@@ -32,6 +33,13 @@ class PodFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
     is_terminating: bool = False
     is_updated: bool = False
     """Whether it is of the new revision of a rollout that has not finished."""
+    revision: str = ""
+    is_outdated: bool = False
+    """Whether its StatefulSet has a newer template than the one from which it was created."""
+    is_resized: bool = False
+    """Whether its memory limit differs from that in the template from which it was created."""
+    is_guaranteed: bool = False
+    """Whether its QoS class is Guaranteed, which a resize must preserve."""
     waiting_reason: str = ""
     waiting_message: str = ""
     """Why it cannot start."""
@@ -68,6 +76,53 @@ class JoinService(Value, frozen=True, kw_only=True, omit_defaults=True):
     hides_unready: bool = False
 
 
+class UpdatePolicy(Value, frozen=True, kw_only=True, omit_defaults=True):
+    """How a workload replaces its pods; see `kubernetes/controllers.py`."""
+
+    strategy: str = "RollingUpdate"
+    has_limits: bool = False
+    """Whether the strategy has a `rollingUpdate` block."""
+    partition: int = 0
+    max_unavailable: int | str = 1
+    max_surge: int | str = 0
+    is_parallel: bool = False
+    min_ready_seconds: int = 0
+    rollout_group: str = ""
+    """The label that Grafana's charts give to the StatefulSets of one component's zones."""
+
+
+class HelmRelease(Value, frozen=True, kw_only=True, omit_defaults=True):
+    """What a workload's metadata says about the chart from which it comes."""
+
+    name: str
+    namespace: str
+    chart: str = ""
+    chart_version: str = ""
+    image: str = ""
+    component: str = ""
+    is_installed: bool = True
+    """False if another tool applies the chart, so that Helm's commands are of no use."""
+    upgraded: float = 0.0
+    """When an upgrade last changed the workload; 0 if none is known."""
+    is_edited: bool = False
+    """Whether another program than Helm has changed the pod template last."""
+
+    @property
+    def known_chart(self) -> Chart | None:
+        """Its chart, if swimnomad knows that."""
+        return chart_named(self.chart, self.image)
+
+    @property
+    def resources_key(self) -> str:
+        """The key of the container's resources in the chart's values; empty if unknown."""
+        return key_for(self.known_chart.resources, self.component) if self.known_chart else ""
+
+    @property
+    def extra_config_key(self) -> str:
+        """The key of the additional configuration in the chart's values; empty if unknown."""
+        return key_for(self.known_chart.extra_config, self.component) if self.known_chart else ""
+
+
 class WorkloadFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
     """A StatefulSet, a Deployment or a DaemonSet, or pods that have another owner or none."""
 
@@ -77,10 +132,25 @@ class WorkloadFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
     replicas: int | None = None
     """The number of pods that it asks for; None if that is unknown."""
     selector: dict[str, str] | None = None
+    updates: UpdatePolicy | None = None
+    """None if the workload was not read."""
+    release: HelmRelease | None = None
+    operator: str = ""
+    """The kind and name of the resource that owns it, if any."""
     is_server: bool = False
+    is_ingester: bool = False
     gossip_port: int = 0
     memory_limit: str = ""
+    resources: dict[str, dict[str, str]] | None = None
+    """The container's `requests` and `limits` in the pod template."""
+    has_go_memory_limit: bool = False
+    """Whether `GOMEMLIMIT` has a fixed value, which some charts compute from the memory limit."""
     has_readiness_probe: bool = False
+    has_shell: bool = False
+    """Whether its image is known to have a shell."""
+    data_directory: str = ""
+    flushes_on_stop: bool = False
+    """Whether an ingester that is stopped gracefully writes its data to long-term storage."""
     volatile_data: str = ""
     """Where its data directory is, if that is deleted with the pod."""
     join_services: tuple[JoinService, ...] = ()
@@ -103,6 +173,27 @@ class WorkloadFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
     def has_template(self) -> bool:
         """Whether it replaces a deleted pod, from a template that kubectl can change."""
         return self.kind in ("statefulset", "deployment", "daemonset")
+
+    @property
+    def policy(self) -> UpdatePolicy:
+        """How it replaces its pods, or else the policy that guarantees the least."""
+        return self.updates or UpdatePolicy()
+
+    @property
+    def sets_strategy(self) -> bool:
+        """Whether its manifests may have an `updateStrategy`, which would undo a patch of it."""
+        chart = self.release.known_chart if self.release else None
+        return chart is None or chart.sets_strategy or bool(self.policy.partition)
+
+    @property
+    def loses_data(self) -> bool:
+        """Whether its pods hold Raft data or unflushed writes, which are deleted with them."""
+        return (self.is_server or self.is_ingester) and bool(self.volatile_data)
+
+    @property
+    def needs_flush(self) -> bool:
+        """Whether its pods are ingesters that lose their data even if they stop gracefully."""
+        return self.is_ingester and self.loses_data and not self.flushes_on_stop
 
     @property
     def loses_raft_data(self) -> bool:
@@ -131,6 +222,8 @@ class NamespaceFacts(Value, frozen=True, kw_only=True):
     time: float
     pods: tuple[PodFacts, ...]
     workloads: tuple[WorkloadFacts, ...]
+    version: str = ""
+    """That of the API server; empty if it is unknown."""
     unread: tuple[UnreadObjects, ...] = ()
     notes: tuple[str, ...] = ()
     """Sentences about what was assumed or left out."""
@@ -143,3 +236,7 @@ class NamespaceFacts(Value, frozen=True, kw_only=True):
     def workload_of(self, pod: PodFacts) -> WorkloadFacts:
         """Return the workload of one of the pods."""
         return next(workload for workload in self.workloads if workload.resource == pod.workload)
+
+    def pods_of(self, workload: WorkloadFacts) -> list[PodFacts]:
+        """Return the pods of one of the workloads, in natural order."""
+        return [pod for pod in self.pods if pod.workload == workload.resource]

@@ -32,6 +32,12 @@ class RolledWorkload(Value, frozen=True):
     """Whether its controller honours `minReadySeconds`."""
     stop_delay: float
     """Seconds that its `preStop` hook sleeps, which count towards the pause."""
+    local_url: str = ""
+    """The address of a pod's API from within that pod."""
+    is_named_after_pod: bool = False
+    """Whether a shell in its pods can find the member's name in `HOSTNAME`."""
+    has_extra_config: bool = False
+    """Whether the release adds settings of its own through the chart's values."""
 
 
 class Likeness(Value, frozen=True):
@@ -65,10 +71,17 @@ class Likeness(Value, frozen=True):
             sections["steps"] = _sequence(
                 [_with_rollout(one, rollout) for one in given.value], given
             )
-        if isinstance(given := sections.get("expect"), yaml.SequenceNode) and not self.cluster.raft:
-            kept = [check for check in given.value if not any(map(_needs_raft, _words(check)))]
+        if isinstance(given := sections.get("expect"), yaml.SequenceNode):
+            kept = [check for check in given.value if all(map(self._can_check, _words(check)))]
             sections["expect"] = _sequence(kept, given)
         return _mapping(sections, root)
+
+    def _can_check(self, word: str) -> bool:
+        """Return False for a check that needs Raft or a second node, if the cluster lacks that."""
+        if (check := CHECKS.get(word)) is None:
+            return True
+        has_two = len(self.cluster.node_places) > 1
+        return (self.cluster.raft or not check.NEEDS_RAFT) and (has_two or not check.NEEDS_TWO)
 
     def adapted(self, scenario: Scenario) -> Scenario:
         """Return a parsed scenario with the real names for `node-1` and so on, and with notes."""
@@ -87,10 +100,6 @@ def _with_rollout(step: yaml.Node, rollout: yaml.Node) -> yaml.Node:
     if _ROLLOUT not in _words(step):
         return step
     return _mapping({**_values(step), _ROLLOUT: rollout}, step)
-
-
-def _needs_raft(word: str) -> bool:
-    return word in CHECKS and CHECKS[word].NEEDS_RAFT
 
 
 def _words(entry: yaml.Node) -> Iterator[str]:

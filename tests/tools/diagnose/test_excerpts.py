@@ -38,6 +38,7 @@ FINDINGS = {
     "sendto-not-permitted": ("local-network-error", ["n1"], "own kernel refused"),
     "state-too-large": ("overload", ["n1"], "The connection works"),
     "wrong-segment": ("foreign-cluster", ["n9"], "segment"),
+    "rejoin-age.log": ("rejoin-age", ["s1"], "remove only `server_metadata.json`"),
     "nomad-advice": ("address-change", ["s3.global"], "force-leave -prune"),
     "nomad-heartbeats": ("leader-loss", [], "lost 4 times"),
 }

@@ -1,42 +1,31 @@
-"""Describes how Kubernetes would restart a workload, as the arguments of a `rollout` step.
-
-Source: kubernetes v1.34, pkg/controller/statefulset/stateful_set_control.go, updateStatefulSet;
-pkg/controller/deployment/rolling.go, rolloutRolling; grafana/rollout-operator, README.md.
-"""
+"""Describes how Kubernetes would restart a workload, as the arguments of a `rollout` step."""
 
 from __future__ import annotations
 
-import math
 import re
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain, zip_longest
 
 from msgspec.structs import replace
 
-from swimnomad.base.prose import abbreviated, plural
+from swimnomad.base.prose import abbreviated, listed, plural
 from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.kubernetes import controllers
 from swimnomad.clusters.kubernetes.inventory import Group
-from swimnomad.clusters.kubernetes.kubectl import KubectlError
-from swimnomad.clusters.kubernetes.objects import IntOrString, Probe, Versions, Workload
+from swimnomad.clusters.kubernetes.objects import Probe
 from swimnomad.clusters.places.kubernetes import KubernetesPlace
 from swimnomad.clusters.state.namespace import NamespaceFacts, WorkloadFacts
 from swimnomad.errors import ClusterRefusal
 from swimnomad.products.joining import Fact
 from swimnomad.products.product import is_before
+from swimnomad.products.state.views import NodeView
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.rollout import Readiness, RolloutStep
 
-PARALLEL_MIN_READY_SINCE = "1.34"
-"""Earlier, a StatefulSet with the `Parallel` policy ignored `minReadySeconds`. See the pull request
-kubernetes/kubernetes#130909."""
-EXACT_MIN_READY_SINCE = "1.36"
-"""Earlier, a StatefulSet checked its pods only every `minReadySeconds`, which about doubles the
-pause. See kubernetes/kubernetes#119352 and #135428."""
 _NEEDS_LEADER = re.compile(
     r"agent/health|autopilot/health|list-peers|leader.*\b(?:grep|jq)\b", re.DOTALL
 )
-_INGESTER_TARGETS = ("ingester", "write", "all")
 _RANDOM_NAME_AT = ("randomize_node_name", "-memberlist.randomize-node-name")
 _READY_TEXTS: dict[Readiness, str] = {
     "running": "runs",
@@ -59,30 +48,43 @@ async def workload_rollout(
 
     def importance(workload: WorkloadFacts) -> tuple[bool, bool, int]:
         names = names_by_workload[workload.resource]
-        target = inventory.groups[workload.resource].setting(("-target",))
-        return place.roster.nodes[names[0]].is_server, target in _INGESTER_TARGETS, len(names)
+        return place.roster.nodes[names[0]].is_server, workload.is_ingester, len(names)
 
-    candidates = (facts for facts in objects.workloads if facts.resource in names_by_workload)
+    candidates = [facts for facts in objects.workloads if facts.resource in names_by_workload]
     facts = max(candidates, key=importance)
     group, names = inventory.groups[facts.resource], names_by_workload[facts.resource]
     notes = list(_unread_notes(objects))
-    version = await _kubernetes_version(place)
-    has_min_ready = _honours_min_ready(group.workload, version, notes)
-    step = _with_strategy(RolloutStep(target=tuple(names)), group, notes)
-    if group.workload and has_min_ready:
-        step = _with_pause(step, group.workload, version, notes)
+    zones = _restarted_with(facts, candidates)
+    step = _with_zones(zones, names_by_workload, notes)
+    step = _with_pause(step, facts, objects.version, notes)
     node = place.roster.nodes.get(group.model.metadata.name) or place.roster.nodes[names[0]]
-    if node.is_server and not group.setting(node.joining.keyring_at).startswith("/"):
+    if node.is_server and not facts.data_directory:
         notes.append("Assumed that the data outlasts a pod: the data directory was not found.")
     step, stop_delay = _with_shutdown(step, group, node, notes)
     step = _with_identity(step, group, node, is_volatile=bool(facts.volatile_data))
     step = _with_probe(step, group.program.container.readiness_probe, has_raft=cluster.raft)
-    others = [resource for resource in names_by_workload if resource != facts.resource]
+    others = [workload.resource for workload in candidates if workload not in zones]
     if others:
         example = f"k8s:{objects.name}/{inventory.groups[others[0]].name}"
         notes.append(f"Not restarted: {abbreviated(others)}. Select one as in {example}.")
-    rolled = RolledWorkload(objects, facts, has_min_ready, stop_delay)
-    return step, rolled, [*_describe(step, group), *notes]
+    rolled = RolledWorkload(
+        objects,
+        facts,
+        controllers.honours_min_ready(facts, objects.version),
+        stop_delay,
+        local_url=node.api_url("127.0.0.1"),
+        is_named_after_pod=facts.has_shell and (node.view or NodeView()).name == node.name,
+        has_extra_config=_has_extra_config(facts, group),
+    )
+    return step, rolled, [*_describe(step, zones, group), *notes]
+
+
+def _has_extra_config(workload: WorkloadFacts, group: Group) -> bool:
+    """Return False only if the file with the chart's extra configuration was read, and is empty."""
+    if workload.release is None or (chart := workload.release.known_chart) is None:
+        return False
+    files = [one for one in group.documents if one.path.name == chart.extra_config_file]
+    return bool(chart.extra_config) and (not files or any(file.entries for file in files))
 
 
 def _unread_notes(objects: NamespaceFacts) -> Iterator[str]:
@@ -92,85 +94,74 @@ def _unread_notes(objects: NamespaceFacts) -> Iterator[str]:
             yield f"Could not read {unread.what}: {unread.problem}.{needs}"
 
 
-async def _kubernetes_version(place: KubernetesPlace) -> str:
-    """Return the API server's version; empty if it cannot be read."""
-    with suppress(KubectlError):
-        return (await place.inventory.kubectl.read(Versions, "version")).server_version.git_version
-    return ""
+def _restarted_with(
+    workload: WorkloadFacts, candidates: Sequence[WorkloadFacts]
+) -> list[WorkloadFacts]:
+    """Return a workload and, unless an operator paces them, the other zones of its component."""
+    group = workload.policy.rollout_group
+    if not group or workload.policy.strategy == "OnDelete":
+        return [workload]
+    return [other for other in candidates if other.policy.rollout_group == group]
+
+
+def _with_zones(
+    zones: Sequence[WorkloadFacts], names: Mapping[str, Sequence[str]], notes: list[str]
+) -> RolloutStep:
+    """Return the rollout of workloads whose controllers start at once, and keep the same pace."""
+    steps = [_with_strategy(zone, names[zone.resource], notes) for zone in zones]
+    if len(steps) == 1:
+        return steps[0]
+    notes.append(
+        "One `helm upgrade` changes all zones, and no operator makes them wait for each other."
+    )
+    in_turn = chain.from_iterable(zip_longest(*(step.target for step in steps)))
+    batch = sum(step.batch for step in steps)
+    return replace(steps[0], target=tuple(filter(None, in_turn)), batch=batch)
+
+
+def _with_strategy(workload: WorkloadFacts, names: Sequence[str], notes: list[str]) -> RolloutStep:
+    """Return a rollout with the order and the batch size of one workload."""
+    policy = workload.policy
+    if workload.updates is None:
+        notes.append(f"Assumed the order, batch size and pause: {workload.resource} was not read.")
+        return RolloutStep(target=tuple(reversed(names)))
+    if controllers.is_run_by_operator(policy):
+        notes.append(
+            "Assumed that Grafana's rollout-operator deletes the pods, one zone at a time."
+        )
+    elif not controllers.is_automatic(policy):
+        notes.append("Assumed the order and batch size: with `OnDelete`, you delete the pods.")
+    if not (order := controllers.rollout_order(workload, names)):
+        notes.append("Assumed that its `partition`, which now spares all pods, is lowered to 0.")
+        order = list(reversed(names))
+    elif len(order) < len(names):
+        notes.append(f"Its `partition` spares {plural(len(names) - len(order), 'pod')}.")
+    has_surge = controllers.surge_count(workload, len(names)) > 0
+    if has_surge and controllers.unavailable_count(workload, len(names)):
+        notes.append("Assumed that all new pods of a batch start before the old ones stop.")
+    batch = controllers.batch_size(workload, len(names))
+    return RolloutStep(target=tuple(order), batch=batch, surge=has_surge)
 
 
 def _with_pause(
-    step: RolloutStep, workload: Workload, version: str, notes: list[str]
+    step: RolloutStep, workload: WorkloadFacts, version: str, notes: list[str]
 ) -> RolloutStep:
-    pause = float(workload.spec.min_ready_seconds)
-    is_polled = workload.kind == "StatefulSet" and is_before(version, EXACT_MIN_READY_SINCE)
-    if not (pause and is_polled):
-        return replace(step, pause=pause)
-    notes.append(
-        f"Kubernetes before {EXACT_MIN_READY_SINCE} checks the pods only every {pause:g} s, which"
-        " makes the pause up to twice as long."
-    )
-    return replace(step, pause=pause, poll=pause)
-
-
-def _honours_min_ready(workload: Workload | None, version: str, notes: list[str]) -> bool:
-    """Return whether `minReadySeconds` delays the replacement of the next pod."""
-    if workload and workload.strategy.type == "OnDelete":
-        return False
-    if workload is None or workload.spec.pod_management_policy != "Parallel":
-        return True
-    if version and not is_before(version, PARALLEL_MIN_READY_SINCE):
-        return True
-    if workload.spec.min_ready_seconds:
+    pause = float(workload.policy.min_ready_seconds)
+    if not pause or workload.policy.strategy == "OnDelete":
+        return step
+    if not controllers.honours_min_ready(workload, version):
         notes.append(
             "Assumed no pause: with `podManagementPolicy: Parallel`, Kubernetes before"
-            f" {PARALLEL_MIN_READY_SINCE} ignores `minReadySeconds`."
+            f" {controllers.PARALLEL_MIN_READY_SINCE} ignores `minReadySeconds`."
         )
-    return False
-
-
-def _with_strategy(step: RolloutStep, group: Group, notes: list[str]) -> RolloutStep:
-    """Set the order and the batch size."""
-    names, workload = step.target, group.workload
-    if workload is None:
-        notes.append(f"Assumed the order, batch size and pause: {group.resource} was not read.")
-        return replace(step, target=names[::-1])
-    if workload.strategy.type == "Recreate":
-        return replace(step, batch=len(names))
-    if workload.strategy.type == "OnDelete":
-        return replace(step, batch=_on_delete_batch(workload, len(names), notes))
-    limits = workload.strategy.rolling_update
-    if limits.partition >= len(names):
-        notes.append("Assumed that its `partition`, which now spares all pods, is lowered to 0.")
-    elif limits.partition:
-        notes.append(f"Its `partition` spares {plural(limits.partition, 'pod')}.")
-        step = replace(step, target=names[limits.partition :])
-    if workload.kind == "StatefulSet":
-        step = replace(step, target=step.target[::-1])
-    rounded = math.ceil if workload.kind == "DaemonSet" else math.floor
-    unavailable = _count(limits.max_unavailable, len(names), rounded)
-    surge = _count(limits.max_surge, len(names), math.ceil)
-    if unavailable and surge:
-        notes.append("Assumed that all new pods of a batch start before the old ones stop.")
-    return replace(step, batch=min(unavailable + surge, len(names)) or 1, surge=bool(surge))
-
-
-def _on_delete_batch(workload: Workload, total: int, notes: list[str]) -> int:
-    """Return how many pods are deleted at a time, where Kubernetes leaves that to others."""
-    if "rollout-group" not in workload.metadata.labels:
-        notes.append("Assumed the order and batch size: with `OnDelete`, you delete the pods.")
-        return 1
-    notes.append("Assumed that Grafana's rollout-operator deletes the pods, one zone at a time.")
-    limit = workload.metadata.annotations.get("rollout-max-unavailable", "")
-    return min(_count(limit, total, math.floor), total) or 1
-
-
-def _count(value: IntOrString, total: int, rounded: Callable[[float], int]) -> int:
-    """Return the number of pods that a count or a percentage stands for; 0 if it is invalid."""
-    if (match := re.fullmatch(r"(\d{1,9})(%?)", str(value))) is None:
-        return 0
-    number, percent_sign = match.groups()
-    return rounded(total * int(number) / 100) if percent_sign else int(number)
+        return step
+    if workload.kind != "statefulset" or not is_before(version, controllers.EXACT_MIN_READY_SINCE):
+        return replace(step, pause=pause)
+    notes.append(
+        f"Kubernetes before {controllers.EXACT_MIN_READY_SINCE} checks the pods only every"
+        f" {pause:g} s, which makes the pause up to twice as long."
+    )
+    return replace(step, pause=pause, poll=pause)
 
 
 def _with_shutdown(
@@ -231,7 +222,7 @@ def _with_probe(step: RolloutStep, probe: Probe | None, *, has_raft: bool) -> Ro
     )
 
 
-def _describe(step: RolloutStep, group: Group) -> list[str]:
+def _describe(step: RolloutStep, zones: Sequence[WorkloadFacts], group: Group) -> list[str]:
     order = "before the old ones stop" if step.surge else f"starting with {step.target[0]}"
     stop = "exits without leaving"
     if step.how == "leave":
@@ -249,8 +240,9 @@ def _describe(step: RolloutStep, group: Group) -> list[str]:
     if group.program.container.readiness_probe:
         condition = f"{_READY_TEXTS[step.ready]}, but not before {step.ready_after:g} s"
         ready = f"Assumed that its probe passes when it {condition}."
+    resources, batch = listed([zone.resource for zone in zones]), plural(step.batch, "pod")
     return [
-        f"Read {group.resource}: it replaces {plural(step.batch, 'pod')} at a time, {order}, with a"
-        f" pause of {step.pause:g} s. A pod {stop}, and returns with {identity}.",
+        f"Read {resources}: a rollout replaces {batch} at a time, {order}, with a pause of"
+        f" {step.pause:g} s. A pod {stop}, and returns with {identity}.",
         f"{start} {ready}",
     ]

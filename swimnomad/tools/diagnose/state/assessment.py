@@ -98,7 +98,11 @@ def assess(state: ClusterState) -> Assessment:
         blind_spots=blind_spots_in(chain(*results.values())),
         outage=_outage_in(lasting),
     )
-    return with_objects(assessment, state.kubernetes) if state.kubernetes else assessment
+    if state.kubernetes is None:
+        return assessment
+    # No pod may have an address yet, and then there is no reading to build a model from.
+    cluster = clusters[0] if clusters else Cluster(product, {}, objects=state.kubernetes)
+    return with_objects(assessment, cluster, state.kubernetes)
 
 
 def _results_of(clusters: Iterable[Cluster]) -> dict[Invariant, list[Result]]:

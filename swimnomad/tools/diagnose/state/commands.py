@@ -99,13 +99,13 @@ class Shell:
 
     def backup_path(self, node: Node, name: str, suffix: str = "") -> str:
         """Return a new path next to a server's Raft directory, or else a relative one."""
-        directory = _raft_directory(node)
+        directory = raft_directory(node)
         parent = directory.parent if directory else PurePosixPath()
         return f"{parent / name}-{self._stamp}{suffix}"
 
     def copy_raft_data(self, node: Node) -> RepairStep:
         """Back up the Raft directory of a stopped server."""
-        if (directory := _raft_directory(node)) is None:
+        if (directory := raft_directory(node)) is None:
             return self.by_hand(
                 node, f"Copy `{self.tools.directory}` in `data_dir` to a safe place."
             )
@@ -115,7 +115,7 @@ class Shell:
 
     def move_raft_data(self, node: Node) -> RepairStep:
         """Empty a stopped server, and keep its Raft directory as a backup."""
-        if (directory := _raft_directory(node)) is None:
+        if (directory := raft_directory(node)) is None:
             return self.by_hand(
                 node, f"Move `{self.tools.directory}` in `data_dir` to a safe place."
             )
@@ -123,17 +123,25 @@ class Shell:
 
     def move_node_id(self, node: Node) -> RepairStep:
         """Make a stopped node generate a new ID."""
-        if (directory := _raft_directory(node)) is None:
+        if (directory := raft_directory(node)) is None:
             return self.by_hand(node, f"Remove the file `{self.id_file}` from `data_dir`.")
         path = str(directory.with_name("node-id"))
         return self.on_files(node, "mv", path, self.backup_path(node, "node-id-backup"))
 
     def write_peers(self, node: Node, content: str, note: str = "") -> RepairStep:
         """Write `peers.json` on a stopped server. With a note, the user must complete it."""
-        if note or (directory := _raft_directory(node)) is None:
+        if note or (directory := raft_directory(node)) is None:
             path = f"{self.tools.directory}/peers.json"
             return self.by_hand(node, f"Write `{path}` in `data_dir`: `{content}`. {note}".rstrip())
         return self.write(node, str(directory / "peers.json"), content)
+
+    def recover(self, servers: Sequence[Node], content: str, note: str) -> Steps:
+        """Restart servers with a `peers.json`, after a backup of their Raft data."""
+        yield from map(self.stop, servers)
+        for node in servers:
+            yield self.copy_raft_data(node)
+            yield self.write_peers(node, content, note)
+        yield from map(self.start, servers)
 
     @property
     def id_file(self) -> str:
@@ -162,7 +170,7 @@ def arguments(template: str, url: str, targets: Sequence[str]) -> list[str]:
     return words
 
 
-def _raft_directory(node: Node) -> PurePosixPath | None:
+def raft_directory(node: Node) -> PurePosixPath | None:
     """Return a server's Raft directory, unless it is unknown, relative, or a Windows path."""
     path = PurePosixPath(node.view.raft_directory)
     return path if path.is_absolute() else None

@@ -6,18 +6,19 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import groupby, takewhile
 
+from swimnomad.base.prose import abbreviated
 from swimnomad.tools.diagnose.findings import Finding, Premise, Repair, RepairStep
 from swimnomad.tools.diagnose.state.commands import ImpossibleStep, Shell
 from swimnomad.tools.diagnose.state.invariants.invariant import Rank
 from swimnomad.tools.diagnose.state.model.cluster import Cluster, by_name
-from swimnomad.tools.diagnose.state.model.node import Key, Node, names_of
+from swimnomad.tools.diagnose.state.model.node import Node, names_of
 from swimnomad.tools.diagnose.state.planning.actions.action import Loss
 from swimnomad.tools.diagnose.state.planning.actions.peers import leader_contact
 from swimnomad.tools.diagnose.state.planning.hypotheses import GONE, STOPPED, Hypothesis
 from swimnomad.tools.diagnose.state.planning.safety import Move
 from swimnomad.tools.diagnose.state.planning.search import Plan, losses_of
 from swimnomad.tools.diagnose.state.problems import Problem
-from swimnomad.tools.diagnose.state.wording import NOTHING_LOST, finding, named, subject
+from swimnomad.tools.diagnose.state.wording import NOTHING_LOST, finding, subject
 
 _FIRST_PART = "Then run this command again for the remaining steps."
 
@@ -34,7 +35,7 @@ def finding_of(
     for plan in plans:
         with suppress(ImpossibleStep):
             shell = new_shell(cluster)
-            repairs.append(_repair(cluster, plan, shell))
+            repairs.append(repair_of(cluster, plan, shell))
             advice += shell.advice
     outages = [other for other in problem.consequences if other.is_outage]
     return finding(
@@ -48,7 +49,8 @@ def finding_of(
     )
 
 
-def _repair(cluster: Cluster, plan: Plan, shell: Shell) -> Repair:
+def repair_of(cluster: Cluster, plan: Plan, shell: Shell) -> Repair:
+    """Return the steps and risks of a plan, or raise `ImpossibleStep`. The shell gets advice."""
     moves = list(takewhile(lambda move: not move.action.needs_reading(move.before), plan.moves))
     if not moves:
         raise ImpossibleStep("its first action needs another reading")
@@ -81,17 +83,18 @@ def _steps(moves: Sequence[Move], shell: Shell) -> Iterator[RepairStep]:
         is_electing |= before.leader is None and after.leader is not None
 
 
-def _merged(losses: Sequence[Loss]) -> list[Loss]:
-    """Combine the losses that differ only in their nodes."""
-    keys: dict[str, list[Key]] = {}
-    for loss in losses:
-        keys.setdefault(loss.template, []).extend(loss.keys)
-    return [Loss(template, tuple(dict.fromkeys(own))) for template, own in keys.items()]
+def _merged(losses: Sequence[Loss]) -> Iterator[Loss]:
+    """Combine the losses that differ only in their nodes or pods."""
+    for template in dict.fromkeys(loss.template for loss in losses):
+        alike = [loss for loss in losses if loss.template == template]
+        keys = dict.fromkeys(key for loss in alike for key in loss.keys)
+        pods = dict.fromkeys(pod for loss in alike for pod in loss.pods)
+        yield Loss(template, tuple(keys), pods=tuple(pods))
 
 
 def _loss_text(cluster: Cluster, loss: Loss) -> str:
-    nodes = by_name(cluster.select(loss.keys))
-    return loss.template.format(names=named(nodes)) if nodes else loss.template
+    names = loss.pods or names_of(by_name(cluster.select(loss.keys)))
+    return loss.template.format(names=abbreviated(names)) if names else loss.template
 
 
 def _nodes_by_hypothesis(cluster: Cluster, plan: Plan) -> dict[Hypothesis, list[Node]]:

@@ -17,11 +17,14 @@ from swimnomad.tools.diagnose.state.invariants.invariant import (
     Unchecked,
     Violation,
 )
-from swimnomad.tools.diagnose.state.model.cluster import Cluster, by_name
+from swimnomad.tools.diagnose.state.model.cluster import (
+    DEFAULT_REPLICATION_FACTOR,
+    Cluster,
+    by_name,
+)
 from swimnomad.tools.diagnose.state.model.node import Layer, Node
 from swimnomad.tools.diagnose.state.wording import by_number, named, subject
 
-DEFAULT_REPLICATION_FACTOR = 3
 _PASS_INGESTER = "pass the address of an ingester too"
 _REPLICA_SUFFIX = re.compile(r"(?:-[0-9a-z]{8,10}-[0-9a-z]{5}|-?\d{1,6})$")
 

@@ -1,1 +1,1 @@
-"""Rules on what Kubernetes says about a cluster, and repairs in the form of kubectl commands."""
+"""Rules on what Kubernetes says about a cluster, and their repairs with kubectl and Helm."""

@@ -6,9 +6,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from swimnomad.base.prose import abbreviated
 from swimnomad.clusters.state.namespace import NamespaceFacts, UnreadObjects
-from swimnomad.products.catalog import BY_NAME
-from swimnomad.products.product import Product
 from swimnomad.products.state.views import Reading
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.state.kubernetes.pods import (
@@ -21,6 +20,7 @@ from swimnomad.tools.diagnose.state.kubernetes.workloads import (
     find_risks,
     workload_notes,
 )
+from swimnomad.tools.diagnose.state.model.cluster import Cluster
 from swimnomad.tools.diagnose.state.result import Assessment, Unread
 from swimnomad.tools.diagnose.state.wording import NOTHING_LOST, dated
 
@@ -30,32 +30,34 @@ _MISSING_NODE = (
     *("too-few-voters", "unresponsive", "unhealthy"),
 )
 """The causes that only repeat that a pod is down or has moved. Their repairs would remove it."""
+_DATA_IS_INTACT = ("oom-killed", "rejoin-age")
+"""The causes whose repair starts a server with its data."""
 _SPLIT_ADVICE = (
     "Do not correct it yet: the servers would join, and one side's data would be discarded. First"
     " repair the split."
 )
 
 
-def with_objects(assessment: Assessment, objects: NamespaceFacts) -> Assessment:
-    """Return an assessment with the findings on the objects."""
-    product, reading = BY_NAME[assessment.state.product], assessment.state.readings[-1]
-    broken = list(find_broken_pods(objects))
+def with_objects(assessment: Assessment, cluster: Cluster, objects: NamespaceFacts) -> Assessment:
+    """Return an assessment with the findings on the objects. Their repairs use `cluster`."""
+    product, reading = cluster.product, assessment.state.readings[-1]
+    broken = list(find_broken_pods(cluster, objects))
     # The members of the other products usually take a new name at each start.
     moved = list(find_moved_pods(objects, reading)) if product.has_raft else []
     silent_nodes = _silent_nodes(broken, objects, reading)
     moved_nodes = {node for finding in moved for node in finding.nodes}
     symptoms = [
-        finding
+        _without_needless_repairs(finding, broken, cluster)
         for finding in assessment.findings
         if not _is_explained(finding, silent_nodes, moved_nodes)
     ]
-    joins = _join_findings(product, objects, reading, symptoms)
+    joins = _join_findings(cluster, objects, reading, symptoms)
     if any(not join.is_stated for join in joins):
         symptoms = [finding for finding in symptoms if finding.cause not in _NOT_JOINED]
     findings = [dated(cause, objects.time, objects.time) for cause in (*broken, *moved, *joins)]
     findings += symptoms
-    findings += [dated(risk, objects.time, objects.time) for risk in find_risks(objects)]
-    doubts, notes = pod_remarks(objects)
+    findings += [dated(risk, objects.time, objects.time) for risk in find_risks(cluster, objects)]
+    doubts, notes = pod_remarks(product, objects)
     is_stopped = bool(broken) and _are_all_down(objects, reading)
     return replace(
         assessment,
@@ -70,6 +72,28 @@ def with_objects(assessment: Assessment, objects: NamespaceFacts) -> Assessment:
 def _are_all_down(objects: NamespaceFacts, reading: Reading) -> bool:
     responds = any(view.has_answered for view in reading.views)
     return not responds and not any(pod.is_ready for pod in objects.pods)
+
+
+def _without_needless_repairs(
+    finding: Finding, broken: Sequence[Finding], cluster: Cluster
+) -> Finding:
+    """Drop the repairs of a lost quorum if those of the pods restore it, with all data."""
+    names = {name for one in broken if one.cause in _DATA_IS_INTACT for name in one.nodes}
+    pods = filter(
+        None, (cluster.pod_of(node) for node in cluster.voters if not node.view.has_answered)
+    )
+    returning = [pod for pod in pods if pod.name in names]
+    answering = [node for node in cluster.voters if node.view.has_answered]
+    is_volatile = cluster.objects and any(one.loses_raft_data for one in cluster.objects.workloads)
+    if finding.cause != "no-quorum" or is_volatile or not returning:
+        return finding
+    if len(answering) + len(returning) < cluster.quorum:
+        return finding
+    advice = (
+        f"Repair {abbreviated([pod.name for pod in returning])} as shown above, which restores the"
+        " quorum. Do not write a peers.json: it can lose writes."
+    )
+    return replace(finding, repairs=(), advice=(advice,))
 
 
 def _is_explained(finding: Finding, silent: set[str], moved: set[str]) -> bool:
@@ -93,18 +117,18 @@ def _silent_nodes(broken: Sequence[Finding], objects: NamespaceFacts, reading: R
 
 
 def _join_findings(
-    product: Product, objects: NamespaceFacts, reading: Reading, symptoms: Sequence[Finding]
+    cluster: Cluster, objects: NamespaceFacts, reading: Reading, symptoms: Sequence[Finding]
 ) -> list[Finding]:
     """Return the findings on join Services, given what the nodes say."""
     causes = {finding.cause for finding in symptoms}
-    if not product.has_raft:
+    if not cluster.product.has_raft:
         risk = "The state of separate members is merged."
     elif all(view.members for view in reading.views):
         risk = NOTHING_LOST
     else:
         risk = "If the nodes that could not be read have their own leader, one side's data is lost."
     has_symptoms = not causes.isdisjoint(_NOT_JOINED)
-    joins = find_join_problems(product, objects, risk, has_symptoms=has_symptoms)
+    joins = find_join_problems(cluster, objects, risk, has_symptoms=has_symptoms)
     if "split-cluster" in causes:
         return [
             replace(join, repairs=(), advice=(_SPLIT_ADVICE,), is_stated=True) for join in joins

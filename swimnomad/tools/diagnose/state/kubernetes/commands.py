@@ -1,4 +1,4 @@
-"""Words the steps of a repair as kubectl commands that need no shell in the image."""
+"""Words the steps of the actions on nodes as kubectl commands, or else as instructions."""
 
 from __future__ import annotations
 
@@ -7,22 +7,34 @@ import shlex
 from collections.abc import Sequence
 from urllib.parse import urlencode, urlsplit
 
+from swimnomad.clusters.kubernetes.command_lines import drift_advice
 from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts, WorkloadFacts
 from swimnomad.tools.diagnose.findings import RepairStep
-from swimnomad.tools.diagnose.state.commands import ImpossibleStep, Shell, Steps, arguments
+from swimnomad.tools.diagnose.state.commands import (
+    ImpossibleStep,
+    Shell,
+    Steps,
+    arguments,
+    raft_directory,
+)
 from swimnomad.tools.diagnose.state.model.cluster import Cluster
 from swimnomad.tools.diagnose.state.model.node import Node
+from swimnomad.tools.diagnose.state.pod_commands import flush_instruction
 from swimnomad.tools.diagnose.state.wording import manual
 
-MANAGED_ADVICE = (
-    "If Helm or an operator manages the object, make the change there, or it is undone."
-)
 ONLY_VOLUMES_KEPT = "A pod that is replaced loses what is not on a persistent volume."
 _RAFT_DATA_LOST = "A pod that is replaced loses its Raft data. Save a snapshot first."
 _FILE_ADVICE = (
-    "kubectl cannot change a pod's files, or stop its process. Use `kubectl debug`, or mount the"
-    " volume in another pod. A replaced pod has a new address, which `peers.json` must have too."
+    "kubectl cannot keep a pod's process stopped. To change its files meanwhile, mount the volume"
+    " in another pod. A replaced pod has a new address, which `peers.json` must have too."
 )
+_RETURN_ADVICE = (
+    "Kubernetes starts a server's pod again as soon as it can. Delete the volumes of the servers"
+    " that are gone before that happens, or they can elect a second leader."
+)
+RESTART_SCRIPT = "(sleep 1; kill -INT 1) >/dev/null 2>&1 &"
+"""Restarts the container in which it runs. On SIGTERM, a server may leave the cluster, and PID 1
+ignores a SIGKILL from within. Without the delay, the script can be killed before it has exited."""
 REDIRECT_ADVICE = "kubectl reports status code 302 as an error, but it means that this has worked."
 _TOKEN_ADVICE = "With ACLs, add `-token`: a command in a pod does not get your variables."
 
@@ -32,15 +44,21 @@ def kubectl_step(objects: NamespaceFacts, subject: str, *words: str) -> RepairSt
     return RepairStep(subject, "run", command=objects.kubectl(*words))
 
 
+def exec_step(objects: NamespaceFacts, pod: PodFacts, *words: str) -> RepairStep:
+    """Return a step that runs a command next to the product."""
+    container = f"--container={objects.workload_of(pod).container}"
+    return kubectl_step(objects, pod.name, "exec", pod.name, container, "--", *words)
+
+
+def retried(step: RepairStep) -> RepairStep:
+    """Return a step that repeats a command until it succeeds, and fails after about 10 minutes."""
+    loop = f"for try in $(seq 200); do {step.command} && exit; sleep 3; done; exit 1"
+    return RepairStep(step.node, "run", command=f"({loop})")
+
+
 def replacement_risk(workload: WorkloadFacts) -> str:
     """Say what it can cost to replace some pods of a workload."""
     return _RAFT_DATA_LOST if workload.loses_raft_data else ONLY_VOLUMES_KEPT
-
-
-def rollout_risk(workload: WorkloadFacts) -> str:
-    """Say what a change to a workload's pod template can cost."""
-    outage = ", which can stop writes for a while" if workload.is_server else ""
-    return f"All pods of {workload.resource} are replaced{outage}. {replacement_risk(workload)}"
 
 
 class Kubectl(Shell):
@@ -53,21 +71,15 @@ class Kubectl(Shell):
         self._servers = [workload for workload in self._objects.workloads if workload.is_server]
         self._loses_raft_data = any(workload.loses_raft_data for workload in self._servers)
 
-    def _pod_of(self, node: Node) -> PodFacts | None:
-        host = urlsplit(node.view.url).hostname
-        pods = [pod for pod in self._objects.pods if pod.address and pod.address == host]
-        pods += [pod for pod in self._objects.pods if pod.name == node.name]
-        return next(iter(pods), None)
-
     def _note_replacement(self, node: Node) -> None:
         """Add the risk of restarting a node, which means replacing its pod."""
-        if self._pod_of(node):
+        if self.cluster.pod_of(node):
             self.risks.append(_RAFT_DATA_LOST if self._loses_raft_data else ONLY_VOLUMES_KEPT)
 
     def bring_back(self, nodes: Sequence[Node]) -> Steps:
         replicas: dict[str, int] = {}
         for node in nodes:
-            pod = self._pod_of(node)
+            pod = self.cluster.pod_of(node)
             if (pod and pod.is_running) or (node.is_server and self._loses_raft_data):
                 raise ImpossibleStep(f"{node.name} runs already, or has lost its data")
             if pod:
@@ -82,6 +94,8 @@ class Kubectl(Shell):
                 raise ImpossibleStep(f"no workload creates a pod named {node.name}")
         for resource, count in replicas.items():
             yield kubectl_step(self._objects, resource, "scale", resource, f"--replicas={count}")
+        scaled = (one for one in self._objects.workloads if one.resource in replicas)
+        self.advice += map(drift_advice, scaled)
 
     def _scaling_for(self, node: Node) -> tuple[str, int] | None:
         """Return the StatefulSet that has dropped a node, and the replicas that it should have."""
@@ -105,8 +119,11 @@ class Kubectl(Shell):
         return self.by_hand(node, "Stop the process.")
 
     def restart(self, node: Node) -> Steps:
-        pod = self._pod_of(node)
+        pod = self.cluster.pod_of(node)
         if pod and self._objects.workload_of(pod).has_template:
+            workload = self._objects.workload_of(pod)
+            if workload.needs_flush:
+                yield manual(pod.name, f"First {flush_instruction(self.cluster.product)}.")
             self._note_replacement(node)
             yield kubectl_step(self._objects, pod.name, "delete", "pod", pod.name)
         else:
@@ -118,17 +135,41 @@ class Kubectl(Shell):
         return super().by_hand(node, instruction)
 
     def run(self, template: str, via: Node, *targets: str) -> RepairStep:
-        if (pod := self._pod_of(via)) is None:
+        if (pod := self.cluster.pod_of(via)) is None:
             return _to_run(super().run(template, via, *targets))
         self.advice.append(_TOKEN_ADVICE)
-        container = f"--container={self._objects.workload_of(pod).container}"
-        # The API was read through the pod's loopback address, so it listens there.
-        url = urlsplit(via.view.url)
-        words = arguments(template, url._replace(netloc=f"127.0.0.1:{url.port}").geturl(), targets)
-        return kubectl_step(self._objects, pod.name, "exec", pod.name, container, "--", *words)
+        return self._exec(pod, *_on_loopback(template, via, targets))
+
+    def _exec(self, pod: PodFacts, *words: str) -> RepairStep:
+        return exec_step(self._objects, pod, *words)
 
     def wait_for_leader(self, via: Node) -> RepairStep:
-        return manual(via.name, "Wait until there is a leader.")
+        if (pod := self.cluster.pod_of(via)) is None:
+            return manual(via.name, "Wait until there is a leader.")
+        self.advice.append(_TOKEN_ADVICE)
+        return retried(self._exec(pod, *_on_loopback(self.tools.list_peers, via, ())))
+
+    def recover(self, servers: Sequence[Node], content: str, note: str) -> Steps:
+        """Write `peers.json` in running pods, and restart only their containers.
+
+        Unlike a new pod, a restarted container keeps the address that the file names.
+        """
+        pods = [pod for pod in map(self.cluster.pod_of, servers) if pod and self._has_shell(pod)]
+        directories = list(filter(None, map(raft_directory, servers)))
+        if note or not len(pods) == len(directories) == len(servers):
+            yield from super().recover(servers, content, note)
+            return
+        if any(map(self.cluster.pod_of, (one for one in self.cluster.voters if not one.is_up))):
+            self.advice.append(_RETURN_ADVICE)
+        for node, pod, directory in zip(servers, pods, directories, strict=True):
+            yield self._exec(pod, "cp", "-a", str(directory), self.backup_path(node, "raft-backup"))
+            path = str(directory / "peers.json")
+            yield self._exec(pod, "sh", "-c", 'printf %s "$0" >"$1"', content, path)
+        yield from (self._exec(pod, "sh", "-c", RESTART_SCRIPT) for pod in pods)
+        yield self.wait_for_leader(servers[0])
+
+    def _has_shell(self, pod: PodFacts) -> bool:
+        return self._objects.workload_of(pod).has_shell
 
     def export_keys(self, on: Node, source: Node, file: str) -> RepairStep:
         return _to_run(super().export_keys(on, source, file), " in its pod")
@@ -138,7 +179,7 @@ class Kubectl(Shell):
 
     def post(self, via: Node, path: str, field: str, value: str) -> RepairStep:
         """Have the API server send a POST request to a pod."""
-        if (pod := self._pod_of(via)) is None:
+        if (pod := self.cluster.pod_of(via)) is None:
             return _to_run(super().post(via, path, field, value))
         self.advice.append(REDIRECT_ADVICE)
         url = urlsplit(via.view.url)
@@ -151,6 +192,12 @@ class Kubectl(Shell):
 
     def write(self, node: Node, path: str, content: str) -> RepairStep:
         return self.by_hand(node, f"Write `{shlex.quote(path)}`: `{content}`")
+
+
+def _on_loopback(template: str, via: Node, targets: Sequence[str]) -> list[str]:
+    """Fill in a command for a node's own pod. Its API was read through the loopback address."""
+    url = urlsplit(via.view.url)
+    return arguments(template, url._replace(netloc=f"127.0.0.1:{url.port}").geturl(), targets)
 
 
 def _to_run(step: RepairStep, where: str = "") -> RepairStep:

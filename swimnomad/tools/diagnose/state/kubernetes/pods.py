@@ -2,42 +2,38 @@
 
 from __future__ import annotations
 
-import math
-import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from swimnomad.base.prose import abbreviated, times
 from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts, WorkloadFacts
+from swimnomad.products.product import Product
 from swimnomad.products.state.views import Reading
-from swimnomad.tools.diagnose.findings import Finding, Repair, RepairStep
-from swimnomad.tools.diagnose.state.kubernetes.commands import (
-    MANAGED_ADVICE,
-    kubectl_step,
-    replacement_risk,
-    rollout_risk,
-)
-from swimnomad.tools.diagnose.state.wording import by_number, finding, manual
+from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.state.kubernetes.repairs import PodRepairs
+from swimnomad.tools.diagnose.state.model.cluster import Cluster
+from swimnomad.tools.diagnose.state.wording import by_number, finding
 
 START_TIME = 120.0
 """Seconds that a new pod may take to start."""
 RECENT_TIME = 900.0
 """Seconds for which an OOM kill or repeated crashes count, although the pod runs again."""
 CRASHES_MIN = 3
-LIMIT_MIN = 256
-"""The lowest memory limit to suggest, in MiB."""
 _STARTING = ("", "ContainerCreating", "PodInitializing")
 _BACKING_OFF = "CrashLoopBackOff"
 _SIGKILL_CODE = 137
-_UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
 _SUMMARIES = {
     "oom-killed": ("was killed for lack of memory", "were killed for lack of memory"),
     "liveness-probe": ("is restarted by its liveness probe", "are restarted by a liveness probe"),
     "crash-loop": ("keeps exiting", "keep exiting"),
     "pod-pending": ("cannot start", "cannot start"),
+    "rejoin-age": (
+        "refuses to start, because it has been offline for too long",
+        "refuse to start, because they have been offline for too long",
+    ),
 }
 
 
-def cause_of(pod: PodFacts, now: float) -> str:
+def cause_of(product: Product, pod: PodFacts, now: float) -> str:
     """Return the cause of a pod's trouble; empty if it has none."""
     if pod.is_terminating:
         return ""
@@ -47,8 +43,10 @@ def cause_of(pod: PodFacts, now: float) -> str:
         return "pod-pending" if not pod.is_running and now - pod.created > START_TIME else ""
     if pod.is_running and now - ended.time >= RECENT_TIME:
         return ""
+    if (limit := product.rejoin_limit) and limit.setting in " ".join(pod.last_lines):
+        return "" if pod.is_ready else "rejoin-age"
     if ended.reason == "OOMKilled":
-        return "oom-killed"
+        return "" if pod.is_resized and pod.is_ready else "oom-killed"
     # The restarts may have added up over months, so the last run must have been short too.
     restarts_min = CRASHES_MIN if pod.is_running else 1
     is_repeated = pod.restarts >= restarts_min and ended.uptime < RECENT_TIME
@@ -57,31 +55,35 @@ def cause_of(pod: PodFacts, now: float) -> str:
     return ""
 
 
-def find_broken_pods(objects: NamespaceFacts) -> Iterator[Finding]:
-    """Yield a finding for each cause and workload."""
+def find_broken_pods(cluster: Cluster, objects: NamespaceFacts) -> Iterator[Finding]:
+    """Yield a finding for each cause and workload. The zones of one component count as one."""
     groups: dict[tuple[str, str], list[PodFacts]] = {}
-    causes = [(pod, cause_of(pod, objects.time)) for pod in objects.pods]
+    for pod, cause in _causes(cluster.product, objects):
+        zones = objects.workload_of(pod).policy.rollout_group
+        groups.setdefault((cause, zones or pod.workload), []).append(pod)
+    for (cause, _), pods in groups.items():
+        names, repairs = [pod.name for pod in pods], PodRepairs(cluster, objects)
+        repairs.add_for(cause, pods)
+        yield finding(
+            cause,
+            names,
+            f"{abbreviated(names)} {by_number(names, *_SUMMARIES[cause])}.",
+            [(pod.name, text) for pod in pods for text in _evidence(pod, objects.workload_of(pod))],
+            repairs=repairs.repairs,
+            advice=repairs.advice,
+        )
+
+
+def _causes(product: Product, objects: NamespaceFacts) -> Iterator[tuple[PodFacts, str]]:
+    causes = [(pod, cause_of(product, pod, objects.time)) for pod in objects.pods]
     short_of_memory = {pod.workload for pod, cause in causes if cause == "oom-killed"}
     for pod, cause in causes:
         # The container runtime sometimes misses an OOM kill, and reports only the signal.
         is_killed = pod.last_exit is not None and pod.last_exit.code == _SIGKILL_CODE
         if cause == "crash-loop" and is_killed and pod.workload in short_of_memory:
-            cause = "oom-killed"
-        if cause:
-            groups.setdefault((cause, pod.workload), []).append(pod)
-    for (cause, _), pods in groups.items():
-        names, workload = [pod.name for pod in pods], objects.workload_of(pods[0])
-        repairs = [_fix(objects, workload, pods, cause)]
-        if workload.has_template and all(pod.is_updated for pod in pods):
-            repairs.insert(0, _undo(objects, workload, pods))
-        yield finding(
-            cause,
-            names,
-            f"{abbreviated(names)} {by_number(names, *_SUMMARIES[cause])}.",
-            [(pod.name, text) for pod in pods for text in _evidence(pod, workload)],
-            repairs=repairs,
-            advice=[MANAGED_ADVICE],
-        )
+            yield pod, "oom-killed"
+        elif cause:
+            yield pod, cause
 
 
 def _evidence(pod: PodFacts, workload: WorkloadFacts) -> Iterator[str]:
@@ -100,55 +102,6 @@ def _evidence(pod: PodFacts, workload: WorkloadFacts) -> Iterator[str]:
         yield pod.waiting_message
     warnings = [warning for warning in pod.warnings if not warning.startswith("BackOff")]
     yield from warnings[-1:]
-
-
-def _replace_pods(
-    objects: NamespaceFacts, workload: WorkloadFacts, pods: Sequence[PodFacts]
-) -> list[RepairStep]:
-    """Return the step without which a StatefulSet may wait forever for its broken pods."""
-    if workload.kind != "statefulset":
-        return []
-    names = [pod.name for pod in pods if not pod.is_ready]
-    # The change may have made the controller replace one of them already.
-    delete = "delete", "pod", *names, "--ignore-not-found"
-    return [kubectl_step(objects, names[0], *delete)] if names else []
-
-
-def _undo(objects: NamespaceFacts, workload: WorkloadFacts, pods: Sequence[PodFacts]) -> Repair:
-    undo = kubectl_step(objects, pods[0].name, "rollout", "undo", workload.resource)
-    steps = (undo, *_replace_pods(objects, workload, pods))
-    risk = f"The pods that have the change are replaced. {replacement_risk(workload)}"
-    return Repair("the latest change to the workload can be undone", risk, steps)
-
-
-def _fix(
-    objects: NamespaceFacts, workload: WorkloadFacts, pods: Sequence[PodFacts], cause: str
-) -> Repair:
-    name = pods[0].name
-    limit = _mebibytes(workload.memory_limit)
-    if cause == "oom-killed" and limit and workload.has_template:
-        higher = f"{max(2 * limit, LIMIT_MIN)}Mi"
-        flags = f"--containers={workload.container}", f"--limits=memory={higher}"
-        step = kubectl_step(objects, name, "set", "resources", workload.resource, *flags)
-        steps = (step, *_replace_pods(objects, workload, pods))
-        return Repair(
-            f"the limit is too low, and {higher} is enough", rollout_risk(workload), steps
-        )
-    logs = objects.kubectl("logs", name, f"--container={workload.container}", "--previous")
-    text = {
-        "oom-killed": f"Give {workload.resource} more memory, or a node that has more free.",
-        "liveness-probe": f"Give the liveness probe of {workload.resource} more time. It must not"
-        " depend on a leader or on peers.",
-        "crash-loop": f"Read why it exits with `{logs}`, and correct {workload.resource}.",
-        "pod-pending": f"Provide what it waits for: `{objects.kubectl('describe', 'pod', name)}`.",
-    }[cause]
-    return Repair(f"{name} is still needed", replacement_risk(workload), (manual(name, text),))
-
-
-def _mebibytes(quantity: str) -> int:
-    """Return a memory limit in MiB; 0 if there is none, or it has a rare form."""
-    match = re.fullmatch(r"(\d{1,15}(?:\.\d+)?)(|[kMG]|[KMG]i)", quantity)
-    return math.ceil(float(match[1]) * _UNITS[match[2]] / 2**20) if match else 0
 
 
 def find_moved_pods(objects: NamespaceFacts, reading: Reading) -> Iterator[Finding]:
@@ -185,17 +138,27 @@ def find_moved_pods(objects: NamespaceFacts, reading: Reading) -> Iterator[Findi
     )
 
 
-def pod_remarks(objects: NamespaceFacts) -> tuple[list[str], list[str]]:
+def pod_remarks(product: Product, objects: NamespaceFacts) -> tuple[list[str], list[str]]:
     """Return the doubts and the notes about the pods that have no finding."""
-    pods = [pod for pod in objects.pods if not cause_of(pod, objects.time)]
+    pods = [pod for pod in objects.pods if not cause_of(product, pod, objects.time)]
     doubts = []
     if unready := [f"{pod.name} ({pod.status})" for pod in pods if pod.status != "ready"]:
         doubts.append(f"Not ready: {abbreviated(unready)}.")
     if rolling := sorted({pod.workload for pod in objects.pods if pod.is_updated}):
         doubts.append(f"A rollout of {abbreviated(rolling)} has not finished.")
+    if resized := [pod.name for pod in pods if pod.is_resized and _was_killed(pod, objects.time)]:
+        doubts.append(
+            f"It is not known whether the recent OOM kill of {abbreviated(resized)} came before the"
+            " resize. The pod template still has the old limit."
+        )
     restarts = [
         f"{pod.name} {times(pod.restarts)} (last: {ended.reason}, code {ended.code})"
         for pod in pods
         if pod.restarts and (ended := pod.last_exit)
     ]
     return doubts, [f"Restarted earlier: {abbreviated(restarts)}."] if restarts else []
+
+
+def _was_killed(pod: PodFacts, now: float) -> bool:
+    ended = pod.last_exit
+    return ended is not None and ended.reason == "OOMKilled" and now - ended.time < RECENT_TIME

@@ -8,31 +8,29 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from swimnomad.base.prose import abbreviated, listed
+from swimnomad.clusters.kubernetes.command_lines import drift_advice
 from swimnomad.clusters.state.namespace import JoinService, NamespaceFacts, WorkloadFacts
 from swimnomad.products.product import Product
 from swimnomad.tools.diagnose.findings import Finding, Repair, RepairStep
-from swimnomad.tools.diagnose.state.kubernetes.commands import (
-    MANAGED_ADVICE,
-    ONLY_VOLUMES_KEPT,
-    kubectl_step,
-    replacement_risk,
-    rollout_risk,
-)
+from swimnomad.tools.diagnose.state.kubernetes.commands import kubectl_step, replacement_risk
+from swimnomad.tools.diagnose.state.kubernetes.repairs import PodRepairs
+from swimnomad.tools.diagnose.state.model.changes import Annotate, RestartAll
+from swimnomad.tools.diagnose.state.model.cluster import Cluster
 from swimnomad.tools.diagnose.state.wording import finding, manual
 
 
 def find_join_problems(
-    product: Product, objects: NamespaceFacts, join_risk: str, *, has_symptoms: bool
+    cluster: Cluster, objects: NamespaceFacts, join_risk: str, *, has_symptoms: bool
 ) -> Iterator[Finding]:
     """Yield each Service that may give a workload no address to join, if it has no other address.
 
     Args:
-        product: The product.
+        cluster: The model of the nodes.
         objects: Its pods and workloads.
         join_risk: What can be lost when the nodes find each other.
         has_symptoms: Whether nodes have failed to join. Otherwise a finding is only `is_stated`.
     """
-    with_pods = {pod.workload for pod in objects.pods}
+    product, with_pods = cluster.product, {pod.workload for pod in objects.pods}
     workloads = [workload for workload in objects.workloads if workload.resource in with_pods]
     services: dict[str, JoinService] = {}
     users: dict[str, list[WorkloadFacts]] = {}
@@ -48,8 +46,8 @@ def find_join_problems(
         condition = f"service/{name} should lead to the pods of {target.resource}"
         repairs = [Repair(condition, join_risk, tuple(_correct_service(objects, service, target)))]
         if product.hints.rejoin:  # The other products keep trying.
-            repairs += _restart_to_join(objects, users[name])
-        advice = [MANAGED_ADVICE]
+            repairs += _restart_to_join(cluster, objects, users[name])
+        advice = [drift_advice(target)]
         if not service.exists:
             resources = listed([workload.resource for workload in users[name]])
             advice.insert(0, f"Or correct {product.hints.join} of {resources}.")
@@ -110,22 +108,22 @@ def _correct_service(
     yield kubectl_step(objects, resource, "patch", resource, "--type=json", patch)
 
 
-def _restart_to_join(objects: NamespaceFacts, users: Sequence[WorkloadFacts]) -> Iterator[Repair]:
-    steps = tuple(
-        kubectl_step(objects, workload.resource, "rollout", "restart", workload.resource)
-        for workload in users
-        if workload.has_template
-    )
-    if steps:
-        condition = "the pods have still not joined two minutes after that"
-        yield Repair(condition, ONLY_VOLUMES_KEPT, steps)
+def _restart_to_join(
+    cluster: Cluster, objects: NamespaceFacts, users: Sequence[WorkloadFacts]
+) -> list[Repair]:
+    repairs = PodRepairs(cluster, objects)
+    if workloads := tuple(workload for workload in users if workload.has_template):
+        repairs.add_plan(
+            "the pods have still not joined two minutes after that", RestartAll(workloads)
+        )
+    return repairs.repairs
 
 
 def _labels(labels: dict[str, str] | None) -> str:
     return ",".join(f"{key}={value}" for key, value in (labels or {}).items()) or "unknown labels"
 
 
-def find_risks(objects: NamespaceFacts) -> Iterator[Finding]:
+def find_risks(cluster: Cluster, objects: NamespaceFacts) -> Iterator[Finding]:
     """Yield the mistakes that the objects state, whether or not they have had an effect."""
     for workload in objects.workloads:
         resource, port = workload.resource, workload.gossip_port
@@ -155,24 +153,26 @@ def find_risks(objects: NamespaceFacts) -> Iterator[Finding]:
                 Repair("that is enforced", replacement_risk(workload), (manual(resource, text),)),
             )
         if workload.sidecar:
-            step = _annotate(objects, workload)
-            yield _risk(
-                "mesh-sidecar",
-                workload,
-                f"A service mesh captures the gossip port of {resource}, and may reject or misroute"
-                " connections between pods.",
-                f"has the container {workload.sidecar}, and does not exclude port {port}",
-                Repair("the mesh is not meant to carry gossip", rollout_risk(workload), (step,)),
-            )
+            yield _mesh_risk(cluster, objects, workload)
 
 
-def _annotate(objects: NamespaceFacts, workload: WorkloadFacts) -> RepairStep:
-    patch = {"spec": {"template": {"metadata": {"annotations": workload.sidecar_annotations}}}}
-    resource = workload.resource
-    if not workload.has_template:
-        annotations = _labels(workload.sidecar_annotations)
-        return manual(resource, f"Create its pods again with the annotations {annotations}.")
-    return kubectl_step(objects, resource, "patch", resource, f"--patch={json.dumps(patch)}")
+def _mesh_risk(cluster: Cluster, objects: NamespaceFacts, workload: WorkloadFacts) -> Finding:
+    resource, annotations = workload.resource, workload.sidecar_annotations or {}
+    condition, repairs = "the mesh is not meant to carry gossip", PodRepairs(cluster, objects)
+    if not repairs.add_plan(condition, Annotate((workload,), annotations=annotations)):
+        text = f"Create its pods again with the annotations {_labels(annotations)}."
+        repairs.repairs.append(
+            Repair(condition, replacement_risk(workload), (manual(resource, text),))
+        )
+    risk = _risk(
+        "mesh-sidecar",
+        workload,
+        f"A service mesh captures the gossip port of {resource}, and may reject or misroute"
+        " connections between pods.",
+        f"has the container {workload.sidecar}, and does not exclude port {workload.gossip_port}",
+        repairs.repairs[0],
+    )
+    return replace(risk, advice=tuple(dict.fromkeys((*repairs.advice, drift_advice(workload)))))
 
 
 def _risk(cause: str, workload: WorkloadFacts, summary: str, fact: str, repair: Repair) -> Finding:

@@ -7,13 +7,17 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import combinations
+from urllib.parse import urlsplit
 
 from swimnomad.base.prose import natural_order
-from swimnomad.clusters.state.namespace import NamespaceFacts
+from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts
 from swimnomad.products.product import Product
 from swimnomad.products.state.api import StateApi
 from swimnomad.products.state.views import Member, Peer
 from swimnomad.tools.diagnose.state.model.node import CONTACT_MAX, Key, Node, Process, keys_of
+from swimnomad.tools.diagnose.state.model.rollout import Rollout
+
+DEFAULT_REPLICATION_FACTOR = 3
 
 
 @dataclass(frozen=True)
@@ -31,6 +35,7 @@ class Cluster:
         is_new: Whether a plan assumes that no earlier data exists.
         witnesses: The nodes that may have the latest writes, as it was before a plan's changes.
         dropped: The servers whose writes may have been lost in the course of a plan.
+        rollout: The state of the pods, in a plan that changes their templates.
     """
 
     product: Product
@@ -45,6 +50,7 @@ class Cluster:
     is_new: bool = False
     witnesses: frozenset[Key] = frozenset()
     dropped: frozenset[Key] = frozenset()
+    rollout: Rollout | None = None
 
     @property
     def api(self) -> StateApi:
@@ -64,6 +70,16 @@ class Cluster:
     def running(self) -> list[Node]:
         """The nodes that respond."""
         return by_name(node for node in self.nodes.values() if node.process is Process.RUNNING)
+
+    def pod_of(self, node: Node) -> PodFacts | None:
+        """Return the pod in which a node runs, if it has one."""
+        pods = (pod for pod in (self.objects.pods if self.objects else ()) if _fit(node, pod))
+        return max(pods, key=lambda pod: _fit(node, pod), default=None)
+
+    def node_in(self, pod: PodFacts) -> Node | None:
+        """Return the node that runs in a pod, if any record names it."""
+        nodes = (node for node in self.nodes.values() if _fit(node, pod))
+        return max(nodes, key=lambda node: _fit(node, pod), default=None)
 
     # --- Raft -------------------------------------------------------------------------------------
 
@@ -338,6 +354,13 @@ class Cluster:
         """The highest that a node has; 0 if no node serves its configuration."""
         factors = (node.replication_factor for node in self.running)
         return max((factor for factor in factors if factor is not None), default=None)
+
+
+def _fit(node: Node, pod: PodFacts) -> int:
+    """Rate the evidence that a node runs in a pod: 2 if it was asked there, 1 for the same name."""
+    if pod.address and pod.address == urlsplit(node.view.url).hostname:
+        return 2
+    return int(pod.name == node.name)
 
 
 def authority(node: Node) -> tuple[object, ...]:

@@ -51,7 +51,7 @@ class Case(NamedTuple):
 
 def cases_of(problem: Problem, others: Sequence[Problem]) -> Iterator[Case]:
     """Yield the cases of a problem. The nodes of the other problems stay as broken as they are."""
-    observed = _relevant_part(problem)
+    observed = relevant_part(problem.primary.cluster, problem.scope)
     for assumption in _data_question(observed):
         cluster = assumption.applied_to(observed) if assumption else observed
         witnesses = frozenset() if cluster.leader else frozenset(keys_of(cluster.involved_servers))
@@ -69,13 +69,12 @@ def cases_of(problem: Problem, others: Sequence[Problem]) -> Iterator[Case]:
         yield Case(cluster, assumption, questions)
 
 
-def _relevant_part(problem: Problem) -> Cluster:
+def relevant_part(cluster: Cluster, scope: frozenset[Key] = frozenset()) -> Cluster:
     """Return the model without its history, and without the members that nothing depends on."""
-    cluster = problem.primary.cluster
     nodes = {
         key: node
         for key, node in cluster.nodes.items()
-        if key in problem.scope or node.view.url or node.raft_address or node.entries
+        if key in scope or node.view.url or node.raft_address or node.entries
     }
     for node in (node for node in cluster.running if node.sees):
         sees = {key: status for key, status in (node.sees or {}).items() if key in nodes}

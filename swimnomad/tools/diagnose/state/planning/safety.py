@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swimnomad.tools.diagnose.state.model.cluster import Cluster
+from swimnomad.tools.diagnose.state.model.cluster import DEFAULT_REPLICATION_FACTOR, Cluster
 from swimnomad.tools.diagnose.state.model.node import EMPTY, Key, Layer, Node, Process, keys_of
-from swimnomad.tools.diagnose.state.planning.actions.action import Action, Loss
+from swimnomad.tools.diagnose.state.planning.actions.action import (
+    LOST_UNFLUSHED,
+    OUTAGE,
+    Action,
+    Loss,
+)
 from swimnomad.tools.diagnose.state.planning.elections import at_risk_from_return
 from swimnomad.tools.diagnose.state.planning.settling import settle
 
-OUTAGE = Loss("Writes fail until it is done.")
 LOST_WRITES = "Writes that only {names} had are lost."
 
 
@@ -31,12 +36,21 @@ def safe_move(cluster: Cluster, action: Action) -> Move | None:
     A plan is safe if each of its moves is. A move is not if it can lose the writes of a server
     that still exists, unless the action says so, or if it can make two sides meet. The writes of
     servers that are gone, and an outage, are added to its losses.
+
+    On Kubernetes, a move includes the reaction of the controllers. It is not safe either if it
+    stops pods that a quorum or a ring needs, or deletes what may be the only copy of some data.
     """
+    if any(_are_needed(cluster, action, pods) for pods in action.stopped_pods(cluster)):
+        return None
     changed = action.apply(cluster)
     if _lets_sides_meet(cluster, changed):
         return None
     after = settle(changed)
     losses = list(action.losses(cluster))
+    if wiped := _wiped_without_notice(cluster, changed, losses):
+        if _may_be_only_copy(changed, wiped):
+            return None
+        losses.append(Loss(LOST_UNFLUSHED, pods=tuple(sorted(wiped))))
     announced = {key for loss in losses if loss.is_raft_data for key in loss.keys}
     dropped = after.dropped | _emptied(cluster, changed)
     if cluster.leader is None:
@@ -49,6 +63,44 @@ def safe_move(cluster: Cluster, action: Action) -> Move | None:
     if _has_leader(cluster) and (after.leader is None or _breaks_quorum(cluster, action)):
         losses.append(OUTAGE)
     return Move(cluster, action, after, tuple(losses))
+
+
+def _are_needed(cluster: Cluster, action: Action, pods: frozenset[str]) -> bool:
+    """Return whether the cluster cannot spare some running pods at once."""
+    rollout = cluster.rollout
+    assert rollout is not None
+    if pods & rollout.servers and (rollout.down & rollout.servers or not action.waits_for_quorum):
+        return True
+    spare = max(_replicas(cluster) - _write_quorum(cluster), 1)
+    return bool(rollout.zones_of(pods)) and len(rollout.zones_of(pods | rollout.down)) > spare
+
+
+def _replicas(cluster: Cluster) -> int:
+    return cluster.replication_factor or DEFAULT_REPLICATION_FACTOR
+
+
+def _write_quorum(cluster: Cluster) -> int:
+    """Return the number of zones or ingesters that are certain to have a write."""
+    return _replicas(cluster) // 2 + 1
+
+
+def _wiped_without_notice(
+    before: Cluster, after: Cluster, losses: Iterable[Loss]
+) -> frozenset[str]:
+    """Return the pods whose data a move deletes, although its action does not say so."""
+    if before.rollout is None or after.rollout is None:
+        return frozenset()
+    return after.rollout.wiped.difference(before.rollout.wiped, *(loss.pods for loss in losses))
+
+
+def _may_be_only_copy(after: Cluster, wiped: frozenset[str]) -> bool:
+    """Return whether some data may have been only in these pods, and in those wiped earlier."""
+    rollout = after.rollout
+    assert rollout is not None
+    zones = rollout.zones_of([pod.name for pod in rollout.objects.pods])
+    copies = min(_write_quorum(after), len(zones))
+    # A server gets its data back only from a leader, and nothing shows when it has all of it.
+    return bool(wiped & rollout.servers) or len(rollout.zones_of(rollout.wiped)) >= copies
 
 
 def _at_risk_if_guesses_fail(before: Cluster, after: Cluster) -> set[Key]:

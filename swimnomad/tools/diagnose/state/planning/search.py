@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import heapq
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import count, islice, product
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from swimnomad.tools.diagnose.state.invariants import violations_of
 from swimnomad.tools.diagnose.state.invariants.invariant import Rank, Violation
 from swimnomad.tools.diagnose.state.model.cluster import Cluster, by_name
 from swimnomad.tools.diagnose.state.model.node import Process, keys_of
 from swimnomad.tools.diagnose.state.planning.actions import ACTIONS
-from swimnomad.tools.diagnose.state.planning.actions.action import Action, Loss
+from swimnomad.tools.diagnose.state.planning.actions.action import OUTAGE, Action, Loss
 from swimnomad.tools.diagnose.state.planning.assumptions import Assumption, Case, cases_of
-from swimnomad.tools.diagnose.state.planning.safety import OUTAGE, Move, safe_move
+from swimnomad.tools.diagnose.state.planning.safety import Move, safe_move
 from swimnomad.tools.diagnose.state.planning.settling import settle
 from swimnomad.tools.diagnose.state.problems import Problem
 
@@ -46,12 +47,22 @@ def losses_of(moves: Iterable[Move]) -> list[Loss]:
 
 def plans_for(problem: Problem, problems: Sequence[Problem]) -> list[Plan]:
     """Return the plans for one of a cluster's problems, the safest first."""
-    goal = Goal(problem, [other for other in problems if other is not problem])
+    goal = InvariantGoal(problem, [other for other in problems if other is not problem])
     plans = [plan for case in cases_of(problem, goal.others) for plan in _plans_in(case, goal)]
     return sorted(plans, key=lambda plan: any(loss.is_raft_data for loss in plan.losses))
 
 
-class Goal:
+class Goal(Protocol):
+    """What a search must reach, and by which means."""
+
+    def distance(self, cluster: Cluster) -> int:
+        """Estimate how much a plan has still to do; 0 if it has reached the goal."""
+
+    def actions(self, cluster: Cluster) -> Iterator[Action]:
+        """Yield the actions that are possible."""
+
+
+class InvariantGoal:
     """The invariants that the plans for one problem must restore.
 
     That is all of them, except on the nodes of other problems, which have plans of their own. A
@@ -88,13 +99,13 @@ class Goal:
             yield from action_type.possible(cluster, scope)
 
 
-def _plans_in(case: Case, goal: Goal) -> Iterator[Plan]:
+def _plans_in(case: Case, goal: InvariantGoal) -> Iterator[Plan]:
     found: dict[Answers, Moves] = {}
     for answers in islice(product(*case.questions), COMBINATIONS_MAX):
         cluster = case.cluster
         for assumption in filter(None, answers):
             cluster = assumption.applied_to(cluster)
-        if moves := _plan(cluster, goal):
+        if moves := find_moves(cluster, goal):
             found[answers] = moves
     for position, question in enumerate(case.questions):
         found = _without_irrelevant(found, position, question)
@@ -121,7 +132,7 @@ def _without_irrelevant(
     return merged
 
 
-def _plan(cluster: Cluster, goal: Goal) -> Moves:
+def find_moves(cluster: Cluster, goal: Goal) -> Moves:
     """Return a plan; an empty one if there is none, or if the model says that none is needed."""
     if not goal.distance(settle(cluster)):
         return ()
@@ -160,7 +171,8 @@ def _fingerprint(moves: Moves) -> tuple[object, ...]:
     """Return the same value for the same actions in any order, unless that changes the outcome."""
     result = moves[-1].after
     processes = (node.process for node in result.nodes.values())
-    return frozenset(move.action for move in moves), result.dropped, *processes
+    actions = Counter(move.action for move in moves)
+    return frozenset(actions.items()), result.dropped, *processes
 
 
 def _shortened(start: Cluster, goal: Goal, moves: Moves) -> Moves:

@@ -20,6 +20,12 @@ class Loss(NamedTuple):
     keys: tuple[Key, ...] = ()
     is_raft_data: bool = False
     """Whether it says that the cluster may no longer have the writes of these nodes."""
+    pods: tuple[str, ...] = ()
+    """The pods whose data it says is lost. If there are any, `{names}` stands for them."""
+
+
+OUTAGE = Loss("Writes fail until it is done.")
+LOST_UNFLUSHED = "The unflushed data in {names} is lost, since it is on no persistent volume."
 
 
 @dataclass(frozen=True)
@@ -32,6 +38,8 @@ class Action:
     """Of two plans of the same length, that with the lower numbers is found first."""
     is_drastic: ClassVar[bool] = False
     """Whether it is tried only if no plan exists without such actions."""
+    waits_for_quorum: ClassVar[bool] = False
+    """Whether it stops a server only once the others are known to form a quorum."""
     condition: ClassVar[str] = "this lasts"
     """When a plan that starts with it applies, if that assumes nothing."""
 
@@ -51,6 +59,10 @@ class Action:
     def restarts(self, cluster: Cluster) -> bool:
         """Return whether each of its nodes is down for a while, one after the other."""
         return False
+
+    def stopped_pods(self, cluster: Cluster) -> Iterable[frozenset[str]]:
+        """Return the groups of running pods that it, or a controller, can have down at once."""
+        return ()
 
     def needs_leader(self, cluster: Cluster) -> bool:
         """Return whether it must wait for an election that an earlier action has made possible."""

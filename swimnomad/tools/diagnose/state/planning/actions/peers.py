@@ -102,11 +102,7 @@ class Recover(Action):
         content, note = json.dumps(list(map(_entry, servers))), ""
         if not all(node.id for node in servers):
             note = f"Each server's ID is in its file `{shell.id_file}` in `data_dir`."
-        yield from map(shell.stop, servers)
-        for node in servers:
-            yield shell.copy_raft_data(node)
-            yield shell.write_peers(node, content, note)
-        yield from map(shell.start, servers)
+        yield from shell.recover(servers, content, note)
 
     def advice(self, cluster: Cluster) -> Iterator[str]:
         if gone := [node for node in cluster.voters if node.process is Process.GONE]:

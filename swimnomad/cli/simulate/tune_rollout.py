@@ -15,7 +15,8 @@ from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.engines import Engine
 from swimnomad.tools.tune.rollout_advice import RolloutAdvice, advise, rollout_page, trial_rows
-from swimnomad.tools.tune.rollout_search import Procedure, RolloutSearch, with_procedure
+from swimnomad.tools.tune.rollout_changes import WorkloadChanges
+from swimnomad.tools.tune.rollout_search import Levers, Procedure, RolloutSearch, with_procedure
 
 
 def tune_rollout(
@@ -30,22 +31,25 @@ def tune_rollout(
     save: Path | None,
 ) -> int:
     """Search for a safe procedure, write the outputs, and return the exit status."""
-    delays_readiness = rolled is not None and not rolled.has_min_ready
+    product = scenario.cluster.definition
+    changes = WorkloadChanges(rolled, product) if rolled else None
+    levers = changes.levers(scenario.cluster) if changes else Levers()
     with run_progress(1) as progress:
 
         def show(procedure: Procedure) -> None:
             leave = " and a graceful leave" if procedure.leaves else ""
-            progress.set_status(f"trying a pause of {procedure.pause_s:g} s{leave}")
+            gate = "" if procedure.ready == "running" else f", ready: {procedure.ready}"
+            progress.set_status(f"trying a pause of {procedure.pause_s:g} s{leave}{gate}")
 
         choice = RolloutSearch(
             scenario,
             engine,
             seed=seed,
             time_limit=limit,
-            delays_readiness=delays_readiness,
+            levers=levers,
             on_progress=show,
         ).run()
-    advice, product = advise(scenario, choice, rolled), scenario.cluster.definition
+    advice = advise(scenario, choice, changes)
     if json_path != STDOUT:
         _print(scenario, advice)
     if json_path is not None:
@@ -58,7 +62,7 @@ def tune_rollout(
         trials = {"current": choice.current, "recommended": choice.recommended}
         scenarios = [
             msgspec.structs.replace(
-                with_procedure(scenario, trial.procedure, delays_readiness=delays_readiness),
+                with_procedure(scenario, trial.procedure, levers),
                 name=name,
             )
             for name, trial in trials.items()
@@ -75,7 +79,13 @@ def _print(scenario: Scenario, advice: RolloutAdvice) -> None:
         click.echo("\nTo make the change:\n")
     for command in advice.commands:
         echo_line(f"  {command}")
-    if advice.configuration:
+    if advice.rollout_commands:
+        click.echo("\nThen, and after each later upgrade:\n")
+    for command in advice.rollout_commands:
+        echo_line(f"  {command}")
+    if advice.values:
+        click.echo(f"\nFor the chart's values:\n\n{advice.values_text}", nl=False)
+    if advice.configuration and not advice.is_configuration_in_values:
         click.echo(f"\nFor {product.title}:\n\n{advice.configuration}", nl=False)
     click.echo()
     headings, *rows = trial_rows(product, advice)

@@ -1,25 +1,28 @@
-"""The answer of `tune` for a rollout, in the user's terms: patches and configuration."""
+"""The answer of `tune` for a rollout, in the user's terms: commands and configuration."""
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
+from functools import reduce
+from typing import Any
 
 import msgspec
+import yaml
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.base.prose import listed, plural
+from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS
 from swimnomad.products.product import Product
 from swimnomad.products.syntax import hcl_lines
-from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.settings import setting_texts
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.report.overview import table
 from swimnomad.tools.sweep.tradeoff import sweep_style
-from swimnomad.tools.tune.rollout_search import Procedure, RolloutChoice, Trial
+from swimnomad.tools.tune.rollout_changes import WorkloadChanges
+from swimnomad.tools.tune.rollout_search import READINESS, Procedure, RolloutChoice, Trial
 
 
 class RolloutAdvice(Value, frozen=True):
@@ -29,19 +32,37 @@ class RolloutAdvice(Value, frozen=True):
     is_safe: bool = msgspec.field(name="safe")
     conclusion: tuple[str, ...]
     commands: tuple[str, ...]
-    """The kubectl commands that make the change, in order."""
+    """The kubectl and Helm commands that make the change, in order."""
     configuration: str
     """What to add to the product's configuration."""
     notes: tuple[str, ...]
     current: Trial
     recommended: Trial
     candidates: tuple[Trial, ...]
+    values: dict[str, object]
+    """The Helm chart's values for the change, by their dotted keys."""
+    rollout_commands: tuple[str, ...]
+    """The commands of each later rollout, if that must be done by hand."""
+
+    @property
+    def is_configuration_in_values(self) -> bool:
+        """Whether the values have the configuration, which is their only text."""
+        return any(isinstance(value, str) for value in self.values.values())
+
+    @property
+    def values_text(self) -> str:
+        """The values as a part of a values file."""
+        root: dict[str, Any] = {}
+        for key, value in self.values.items():
+            *parents, last = key.split(".")
+            reduce(lambda block, name: block.setdefault(name, {}), parents, root)[last] = value
+        return yaml.safe_dump(root, width=1000) if root else ""
 
 
 def advise(
-    scenario: Scenario, choice: RolloutChoice, rolled: RolledWorkload | None
+    scenario: Scenario, choice: RolloutChoice, changes: WorkloadChanges | None
 ) -> RolloutAdvice:
-    """Return the advice for the result of a search. `rolled` is the workload, on Kubernetes."""
+    """Return the advice for the result of a search. `changes` is None outside Kubernetes."""
     product, old = scenario.cluster.definition, choice.current.procedure
     new = choice.recommended.procedure
     configuration = product.render(new.settings, scenario.cluster.profile) if new.settings else ""
@@ -53,23 +74,38 @@ def advise(
     if configuration and choice.current.unsafe_runs:
         new, note = _first_rollout(choice)
         notes.append(note)
-    if rolled is not None and new != old:
-        notes += _workload_notes(rolled, old, new)
+    if stored := [name for name in new.settings if name in AUTOPILOT_SETTINGS]:
+        notes.append(
+            f"A running cluster ignores {listed(stored)} in its files. Also set that with"
+            " `operator autopilot set-config`."
+        )
+    if changes is not None and new != old:
+        notes += changes.notes(old, new, configuration)
+    elif new.ready != old.ready:
+        notes.append("To wait for the votes, run `cluster status --safe-to-stop` before each stop.")
     return RolloutAdvice(
         product=product.name,
         is_safe=choice.recommended.is_safe,
-        conclusion=tuple(_conclusion(product, choice)),
-        commands=tuple(_commands(rolled, old, new)) if rolled else (),
+        conclusion=tuple(_conclusion(product, choice, changes)),
+        commands=tuple(changes.commands(old, new, configuration)) if changes else (),
         configuration=configuration,
         notes=(*notes, *scenario.notes),
         current=choice.current,
         recommended=choice.recommended,
         candidates=choice.candidates,
+        values=changes.values(old, new, configuration) if changes else {},
+        rollout_commands=tuple(changes.rollout_commands(old, new)) if changes else (),
     )
 
 
-def _conclusion(product: Product, choice: RolloutChoice) -> Iterator[str]:
+def _conclusion(
+    product: Product, choice: RolloutChoice, changes: WorkloadChanges | None
+) -> Iterator[str]:
     current, best = choice.current, choice.recommended
+
+    def difference(trial: Trial) -> str:
+        return _difference(product, current.procedure, trial.procedure, changes)
+
     if best is current and best.is_safe:
         yield f"Keep the rollout as it is: {_outcome(best)}."
     else:
@@ -77,18 +113,21 @@ def _conclusion(product: Product, choice: RolloutChoice) -> Iterator[str]:
         if not best.is_safe:
             yield "No procedure was found that is safe in every run."
         if best is not current:
-            yield f"With {_changes(product, current, best)}, {_outcome(best)}."
+            yield f"With {difference(best)}, {_outcome(best)}."
     for other in choice.alternatives:
         if other is not current:
-            yield f"Alternatively, with {_changes(product, current, other)}, {_outcome(other)}."
+            yield f"Alternatively, with {difference(other)}, {_outcome(other)}."
         if "raft_multiplier" in other.procedure.settings:
             yield "The price of that setting is that shorter stalls cause an election too."
 
 
-def _changes(product: Product, current: Trial, trial: Trial) -> str:
+def _difference(
+    product: Product, old: Procedure, new: Procedure, changes: WorkloadChanges | None
+) -> str:
     """Say how a procedure differs from the current one."""
-    old, new = current.procedure, trial.procedure
     parts = [f"a pause of {new.pause_s:g} s"] if new.pause_s != old.pause_s else []
+    if new.ready != old.ready:
+        parts += [changes.describe_gate(new.ready) if changes else "a wait for each server's vote"]
     parts += ["a graceful leave"] if new.leaves and not old.leaves else []
     parts += [f"a grace period of {new.grace_s:g} s"] if new.grace_s != old.grace_s else []
     parts += (f"{name} = {text}" for name, text in setting_texts(product, new.settings).items())
@@ -109,48 +148,19 @@ def _outcome(trial: Trial) -> str:
     return f"{trial.unsafe_runs} of {runs} lose the quorum{failures}: {outage}"
 
 
-def _commands(rolled: RolledWorkload, old: Procedure, new: Procedure) -> Iterator[str]:
-    workload = rolled.workload
-
-    def patch(spec: dict[str, object]) -> str:
-        text = json.dumps({"spec": spec})
-        return rolled.namespace.kubectl("patch", workload.resource, f"--patch={text}")
-
-    pod: dict[str, object] = {}
-    if new.pause_s != old.pause_s and rolled.has_min_ready:
-        yield patch({"minReadySeconds": round(new.pause_s - rolled.stop_delay)})
-    elif new.pause_s != old.pause_s:
-        probe: dict[str, object] = {"initialDelaySeconds": round(new.pause_s)}
-        if not workload.has_readiness_probe:
-            probe["tcpSocket"] = {"port": workload.gossip_port}
-        pod["containers"] = [{"name": workload.container, "readinessProbe": probe}]
-    if new.grace_s != old.grace_s:
-        pod["terminationGracePeriodSeconds"] = round(new.grace_s + rolled.stop_delay)
-    if pod:
-        yield patch({"template": {"spec": pod}})
-
-
 def _first_rollout(choice: RolloutChoice) -> tuple[Procedure, str]:
     """Return the procedure for the rollout that applies a new configuration, and a note on it."""
     old, new = choice.current.procedure, choice.recommended.procedure
     note = "The rollout that applies the new configuration still stops nodes that have the old one."
-    for trial in choice.alternatives:
-        if trial.procedure == replace(old, pause_s=trial.procedure.pause_s):
-            pause = max(trial.procedure.pause_s, new.pause_s)
+    for paced in (trial.procedure for trial in choice.alternatives):
+        if paced == replace(old, ready=paced.ready) != old:
+            note += " So it must wait for each server."
+            return replace(new, ready=max(paced.ready, new.ready, key=READINESS.index)), note
+        if paced == replace(old, pause_s=paced.pause_s):
+            pause = max(paced.pause_s, new.pause_s)
             note += f" It needs a pause of {pause:g} s, and later ones {new.pause_s:g} s."
             return replace(new, pause_s=pause), note
-    return new, f"{note} No pause makes it safe, so plan for an outage."
-
-
-def _workload_notes(rolled: RolledWorkload, old: Procedure, new: Procedure) -> Iterator[str]:
-    if not rolled.has_min_ready and new.pause_s != old.pause_s:
-        yield (
-            "This Kubernetes ignores `minReadySeconds` here, so the pause is a delay of the"
-            " readiness probe. That patch starts a rollout, which already has the pause."
-        )
-    if new.grace_s != old.grace_s:
-        yield "Changing the grace period starts a rollout, whose pods still have the old one."
-    yield "If Helm or an operator manages the workload, make the change there too."
+    return new, f"{note} No procedure was found that makes it safe, so plan for an outage."
 
 
 def trial_rows(product: Product, advice: RolloutAdvice) -> list[list[str]]:
@@ -164,6 +174,8 @@ def trial_rows(product: Product, advice: RolloutAdvice) -> list[list[str]]:
         remarks = [
             f"{key} = {text}" for key, text in setting_texts(product, procedure.settings).items()
         ]
+        if procedure.ready != advice.current.procedure.ready:
+            remarks.insert(0, f"ready: {procedure.ready}")
         remarks += ["current"] if trial is advice.current else []
         remarks += ["recommended"] if trial is advice.recommended and advice.is_safe else []
         rows.append(
@@ -183,7 +195,10 @@ def rollout_page(product: Product, advice: RolloutAdvice) -> str:
     """Return the advice as a self-contained HTML report."""
     title = f"A rollout of {product.title}"
     headings, *rows = trial_rows(product, advice)
-    changes = "".join(f"{command}\n" for command in advice.commands) + advice.configuration
+    commands = (*advice.commands, *advice.rollout_commands)
+    changes = "".join(f"{command}\n" for command in commands)
+    changes += advice.values_text
+    changes += "" if advice.is_configuration_in_values else advice.configuration
     return document(
         title,
         sweep_style(),

@@ -1,4 +1,4 @@
-"""Finds the procedure that makes a rollout safe: the pause, a graceful leave, and then settings.
+"""Finds the procedure that makes a rollout safe: what it waits for, a leave, and then settings.
 
 A rollout is safe if every run passes its checks and keeps its quorum or, without Raft, has no flap.
 The outage does not fall steadily with the pause, so every pause is tried in turn.
@@ -10,6 +10,7 @@ import statistics
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from time import monotonic  # noqa: TID251 - only for the time limit
+from typing import Literal, get_args
 
 import msgspec
 from msgspec.structs import replace
@@ -19,11 +20,13 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.steps.loops import all_steps, map_steps
-from swimnomad.scenario.steps.rollout import RolloutStep
+from swimnomad.scenario.steps.rollout import Readiness, RolloutStep
 from swimnomad.tools.batch.many import Job, run_jobs
 from swimnomad.tools.engines import Engine
 
 PAUSES = (10.0, 20.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 240.0, 300.0)
+READINESS: tuple[Readiness, ...] = get_args(Readiness)
+"""The conditions for which a rollout can wait, the weakest first."""
 RUNS, BATCH = 20, 4
 """The number of runs that show a procedure to be safe, and after how many it may be rejected."""
 GRACE = 30.0
@@ -47,6 +50,25 @@ class Procedure(Value, frozen=True):
     grace_s: float
     settings: dict[str, object] = msgspec.field(default_factory=dict)
     """The settings that are changed beforehand."""
+    ready: Readiness = "running"
+    """What a restarted node must reach before the next one stops."""
+
+
+PauseMeans = Literal["pause", "readiness", "none"]
+
+
+class Levers(Value, frozen=True, kw_only=True):
+    """What a search may change. The defaults suit a rollout that the user's own script makes."""
+
+    pause: PauseMeans = "pause"
+    """What makes a pause: the step's `pause`, a delay of readiness, or nothing."""
+    gates: tuple[Readiness, ...] = ("voter",)
+    """The conditions for which a rollout with Raft can be made to wait, the weakest first."""
+    prefers_gate: bool = False
+    """Whether such a condition is a smaller change than a pause."""
+    can_change_grace: bool = True
+    with_leave: dict[str, object] = msgspec.field(default_factory=dict)
+    """The settings that are changed together with a graceful leave."""
 
 
 class Trial(Value, frozen=True):
@@ -85,14 +107,15 @@ def rollout_of(scenario: Scenario) -> RolloutStep | None:
     return next((args for args in steps if isinstance(args, RolloutStep)), None)
 
 
-def with_procedure(scenario: Scenario, procedure: Procedure, *, delays_readiness: bool) -> Scenario:
-    """Return the scenario with a procedure. With `delays_readiness`, that makes the pause."""
+def with_procedure(scenario: Scenario, procedure: Procedure, levers: Levers) -> Scenario:
+    """Return the scenario with a procedure."""
 
     def change(args: StepKind) -> StepKind:
         if not isinstance(args, RolloutStep):
             return args
-        args = replace(args, how="leave" if procedure.leaves else "kill", grace=procedure.grace_s)
-        if delays_readiness:
+        how = "leave" if procedure.leaves else "kill"
+        args = replace(args, how=how, grace=procedure.grace_s, ready=procedure.ready)
+        if levers.pause == "readiness":
             return replace(args, ready_after=procedure.pause_s)
         if procedure.pause_s == args.pause:
             return args
@@ -116,7 +139,7 @@ class RolloutSearch:
         engine: Executes the runs.
         seed: The first random seed.
         time_limit: Seconds of wall-clock time.
-        delays_readiness: See `with_procedure`.
+        levers: What it may change.
         on_progress: Called with each procedure before it is tried.
     """
 
@@ -127,16 +150,16 @@ class RolloutSearch:
         *,
         seed: int,
         time_limit: float,
-        delays_readiness: bool,
+        levers: Levers,
         on_progress: Callable[[Procedure], None] = lambda _: None,
     ) -> None:
         rollout = rollout_of(scenario)
         assert rollout is not None
         self._scenario, self._engine, self._seed = scenario, engine, seed
         self._deadline = monotonic() + time_limit
-        self._delays_readiness, self._on_progress = delays_readiness, on_progress
-        pause = rollout.ready_after if delays_readiness else rollout.pause
-        self._current = Procedure(pause, rollout.how == "leave", rollout.grace)
+        self._levers, self._on_progress = levers, on_progress
+        pause = rollout.ready_after if levers.pause == "readiness" else rollout.pause
+        self._current = Procedure(pause, rollout.how == "leave", rollout.grace, ready=rollout.ready)
         self._trials: list[Trial] = []
         self._safe: list[Trial] = []
         """The best safe trial of each kind of change, the smallest change first."""
@@ -162,17 +185,42 @@ class RolloutSearch:
 
     def _search(self) -> None:
         current = self._try(self._current, is_thorough=True)
-        self._safe += [current] if current.is_safe else self._shortest_safe(self._current)
-        shutdown = self._scenario.cluster.definition.shutdown
-        has_time = self._current.grace_s >= max(shutdown.announced_after, shutdown.leave_time)
-        leaving = replace(
-            self._current, leaves=True, grace_s=self._current.grace_s if has_time else GRACE
-        )
+        self._safe += [current] if current.is_safe else self._paced(self._current)
+        leaving = self._with_leave()
         if leaving != self._current:
-            self._safe += self._shortest_safe(leaving)
+            self._safe += self._paced(leaving)
         for settings in _SETTINGS:
             if not self._safe and self._can_change(settings):
-                self._safe += self._shortest_safe(replace(leaving, settings=settings))
+                self._safe += self._paced(
+                    replace(leaving, settings={**leaving.settings, **settings})
+                )
+
+    def _with_leave(self) -> Procedure:
+        """Return the current procedure with a graceful leave, if there can be time for it."""
+        current, shutdown = self._current, self._scenario.cluster.definition.shutdown
+        has_time = current.grace_s >= max(shutdown.announced_after, shutdown.leave_time)
+        if not (has_time or self._levers.can_change_grace):
+            return current
+        paired = self._levers.with_leave
+        settings = paired if not current.leaves and self._can_change(paired) else {}
+        grace = current.grace_s if has_time else GRACE
+        return replace(current, leaves=True, grace_s=grace, settings=settings)
+
+    def _paced(self, procedure: Procedure) -> list[Trial]:
+        """Return the safe ways to pace a procedure, the smallest change first."""
+        gated = self._weakest_safe_gate(procedure)
+        paused = self._shortest_safe(procedure)
+        is_enough = bool(paused) and paused[0].procedure == procedure
+        return gated + paused if self._levers.prefers_gate and not is_enough else paused + gated
+
+    def _weakest_safe_gate(self, procedure: Procedure) -> list[Trial]:
+        """Return the first safe trial that waits for more than the procedure does, if any."""
+        if not self._scenario.cluster.raft:
+            return []
+        stronger = READINESS[READINESS.index(procedure.ready) + 1 :]
+        gates = (ready for ready in self._levers.gates if ready in stronger)
+        trials = (self._try(replace(procedure, ready=ready)) for ready in gates)
+        return next(([trial] for trial in trials if trial.is_safe), [])
 
     def _shortest_safe(self, procedure: Procedure) -> list[Trial]:
         """Return the shortest safe pause whose successor is safe too, since real timings vary.
@@ -180,7 +228,8 @@ class RolloutSearch:
         The successor follows it if its outage is much shorter.
         """
         previous = None
-        for pause in (procedure.pause_s, *(one for one in PAUSES if one > procedure.pause_s)):
+        longer = [one for one in PAUSES if one > procedure.pause_s and self._levers.pause != "none"]
+        for pause in (procedure.pause_s, *longer):
             trial = self._try(replace(procedure, pause_s=pause))
             if previous and trial.is_safe:
                 return [previous, trial] if _is_better(trial, previous) else [previous]
@@ -214,9 +263,7 @@ class RolloutSearch:
             if trial.procedure == procedure:
                 return trial
         self._on_progress(procedure)
-        scenario = with_procedure(
-            self._scenario, procedure, delays_readiness=self._delays_readiness
-        )
+        scenario = with_procedure(self._scenario, procedure, self._levers)
         results: list[Result] = []
         while len(results) < RUNS and (is_thorough or all(map(_is_safe, results))):
             if monotonic() > self._deadline:

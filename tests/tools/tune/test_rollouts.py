@@ -5,15 +5,24 @@ import shlex
 from functools import cache
 
 import pytest
+import yaml
 from msgspec.structs import replace
 
-from swimnomad.clusters.state.namespace import NamespaceFacts, WorkloadFacts
+from swimnomad.clusters.state.namespace import (
+    HelmRelease,
+    JoinService,
+    NamespaceFacts,
+    PodFacts,
+    UpdatePolicy,
+    WorkloadFacts,
+)
 from swimnomad.errors import OperationError
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.batch.many import Answer
 from swimnomad.tools.tune.rollout_advice import advise
+from swimnomad.tools.tune.rollout_changes import WorkloadChanges
 from swimnomad.tools.tune.rollout_search import RolloutSearch, rollout_of
 from tests.cli.cli_support import CommandLine
 
@@ -21,6 +30,8 @@ CLUSTER = "cluster: {nodes: 3, servers: 3, product: consul}\n"
 ELECTION_MAX = 15
 NAMESPACE = NamespaceFacts(context="test", name="demo", time=1.0, pods=(), workloads=())
 WORKLOAD = WorkloadFacts(resource="statefulset/consul", container="agent", gossip_port=8301)
+SERVERS = replace(WORKLOAD, is_server=True, updates=UpdatePolicy(is_parallel=True))
+LOCAL_URL = "http://127.0.0.1:8500"
 
 
 @cache
@@ -46,11 +57,24 @@ class OutageEngine:
             yield number, Answer(result, ())
 
 
-def tune(formula, rollout="pause: 10s", *, has_min_ready=True, stop_delay=0.0, time_limit=1e6):
+def tune(formula, rollout="pause: 10s", *, workload=WORKLOAD, time_limit=1e6, **facts):
     scenario = load_text(f"{CLUSTER}steps: [rollout: {{{rollout}}}]")
-    options = {"seed": 1, "time_limit": time_limit, "delays_readiness": not has_min_ready}
+    pods = tuple(PodFacts(name=f"consul-{n}", workload=workload.resource) for n in range(3))
+    facts = {"has_min_ready": True, "stop_delay": 0.0, "local_url": LOCAL_URL, **facts}
+    rolled = RolledWorkload(replace(NAMESPACE, pods=pods), workload, **facts)
+    changes = WorkloadChanges(rolled, scenario.cluster.definition)
+    options = {"seed": 1, "time_limit": time_limit, "levers": changes.levers(scenario.cluster)}
     choice = RolloutSearch(scenario, OutageEngine(formula), **options).run()
-    return advise(scenario, choice, RolledWorkload(NAMESPACE, WORKLOAD, has_min_ready, stop_delay))
+    return advise(scenario, choice, changes)
+
+
+def from_chart(chart, image="hashicorp/consul"):
+    release = HelmRelease(name="c", namespace="demo", chart=chart, image=image, component="server")
+    return replace(SERVERS, release=release)
+
+
+def safe_if(condition):
+    return lambda step, _: 10 if condition(step) else 60
 
 
 def patched_spec(advice):
@@ -101,6 +125,61 @@ def test_gossip_setting_is_changed_only_if_no_procedure_is_safe():
 
     assert tune(formula(240)).configuration == ""
     assert "suspicion_mult = 2" in tune(formula(1000)).configuration
+
+
+@pytest.mark.parametrize(("needed", "ending"), [("leader", LOCAL_URL), ("voter", "# is a voter")])
+def test_weakest_safe_probe_is_preferred_to_a_pause(needed, ending):
+    formula = safe_if(lambda step: step.ready in (needed, "voter") or step.pause >= 60)
+    advice = tune(formula, workload=SERVERS, is_named_after_pod=True)
+    (container,) = patched_spec(advice)["template"]["spec"]["containers"]
+    probe = container["readinessProbe"]
+    assert (probe["exec"]["command"][-1].endswith(ending), probe["httpGet"]) == (True, None)
+    assert "Alternatively, with a pause of 60 s" in " ".join(advice.conclusion)
+
+
+@pytest.mark.parametrize(
+    "workload",
+    [
+        replace(SERVERS, updates=UpdatePolicy()),
+        replace(SERVERS, join_services=(JoinService(name="s", exists=True, hides_unready=True),)),
+        from_chart("consul-helm"),
+        from_chart("our-own"),
+    ],
+    ids=["ordered", "hidden-until-ready", "official-chart", "unknown-chart"],
+)
+def test_probe_is_not_advised_if_it_blocks_a_start_or_would_be_undone(workload):
+    advice = tune(
+        safe_if(lambda step: step.ready != "running" or step.pause >= 60), workload=workload
+    )
+    assert patched_spec(advice) == {"minReadySeconds": 60}
+
+
+def test_chart_with_a_fixed_probe_is_rolled_out_by_hand_on_old_kubernetes():
+    formula = safe_if(lambda step: step.ready == "voter" or step.ready_after >= 60)
+    advice = tune(formula, "ready: leader", workload=from_chart("consul-helm"), has_min_ready=False)
+    assert patched_spec(advice)["updateStrategy"]["type"] == "OnDelete"
+    gates = [shlex.split(line)[6] for line in advice.rollout_commands if "--safe-to-stop" in line]
+    assert gates == ["consul-2", "consul-1", "consul-0"]
+
+
+@pytest.mark.parametrize("has_extra_config", [False, True])
+def test_leave_is_a_value_of_the_official_chart_and_comes_with_min_quorum(has_extra_config):
+    formula = safe_if(lambda step: step.how == "leave")
+    advice = tune(formula, workload=from_chart("consul-helm"), has_extra_config=has_extra_config)
+    text = advice.values["server.extraConfig"]
+    assert json.loads(text) == {"autopilot": {"min_quorum": 2}, "leave_on_terminate": True}
+    assert yaml.safe_load(advice.values_text) == {"server": {"extraConfig": text}}
+    # The flag would replace the user's own settings.
+    flags = [shlex.split(command)[-2:] for command in advice.commands]
+    assert flags == ([] if has_extra_config else [["--set-literal", f"server.extraConfig={text}"]])
+
+
+def test_probe_is_a_value_of_bitnamis_chart():
+    workload = from_chart("consul", "bitnami/consul")
+    advice = tune(safe_if(lambda step: step.ready == "leader"), workload=workload)
+    assert "list-peers" in advice.values["customReadinessProbe"]["exec"]["command"]
+    (command,) = advice.commands
+    assert "--set-json 'customReadinessProbe=" in command
 
 
 def test_safe_rollout_is_kept():

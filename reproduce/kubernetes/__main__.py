@@ -14,6 +14,7 @@ from pathlib import Path
 
 from reproduce.kubernetes.cluster import DIRECTORY_VARIABLE, ROOT, Workload, import_images
 from reproduce.kubernetes.faults import FAULTS, try_fault
+from reproduce.kubernetes.helm_trials import TRIALS, try_release
 from reproduce.kubernetes.rollouts import (
     ROLLOUTS,
     Outcome,
@@ -105,15 +106,27 @@ def repair_faults(names: Sequence[str], save: Path | None, *, is_verbose: bool) 
     return not any(attempt.problem for attempt in attempts.values())
 
 
+def try_releases(names: Sequence[str], *, is_verbose: bool) -> bool:
+    """Print the outcome of each trial with Helm, and return whether all have worked."""
+    with ThreadPoolExecutor(len(names)) as pool:
+        results = dict(zip(names, pool.map(try_release, names), strict=True))
+    for name, result in results.items():
+        checks = f", with a quorum in all {result['samples']} checks" if result["samples"] else ""
+        print(f"{name}: {result['problem'] or f'passed{checks}'}")
+        for command in result["executed"] if is_verbose else ():
+            print(f"  {command}")
+    return not any(result["problem"] for result in results.values())
+
+
 def main() -> int:
-    known = {"rollouts": [TUNED, *ROLLOUTS], "repairs": list(FAULTS)}
+    known = {"rollouts": [TUNED, *ROLLOUTS], "repairs": list(FAULTS), "helm": list(TRIALS)}
     epilog = "; ".join(f"{what}: {' '.join(names)}" for what, names in known.items())
     parser = argparse.ArgumentParser(description=__doc__, epilog=epilog)
     parser.add_argument("what", choices=known)
     parser.add_argument("names", nargs="*", metavar="NAME")
     parser.add_argument("--runs", type=int, default=3, help="real runs of each rollout")
     parser.add_argument("--save", type=Path, metavar="DIR", help="write each saved state to DIR")
-    parser.add_argument("--verbose", action="store_true", help="print each diagnosis")
+    parser.add_argument("--verbose", action="store_true", help="print each diagnosis or command")
     arguments = parser.parse_intermixed_args()
     names = arguments.names or known[arguments.what]
     if unknown := set(names) - set(known[arguments.what]):
@@ -122,6 +135,8 @@ def main() -> int:
         script = str(ROOT / "scripts" / "with_kubernetes.sh")
         os.execv(script, [script, *sys.orig_argv])
     import_images("consul", "nomad", "dskit")
+    if arguments.what == "helm":
+        return 0 if try_releases(names, is_verbose=arguments.verbose) else 1
     if arguments.what == "rollouts":
         return 0 if compare_rollouts(names, arguments.runs) else 1
     return 0 if repair_faults(names, arguments.save, is_verbose=arguments.verbose) else 1

@@ -14,7 +14,7 @@ import subprocess
 import sys
 import tarfile
 import time  # noqa: TID251 - real programs
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Literal, Self
@@ -29,6 +29,7 @@ ROOT = Path(__file__).resolve().parents[2]
 DIRECTORY_VARIABLE = "SWIMNOMAD_KUBERNETES"
 WAIT_TIME, POLL_INTERVAL = 300.0, 2.0
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+_SHELL_TOOLS = ("sh", "cp", "rm", "dd", "seq", "sleep", "grep", "curl")
 Manifest = dict[str, Any]
 
 
@@ -58,21 +59,32 @@ def import_images(*products: str) -> None:
     _import_program("pause", "sleep", "infinity")
     for product in products:
         _import_program(product, PROGRAMS[product])
+    if "consul" in products:
+        _import_program("consul-with-shell", "consul", tools=_SHELL_TOOLS)
 
 
-def _import_program(name: str, program: str, *arguments: str) -> None:
-    archive, path = _directory() / f"{name}.tar", shutil.which(program)
-    if archive.exists():
-        return
-    assert path is not None, f"{program} is not on PATH"
-    linked = subprocess.run(["ldd", path], capture_output=True, text=True, check=False).stdout
+def _layer_with(*programs: str) -> bytes:
+    """Return a file system with some programs and their libraries."""
+    paths: dict[str, str] = {}
+    for program in programs:
+        path = shutil.which(program)
+        assert path is not None, f"{program} is not on PATH"
+        linked = subprocess.run(["ldd", path], capture_output=True, text=True, check=False).stdout
+        paths[f"bin/{program}"] = path
+        paths |= {os.path.normpath(one).lstrip("/"): one for one in re.findall(r"/\S+", linked)}
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w", dereference=True) as files:
-        files.add(path, f"bin/{program}")
         files.add("/tmp", "tmp", recursive=False)
-        for library in re.findall(r"/\S+", linked):
-            files.add(library, os.path.normpath(library).lstrip("/"))
-    digest = hashlib.sha256(layer.getvalue()).hexdigest()
+        for name, path in paths.items():
+            files.add(path, name)
+    return layer.getvalue()
+
+
+def _import_program(name: str, program: str, *arguments: str, tools: Sequence[str] = ()) -> None:
+    if (archive := _directory() / f"{name}.tar").exists():
+        return
+    layer = _layer_with(program, *tools)
+    digest = hashlib.sha256(layer).hexdigest()
     config = {
         "os": "linux",
         "architecture": _ARCHITECTURES[platform.machine()],
@@ -83,7 +95,7 @@ def _import_program(name: str, program: str, *arguments: str) -> None:
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{digest}"]},
     }
     index = [{"Config": "config.json", "Layers": ["layer.tar"], "RepoTags": [f"test/{name}:1"]}]
-    contents = {"config.json": json.dumps(config).encode(), "layer.tar": layer.getvalue()}
+    contents = {"config.json": json.dumps(config).encode(), "layer.tar": layer}
     with tarfile.open(archive, "w") as image:
         for member, data in {"manifest.json": json.dumps(index).encode(), **contents}.items():
             header = tarfile.TarInfo(member)
@@ -114,6 +126,8 @@ class Namespace:
     def __init__(self, prefix: str) -> None:
         self.name = f"{prefix}-{secrets.token_hex(2)}"
         self.target = f"k8s:{self.name}"
+        self.variables = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+        """The environment of the commands that are executed."""
         self._kubeconfig = _directory() / f"{self.name}.kubeconfig"
         config = yaml.safe_load((_directory() / "kubeconfig").read_text())
         self._api = httpx.Client(
@@ -179,16 +193,39 @@ class Namespace:
 
     def execute(self, command: str) -> None:
         """Run a command line that swimnomad has printed, as the administrator."""
-        _run(_on_workstation(_directory() / "kubeconfig", "sh", "-c", command))
+        variables = (f"{name}={value}" for name, value in self.variables.items())
+        _run(_on_workstation(_directory() / "kubeconfig", *variables, "sh", "-c", command))
+
+    def add_volume(self, suffix: str, storage_class: str = "") -> None:
+        """Create a persistent volume, since there is no provisioner."""
+        name = f"{self.name}-{suffix}"
+        path = Path("/run/volumes", name)
+        path.mkdir(parents=True)
+        path.chmod(0o777)  # `fsGroup` does not apply to a hostPath volume.
+        spec = {
+            "capacity": {"storage": "1Gi"},
+            "accessModes": ["ReadWriteOnce"],
+            "storageClassName": storage_class,
+            "hostPath": {"path": str(path)},
+        }
+        self.apply(
+            {
+                "apiVersion": "v1",
+                "kind": "PersistentVolume",
+                "metadata": {"name": name},
+                "spec": spec,
+            }
+        )
 
 
 class Workload(Namespace):
     """The objects of a file in `manifests`. Change them, and then call `start`."""
 
-    def __init__(self, product: str) -> None:
+    def __init__(self, product: str, statefulset: str = "") -> None:
         super().__init__(product)
         text = (Path(__file__).with_name("manifests") / f"{product}.yaml").read_text()
-        self.product, self.resource = product, f"statefulset/{product}"
+        self.product, self.statefulset = product, statefulset or product
+        self.resource = f"statefulset/{self.statefulset}"
         self.objects: Mapping[str, Manifest] = {o["kind"]: o for o in yaml.safe_load_all(text)}
         self.spec: Manifest = self.objects["StatefulSet"]["spec"]
         self.pod: Manifest = self.spec["template"]["spec"]
@@ -216,7 +253,7 @@ class Workload(Namespace):
 
     def is_rolled_out(self, state: Literal["ready", "available"] = "available") -> bool:
         """Return whether all pods are of the current revision, and in this state."""
-        workload = self.get(f"statefulsets/{self.product}")
+        workload = self.get(f"statefulsets/{self.statefulset}")
         status, wanted = workload["status"], workload["spec"]["replicas"]
         is_current = status["observedGeneration"] == workload["metadata"]["generation"]
         counts = (status[key] for key in ("replicas", "updatedReplicas", f"{state}Replicas"))
@@ -241,7 +278,7 @@ class Workload(Namespace):
     def is_healthy(self) -> bool:
         """Return whether, by the product's own answers, the pods are the members of one cluster."""
         addresses = sorted(self.addresses().values())
-        count = self.get(f"statefulsets/{self.product}")["spec"]["replicas"]
+        count = self.get(f"statefulsets/{self.statefulset}")["spec"]["replicas"]
         return len(addresses) == count and all(self._peers(one) == addresses for one in addresses)
 
     def _peers(self, address: str) -> list[str]:

@@ -14,7 +14,7 @@ from swimnomad.clusters.state.saved import FILE_NAME
 from swimnomad.tools.diagnose.state.kubernetes.commands import REDIRECT_ADVICE
 
 Setup = Callable[[Workload], None]
-_KEY = "before"
+KEY = "before"
 
 
 class Fault(NamedTuple):
@@ -40,18 +40,29 @@ def fault(product: str, cause: str, condition: str = "") -> Callable[[Setup], Se
     return register
 
 
-def _start_with_data(workload: Workload) -> None:
+def start_with_data(workload: Workload) -> None:
     workload.start()
-    wait_until(lambda: workload.write(workload.addresses()["consul-0"], _KEY))
-    workload.keys.append(_KEY)
+    wait_until(lambda: workload.write(workload.addresses()[f"{workload.statefulset}-0"], KEY))
+    workload.keys.append(KEY)
 
 
-def _status(workload: Workload, pod: str) -> Any:  # noqa: ANN401 - JSON
+def container_status(workload: Workload, pod: str) -> Any:  # noqa: ANN401 - JSON
     return workload.get(f"pods/{pod}")["status"]["containerStatuses"][0]
 
 
-def _wait_exited(workload: Workload, pod: str, *reasons: str) -> None:
-    wait_until(lambda: _status(workload, pod)["lastState"]["terminated"]["reason"] in reasons)
+def wait_exited(workload: Workload, pod: str, *reasons: str) -> None:
+    wait_until(
+        lambda: container_status(workload, pod)["lastState"]["terminated"]["reason"] in reasons
+    )
+
+
+def wait_alone(workload: Workload, address: str) -> None:
+    """Wait until a Consul server has no leader, and lists only itself as alive."""
+
+    def count_alive() -> int:
+        return sum(member["Status"] == 1 for member in workload.call(address, "/v1/agent/members"))
+
+    wait_until(lambda: count_alive() == 1 and not workload.call(address, "/v1/status/leader"))
 
 
 @fault("dskit", "oom-killed", "too low")
@@ -62,29 +73,24 @@ def memory_limit(workload: Workload) -> None:
     workload.container["resources"] = {"limits": {"memory": limit}}
     workload.create()
     for number in range(3):
-        _wait_exited(workload, f"{workload.product}-{number}", "OOMKilled")
+        wait_exited(workload, f"{workload.product}-{number}", "OOMKilled")
 
 
 @fault("consul", "no-quorum", "have their data")
 def scaled_down(workload: Workload) -> None:
     """Two of three servers are removed at once."""
-    _start_with_data(workload)
+    start_with_data(workload)
     workload.kubectl("scale", workload.resource, "--replicas=1")
-    address = workload.addresses()["consul-0"]
-
-    def count_alive() -> int:
-        return sum(member["Status"] == 1 for member in workload.call(address, "/v1/agent/members"))
-
-    wait_until(lambda: count_alive() == 1 and not workload.call(address, "/v1/status/leader"))
+    wait_alone(workload, workload.addresses()["consul-0"])
 
 
 @fault("consul", "crash-loop", "undone")
 def bad_flag(workload: Workload) -> None:
     """A rollout adds a flag that does not exist, and stops at the first pod."""
-    _start_with_data(workload)
+    start_with_data(workload)
     workload.container["args"].append("-no-such-flag")
     workload.create()
-    _wait_exited(workload, "consul-2", "Error")
+    wait_exited(workload, "consul-2", "Error")
 
 
 @fault("dskit", "pod-pending", "undone")
@@ -93,7 +99,9 @@ def missing_image(workload: Workload) -> None:
     workload.start()
     workload.container["image"] = "test/dskit:2"
     workload.create()
-    wait_until(lambda: "Image" in _status(workload, "dskit-2")["state"]["waiting"]["reason"])
+    wait_until(
+        lambda: "Image" in container_status(workload, "dskit-2")["state"]["waiting"]["reason"]
+    )
 
 
 @fault("consul", "join-service")
@@ -133,7 +141,7 @@ def _wait_listening(workload: Workload, path: str) -> None:
 def killed_while_scaling_down(workload: Workload) -> None:
     """An instance hangs, so it is killed before it has left the ring."""
     workload.start()
-    container = _status(workload, "dskit-2")["containerID"].rpartition("/")[2]
+    container = container_status(workload, "dskit-2")["containerID"].rpartition("/")[2]
     stop = ["ctr", "--namespace=k8s.io", "tasks", "kill", "--signal=SIGSTOP", container]
     subprocess.run(stop, check=True)
     workload.kubectl("scale", workload.resource, "--replicas=2")

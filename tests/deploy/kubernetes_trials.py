@@ -23,9 +23,11 @@ from reproduce.kubernetes.cluster import (
     wait_until,
 )
 from reproduce.kubernetes.faults import try_fault
+from reproduce.kubernetes.helm_trials import try_release
 from reproduce.kubernetes.rollouts import apply_commands, predict, tune
 
 REPAIRS = ("consul-scaled-down", "consul-wrong-selector", "dskit-missing-image")
+RELEASES = ("one-server-out-of-memory", "bad-value", "two-volumes-lost")
 SEEDS = "1..5"
 _IMAGE = "docker.io/library/swimnomad:latest"
 _SERVERS = "statefulset/swimnomad-server"
@@ -55,7 +57,7 @@ def try_deployment(image: Path) -> dict[str, Any]:
     import_archive(image)
     with Namespace("deploy") as namespace, TemporaryDirectory() as directory:
         for number in range(3):
-            namespace.apply(_volume(f"{namespace.name}-{number}"))
+            namespace.add_volume(str(number))
         for path in (ROOT / "deploy" / "kubernetes").glob("*.yaml"):
             manifests = list(yaml.safe_load_all(path.read_text()))
             container = manifests[-1]["spec"]["template"]["spec"]["containers"][0]
@@ -70,19 +72,6 @@ def try_deployment(image: Path) -> dict[str, Any]:
             "lives": _record_rollout(namespace, record),
             "report_status": namespace.swimnomad("report", str(record)).returncode,
         }
-
-
-def _volume(name: str) -> dict[str, Any]:
-    path = Path("/run/volumes", name)
-    path.mkdir(parents=True)
-    path.chmod(0o777)  # `fsGroup` does not apply to a hostPath volume.
-    spec = {
-        "capacity": {"storage": "1Gi"},
-        "accessModes": ["ReadWriteOnce"],
-        "hostPath": {"path": str(path)},
-    }
-    metadata = {"name": name}
-    return {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
 
 
 def _record_rollout(namespace: Namespace, record: Path) -> dict[str, list[str]]:
@@ -120,6 +109,7 @@ def try_repair(name: str) -> dict[str, Any]:
 def main(directory: Path) -> None:
     """Write `NAME.json` for each trial. One that fails prints its traceback instead."""
     trials = {"consul": try_consul} | {name: partial(try_repair, name) for name in REPAIRS}
+    trials |= {name: partial(try_release, name) for name in RELEASES}
     if (image := directory / "image.tar").exists():
         trials["deployment"] = partial(try_deployment, image)
 

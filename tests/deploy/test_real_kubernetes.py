@@ -9,15 +9,15 @@ import sys
 import pytest
 
 from reproduce.kubernetes.cluster import ROOT
-from tests.deploy.kubernetes_trials import REPAIRS
+from tests.deploy.kubernetes_trials import RELEASES, REPAIRS
 from tests.needs import why_missing
 
 pytestmark = [
     pytest.mark.live,
     pytest.mark.kubernetes,
-    pytest.mark.needs("consul", "dskit-node", "ip", "openssl"),
+    pytest.mark.needs("consul", "dskit-node", "ip", "openssl", "curl"),
 ]
-PROGRAMS = ("kubelet", "kube-apiserver", "kubectl", "etcd", "coredns", "containerd")
+PROGRAMS = ("kubelet", "kube-apiserver", "kubectl", "etcd", "coredns", "containerd", "helm")
 CANNOT_START = 77
 
 
@@ -67,7 +67,7 @@ def test_faults_are_refused_and_no_pod_is_replaced(result_of):
 def test_patch_from_tune_halves_the_predicted_outage(result_of):
     result = result_of("consul")
     (command,) = result["commands"]
-    assert "minReadySeconds" in command
+    assert "list-peers" in command
     assert 40 < result["outage"] < 100
     assert result["tuned_outage"] < result["outage"] / 2
 
@@ -76,6 +76,13 @@ def test_patch_from_tune_halves_the_predicted_outage(result_of):
 def test_printed_commands_repair_the_cluster(result_of, name):
     result = result_of(name)
     assert result["problem"] == "", result["text"]
+    assert result["executed"]
+
+
+@pytest.mark.parametrize("name", RELEASES)
+def test_printed_commands_repair_a_helm_release(result_of, name):
+    result = result_of(name)
+    assert result["problem"] == ""
     assert result["executed"]
 
 

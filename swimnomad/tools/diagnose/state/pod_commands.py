@@ -77,15 +77,17 @@ class PodCommands:
         is_automatic = controllers.is_automatic(state.current(workload).policy)
         for group in groups:
             yield from self._delete(group, is_automatic=is_automatic)
-            state = state.with_repaired(group)
-            # A pod may be ready only once the others run: it needs a healthy ring, or a leader.
-            if state.broken & state.down:
+            earlier, state = sorted(state.starting), state.with_repaired(group)
+            if state.starting:
                 commands = command_lines.wait_for_pods(self._objects, group, _STARTED)
                 yield from _run(group[0], *commands)
-            elif is_automatic:
+                continue
+            if is_automatic:
                 yield from self._wait_for_rollout(workload)
             else:
                 yield from _run(group[0], *command_lines.wait_for_pods(self._objects, group))
+            if earlier:
+                yield from _run(earlier[0], command_lines.wait_for_state(self._objects, earlier))
 
     def _delete(self, pods: Sequence[str], *, is_automatic: bool) -> Steps:
         if not is_automatic:

@@ -25,6 +25,7 @@ class Rollout:
         down: The pods that do not run, for whatever reason.
         has_quorum: Whether the servers may have a quorum, or will once the broken pods run.
         may_resize: Whether the plan is to resize the broken pods, instead of replacing them.
+        starting: The repaired pods that need not be ready yet, since others are still broken.
         edited: The workloads whose templates have the change.
         held: The StatefulSets that the plan has switched to `OnDelete`.
         outdated: The pods that are older than their template.
@@ -38,6 +39,7 @@ class Rollout:
     down: Names
     has_quorum: bool
     may_resize: bool = False
+    starting: Names = frozenset()
     edited: Names = frozenset()
     held: Names = frozenset()
     outdated: Names = frozenset()
@@ -139,7 +141,10 @@ class Rollout:
     def with_repaired(self, names: Collection[str]) -> Rollout:
         """Return the state in which some pods have the change. Those that only needed it run."""
         repaired = self.broken.intersection(names)
-        return replace(self, broken=self.broken - repaired, down=self.down - repaired)
+        broken, down = self.broken - repaired, self.down - repaired
+        # A pod may be ready only once the others run: it needs a healthy ring, or a leader.
+        starting = self.starting | repaired if broken & down else frozenset()
+        return replace(self, broken=broken, down=down, starting=starting)
 
     # --- servers and ingesters --------------------------------------------------------------------
 

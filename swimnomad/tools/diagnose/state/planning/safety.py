@@ -69,10 +69,11 @@ def _are_needed(cluster: Cluster, action: Action, pods: frozenset[str]) -> bool:
     """Return whether the cluster cannot spare some running pods at once."""
     rollout = cluster.rollout
     assert rollout is not None
-    if pods & rollout.servers and (rollout.down & rollout.servers or not action.waits_for_quorum):
+    down = rollout.down | rollout.starting
+    if pods & rollout.servers and (down & rollout.servers or not action.waits_for_quorum):
         return True
     spare = max(_replicas(cluster) - _write_quorum(cluster), 1)
-    return bool(rollout.zones_of(pods)) and len(rollout.zones_of(pods | rollout.down)) > spare
+    return bool(rollout.zones_of(pods)) and len(rollout.zones_of(pods | down)) > spare
 
 
 def _replicas(cluster: Cluster) -> int:

@@ -189,8 +189,10 @@ class ReplaceBroken(Action):
             return
         rollout = _rollout(cluster)
         workload = rollout.current(_focus(cluster))
-        outdated = rollout.pods_in(workload, rollout.outdated)
-        pods = [pod for pod in outdated if pod in rollout.broken & rollout.down]
+        pods = rollout.pods_in(workload, rollout.outdated & rollout.broken & rollout.down)
+        # The controller may not have replaced any other pod yet.
+        own = rollout.objects.pods_of(workload)
+        outdated = [pod.name for pod in own if rollout.change.outdates(pod)]
         if pods and all(controllers.returns_updated(workload, pod, outdated) for pod in pods):
             yield cls((), tuple(pods))
 

@@ -80,7 +80,7 @@ def _print(scenario: Scenario, advice: RolloutAdvice) -> None:
     for command in advice.commands:
         echo_line(f"  {command}")
     if advice.rollout_commands:
-        click.echo("\nThen, and after each later upgrade:\n")
+        click.echo("\nThen replace the pods by hand:\n")
     for command in advice.rollout_commands:
         echo_line(f"  {command}")
     if advice.values:

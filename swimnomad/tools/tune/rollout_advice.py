@@ -42,7 +42,7 @@ class RolloutAdvice(Value, frozen=True):
     values: dict[str, object]
     """The Helm chart's values for the change, by their dotted keys."""
     rollout_commands: tuple[str, ...]
-    """The commands of each later rollout, if that must be done by hand."""
+    """The commands that then replace the pods, if that must be done by hand."""
 
     @property
     def is_configuration_in_values(self) -> bool:
@@ -64,7 +64,7 @@ def advise(
 ) -> RolloutAdvice:
     """Return the advice for the result of a search. `changes` is None outside Kubernetes."""
     product, old = scenario.cluster.definition, choice.current.procedure
-    new = choice.recommended.procedure
+    new = later = choice.recommended.procedure
     configuration = product.render(new.settings, scenario.cluster.profile) if new.settings else ""
     if new.leaves and not old.leaves and product.shutdown.setting:
         configuration += hcl_lines({product.shutdown.setting: True})
@@ -80,7 +80,7 @@ def advise(
             " `operator autopilot set-config`."
         )
     if changes is not None and new != old:
-        notes += changes.notes(old, new, configuration)
+        notes += changes.notes(old, new, later, configuration)
     elif new.ready != old.ready:
         notes.append("To wait for the votes, run `cluster status --safe-to-stop` before each stop.")
     return RolloutAdvice(
@@ -94,7 +94,7 @@ def advise(
         recommended=choice.recommended,
         candidates=choice.candidates,
         values=changes.values(old, new, configuration) if changes else {},
-        rollout_commands=tuple(changes.rollout_commands(old, new)) if changes else (),
+        rollout_commands=tuple(changes.rollout_commands(old, new, later)) if changes else (),
     )
 
 

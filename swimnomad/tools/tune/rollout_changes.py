@@ -105,12 +105,16 @@ class WorkloadChanges:
             flags = (word for key, value in values.items() for word in _set_flag(key, value))
             yield command_lines.helm_upgrade(objects, workload.release, *flags)
 
-    def rollout_commands(self, old: Procedure, new: Procedure) -> Iterator[str]:
-        """Yield the commands of a rollout by hand, if that is the procedure."""
+    def rollout_commands(self, old: Procedure, new: Procedure, later: Procedure) -> Iterator[str]:
+        """Yield the commands of a rollout by hand, if `new` is one. `later` follows it."""
+        if not self._goes_by_hand(old, new):
+            return
         objects, workload = self._objects, self._workload
-        for pod in reversed(objects.pods_of(workload)) if self._goes_by_hand(old, new) else ():
+        for pod in reversed(objects.pods_of(workload)):
             yield command_lines.delete_when_safe(objects, workload, pod.name)
             yield from command_lines.wait_for_pods(objects, [pod.name])
+        if not self._goes_by_hand(old, later) and workload.policy.strategy != "OnDelete":
+            yield command_lines.resume_rollout(objects, workload)
 
     def _goes_by_hand(self, old: Procedure, new: Procedure) -> bool:
         return self._is_by_hand and new.ready != old.ready
@@ -186,14 +190,17 @@ class WorkloadChanges:
 
     # --- notes ------------------------------------------------------------------------------------
 
-    def notes(self, old: Procedure, new: Procedure, configuration: str) -> Iterator[str]:
+    def notes(
+        self, old: Procedure, new: Procedure, later: Procedure, configuration: str
+    ) -> Iterator[str]:
         """Yield what the user must know about a change."""
-        if self._goes_by_hand(old, new):
+        if self._goes_by_hand(old, later):
             yield (
-                "Kubernetes cannot make this workload pause, so it is switched to `OnDelete`. Its"
-                " pods then change only if you delete them: do that after every upgrade."
-                f" {command_lines.STOP_ADVICE}"
+                "Kubernetes cannot make this workload pause, so it stays at `OnDelete`. Its pods"
+                " change only when you delete them: repeat those commands after every upgrade."
             )
+        if self._goes_by_hand(old, new):
+            yield command_lines.STOP_ADVICE
         elif new.ready != old.ready:
             yield (
                 "The probe starts a rollout, which already waits for it. With ACLs or TLS, the"

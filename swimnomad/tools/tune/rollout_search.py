@@ -208,10 +208,9 @@ class RolloutSearch:
 
     def _paced(self, procedure: Procedure) -> list[Trial]:
         """Return the safe ways to pace a procedure, the smallest change first."""
-        gated = self._weakest_safe_gate(procedure)
+        gated = [] if self._try(procedure).is_safe else self._weakest_safe_gate(procedure)
         paused = self._shortest_safe(procedure)
-        is_enough = bool(paused) and paused[0].procedure == procedure
-        return gated + paused if self._levers.prefers_gate and not is_enough else paused + gated
+        return gated + paused if self._levers.prefers_gate else paused + gated
 
     def _weakest_safe_gate(self, procedure: Procedure) -> list[Trial]:
         """Return the first safe trial that waits for more than the procedure does, if any."""

@@ -160,6 +160,19 @@ def test_chart_with_a_fixed_probe_is_rolled_out_by_hand_on_old_kubernetes():
     assert patched_spec(advice)["updateStrategy"]["type"] == "OnDelete"
     gates = [shlex.split(line)[6] for line in advice.rollout_commands if "--safe-to-stop" in line]
     assert gates == ["consul-2", "consul-1", "consul-0"]
+    assert "RollingUpdate" not in advice.rollout_commands[-1]
+
+
+def test_only_the_rollout_that_enables_the_leave_is_done_by_hand():
+    def formula(step, _):
+        if step.how == "leave":
+            return 1
+        return 10 if step.ready == "voter" else 60
+
+    advice = tune(formula, workload=from_chart("consul-helm"), has_min_ready=False)
+    hold, upgrade = advice.commands
+    assert ("OnDelete" in hold, "leave_on_terminate" in upgrade) == (True, True)
+    assert "RollingUpdate" in advice.rollout_commands[-1]
 
 
 @pytest.mark.parametrize("has_extra_config", [False, True])

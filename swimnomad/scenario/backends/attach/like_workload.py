@@ -112,7 +112,8 @@ def _with_zones(
     if len(steps) == 1:
         return steps[0]
     notes.append(
-        "One `helm upgrade` changes all zones, and no operator makes them wait for each other."
+        "One `helm upgrade` changes all zones, and no operator makes them wait for each other. With"
+        " several zones of ingesters down, writes fail."
     )
     in_turn = chain.from_iterable(zip_longest(*(step.target for step in steps)))
     batch = sum(step.batch for step in steps)

@@ -28,7 +28,7 @@ from reproduce.kubernetes.rollouts import (
 
 PARALLEL = 10
 """The number of clusters that run at once. Twice as many saturate two cores."""
-TUNED = "consul-tuned"
+TUNED = ("consul-tuned", "consul-five-tuned")
 _HEADINGS = (
     *("Rollout", "Predicted outage", "Real outages", "Agrees"),
     *("Predicted to recover", "Recovered"),
@@ -47,7 +47,7 @@ def _started(name: str) -> Iterator[Workload]:
 def _predict(name: str) -> tuple[Prediction, list[str]]:
     """Return the prediction for a rollout, and the commands from `tune` that precede it."""
     with _started(name) as workload:
-        commands = tune(workload) if name == TUNED else []
+        commands = tune(workload) if name in TUNED else []
         apply_commands(workload, commands)
         prediction = predict(workload)
     print(f"{name}: {prediction}", *commands, sep="\n", file=sys.stderr)
@@ -119,7 +119,7 @@ def try_releases(names: Sequence[str], *, is_verbose: bool) -> bool:
 
 
 def main() -> int:
-    known = {"rollouts": [TUNED, *ROLLOUTS], "repairs": list(FAULTS), "helm": list(TRIALS)}
+    known = {"rollouts": [*TUNED, *ROLLOUTS], "repairs": list(FAULTS), "helm": list(TRIALS)}
     epilog = "; ".join(f"{what}: {' '.join(names)}" for what, names in known.items())
     parser = argparse.ArgumentParser(description=__doc__, epilog=epilog)
     parser.add_argument("what", choices=known)

@@ -30,6 +30,11 @@ def _without_volume(workload: Workload) -> None:
     workload.pod["volumes"][1] = {"name": "data", "emptyDir": {}}
 
 
+def _five_servers(workload: Workload) -> None:
+    workload.spec.update(replicas=5, minReadySeconds=5)
+    workload.configure("bootstrap_expect = 5\nperformance { raft_multiplier = 2 }\n")
+
+
 class Rollout(NamedTuple):
     """A product, and a change to its manifest."""
 
@@ -40,6 +45,7 @@ class Rollout(NamedTuple):
 ROLLOUTS = {  # The slowest come first.
     "nomad": Rollout("nomad"),
     "consul": Rollout("consul"),
+    "consul-five": Rollout("consul", _five_servers),
     "consul-leave": Rollout("consul", lambda workload: workload.configure(_LEAVE)),
     "consul-no-volume": Rollout("consul", _without_volume),
     "nomad-leave": Rollout("nomad", lambda workload: workload.configure(_LEAVE)),

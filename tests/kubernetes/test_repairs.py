@@ -290,6 +290,28 @@ def test_rollback_is_held_if_a_running_server_has_the_change(diagnosis_of):
     ]
 
 
+def test_one_rollback_covers_all_broken_workloads_of_a_release(diagnosis_of):
+    namespace = loki_with_down(*ZONES, reason="Error")
+    namespace.workloads["distributor"].install("loki-7.3.0", "distributor")
+    namespace.pods["distributor-0"].crash()
+    for name in ("distributor", *ZONES):
+        namespace.workloads[name].note_change("helm", 90)
+        start_rollout(namespace, f"{name}-0")
+    first, second = diagnosis_of(namespace)["findings"]
+    assert outline(first["repairs"][0]) == ["helm rollback", *(f"delete {z}-0" for z in ZONES)]
+    assert "rollback" not in str(second["repairs"])
+    assert "above covers these pods" in second["advice"][0]
+
+
+def test_pod_that_is_left_over_from_a_rollback_gets_no_second_one(diagnosis_of):
+    namespace, server = consul_with_down(LAST, reason="Error", chart="consul-helm", upgraded=10)
+    start_rollout(namespace, LAST)
+    server.status.update(updateRevision="r1")
+    finding = first_finding(diagnosis_of, namespace)
+    assert "rollback" not in str(finding)
+    assert f"{LAST} has an earlier template" in " ".join(finding["advice"])
+
+
 def test_rollback_that_restarts_all_zones_at_once_is_only_a_warning(diagnosis_of):
     namespace = loki_with_down()
     for name in ("distributor", *ZONES):

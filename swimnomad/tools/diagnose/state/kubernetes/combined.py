@@ -78,16 +78,15 @@ def _without_needless_repairs(
     finding: Finding, broken: Sequence[Finding], cluster: Cluster
 ) -> Finding:
     """Drop the repairs of a lost quorum if those of the pods restore it, with all data."""
-    names = {name for one in broken if one.cause in _DATA_IS_INTACT for name in one.nodes}
-    pods = filter(
-        None, (cluster.pod_of(node) for node in cluster.voters if not node.view.has_answered)
-    )
-    returning = [pod for pod in pods if pod.name in names]
-    answering = [node for node in cluster.voters if node.view.has_answered]
-    is_volatile = cluster.objects and any(one.loses_raft_data for one in cluster.objects.workloads)
-    if finding.cause != "no-quorum" or is_volatile or not returning:
+    assert cluster.objects is not None
+    if finding.cause != "no-quorum" or any(
+        one.loses_raft_data for one in cluster.objects.workloads
+    ):
         return finding
-    if len(answering) + len(returning) < cluster.quorum:
+    names = {name for one in broken if one.cause in _DATA_IS_INTACT for name in one.nodes}
+    silent = [node for node in cluster.voters if not node.view.has_answered]
+    returning = [pod for pod in map(cluster.pod_of, silent) if pod and pod.name in names]
+    if not returning or len(cluster.voters) - len(silent) + len(returning) < cluster.quorum:
         return finding
     advice = (
         f"Repair {abbreviated([pod.name for pod in returning])} as shown above, which restores the"

@@ -61,9 +61,11 @@ def find_broken_pods(cluster: Cluster, objects: NamespaceFacts) -> Iterator[Find
     for pod, cause in _causes(cluster.product, objects):
         zones = objects.workload_of(pod).policy.rollout_group
         groups.setdefault((cause, zones or pod.workload), []).append(pod)
+    uncovered = {pod.name for pods in groups.values() for pod in pods}
     for (cause, _), pods in groups.items():
         names, repairs = [pod.name for pod in pods], PodRepairs(cluster, objects)
-        repairs.add_for(cause, pods)
+        repairs.add_for(cause, pods, uncovered)
+        uncovered -= repairs.rolled_back
         yield finding(
             cause,
             names,

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import abbreviated
 from swimnomad.clusters.kubernetes import command_lines, controllers
-from swimnomad.clusters.state.namespace import HelmRelease, NamespaceFacts, PodFacts, WorkloadFacts
+from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts, WorkloadFacts
 from swimnomad.tools.diagnose.findings import Repair, RepairStep
 from swimnomad.tools.diagnose.state.kubernetes.commands import (
     Kubectl,
@@ -19,6 +19,7 @@ from swimnomad.tools.diagnose.state.kubernetes.commands import (
     replacement_risk,
     retried,
 )
+from swimnomad.tools.diagnose.state.kubernetes.undoing import undo_for
 from swimnomad.tools.diagnose.state.model.changes import Change, RaiseMemory, Undo
 from swimnomad.tools.diagnose.state.model.cluster import Cluster
 from swimnomad.tools.diagnose.state.model.rollout import Rollout
@@ -30,14 +31,10 @@ from swimnomad.tools.diagnose.state.wording import NOTHING_LOST, manual
 
 LIMIT_MIN = 256
 """The lowest memory limit to suggest, in MiB."""
-UPGRADE_TIME = 120.0
-"""Seconds within which the changes of one `helm upgrade` reach all its workloads."""
-SUSPECT_TIME = 86_400.0
-"""Seconds for which a finished upgrade is offered as the cause of its pods' trouble."""
 _UNITS = {"": 1, "k": 10**3, "M": 10**6, "G": 10**9, "Ki": 2**10, "Mi": 2**20, "Gi": 2**30}
 _ROLLBACK_ADVICE = (
-    "Do not use `kubectl rollout undo`: it keeps the new ConfigMaps, so a pod fails at its next"
-    " restart. Correct your values file before the next upgrade."
+    "Roll back only once: a second rollback returns to the bad revision. `kubectl rollout undo` is"
+    " not enough, since it keeps the new ConfigMaps. Correct your values file too."
 )
 _CONFLICT_ADVICE = (
     "If a later upgrade sets a field differently than kubectl has, Helm 3 undoes the change, and"
@@ -52,15 +49,23 @@ class PodRepairs:
         self._cluster, self._objects = cluster, objects
         self.repairs: list[Repair] = []
         self.advice: list[str] = []
+        self.rolled_back: frozenset[str] = frozenset()
+        """The broken pods that a rollback among the repairs covers."""
 
-    def add_for(self, cause: str, pods: Sequence[PodFacts]) -> None:
-        """Add the repairs of pods that have one cause, and belong to one component."""
+    def add_for(self, cause: str, pods: Sequence[PodFacts], all_broken: Collection[str]) -> None:
+        """Add the repairs of pods that have one cause, and belong to one component.
+
+        `all_broken` are the broken pods of all findings that no earlier rollback covers.
+        """
         if cause == "rejoin-age":
             self._add_rejoin(pods)
             return
-        self._add_undo(pods)
         if not (cause == "oom-killed" and self._add_memory(pods)):
             self._add_instruction(cause, pods[0])
+        if pods[0].name not in all_broken:
+            self.advice.insert(0, "The rollback above covers these pods too.")
+        elif undo := undo_for(self._objects, pods, all_broken):
+            self._add_undo(undo, undo.changed_pods.intersection(all_broken), pods)
 
     def add_plan(
         self,
@@ -85,68 +90,26 @@ class PodRepairs:
             self.advice.append(command_lines.chart_advice(change.release))
         return True
 
-    def _workloads_of(self, pods: Sequence[PodFacts]) -> tuple[WorkloadFacts, ...]:
-        resources = {pod.workload for pod in pods}
-        return tuple(one for one in self._objects.workloads if one.resource in resources)
-
-    # --- the latest change ------------------------------------------------------------------------
-
-    def _add_undo(self, pods: Sequence[PodFacts]) -> None:
-        workloads = self._workloads_of(pods)
-        release = workloads[0].release
-        if release and (not release.is_installed or release.is_edited):
-            release = None
-        others = self._upgraded_with(release, workloads) if release else ()
-        changed = frozenset(
-            pod.name
-            for workload in (*workloads, *others)
-            for pod in self._objects.pods_of(workload)
-            if pod.is_updated or (release and self._is_from_upgrade(pod, workload))
-        )
-        if not changed.issuperset(pod.name for pod in pods):
-            return
-        change = Undo(workloads, release, others, changed_pods=changed)
-        what = "`helm upgrade`" if release else "change to the workload"
-        if self.add_plan(
-            f"the latest {what} is the cause, and can be undone", change, _names(pods)
-        ):
-            self.advice += [
-                _ROLLBACK_ADVICE if release else command_lines.drift_advice(workloads[0])
-            ]
-        elif release:
-            running = sorted(changed.difference(_names(pods)))
+    def _add_undo(self, undo: Undo, broken: frozenset[str], pods: Sequence[PodFacts]) -> None:
+        what = "`helm upgrade`" if undo.release else "change to the workload"
+        if self.add_plan(f"the latest {what} is the cause, and can be undone", undo, broken):
+            if all(pod.is_updated for pod in pods):  # A rollout that is stuck is the likely cause.
+                self.repairs.insert(0, self.repairs.pop())
+            self.rolled_back = broken
+            self.advice += [_ROLLBACK_ADVICE] if undo.release else []
+        elif undo.release:
+            replaced = abbreviated(sorted(undo.changed_pods - broken or broken))
             self.advice.append(
-                f"`{change.helm_command(self._objects)}` would undo the latest upgrade, but also"
-                f" replace {abbreviated(running or _names(pods))} in an order that can stop writes,"
-                " or lose data that is on no persistent volume."
+                f"`{undo.helm_command(self._objects)}` would undo the latest upgrade, but also"
+                f" replace {replaced} in an order that can stop writes, or lose data that is on no"
+                " persistent volume."
             )
-
-    def _upgraded_with(
-        self, release: HelmRelease, workloads: Sequence[WorkloadFacts]
-    ) -> tuple[WorkloadFacts, ...]:
-        """Return the other workloads that the same upgrade has changed, or is still changing."""
-
-        def is_upgraded(workload: WorkloadFacts) -> bool:
-            if workload.release is None or workload.release.name != release.name:
-                return False
-            is_rolling = any(pod.is_updated for pod in self._objects.pods_of(workload))
-            since = abs(workload.release.upgraded - release.upgraded)
-            return is_rolling or (release.upgraded > 0 and since <= UPGRADE_TIME)
-
-        return tuple(
-            filter(is_upgraded, (w for w in self._objects.workloads if w not in workloads))
-        )
-
-    def _is_from_upgrade(self, pod: PodFacts, workload: WorkloadFacts) -> bool:
-        """Return whether a pod has the template of a recent upgrade, whose rollout may be over."""
-        upgraded = workload.release.upgraded if workload.release else 0.0
-        is_recent = self._objects.time - upgraded <= SUSPECT_TIME
-        return is_recent and pod.created >= upgraded and not pod.is_outdated
 
     # --- memory -----------------------------------------------------------------------------------
 
     def _add_memory(self, pods: Sequence[PodFacts]) -> bool:
-        workloads = self._workloads_of(pods)
+        resources = {pod.workload for pod in pods}
+        workloads = tuple(one for one in self._objects.workloads if one.resource in resources)
         if not (limit := max(_mebibytes(workload.memory_limit) for workload in workloads)):
             return False
         higher = _quantity(max(2 * limit, LIMIT_MIN))
@@ -191,17 +154,13 @@ class PodRepairs:
     def _hazards(self, workload: WorkloadFacts) -> Iterator[str]:
         """Warn of what follows if the user changes a workload's template."""
         policy, has_peers = workload.policy, len(self._objects.pods_of(workload)) > 1
-        if (
-            workload.is_server
-            and policy.is_parallel
-            and policy.strategy != "OnDelete"
-            and has_peers
-        ):
+        is_rolling = policy.strategy != "OnDelete"
+        if workload.is_server and has_peers and is_rolling and policy.is_parallel:
             yield (
                 f"A change to the template of {workload.resource} also stops a running server at"
                 " once, which can lose the quorum. Switch its `updateStrategy` to `OnDelete` first."
             )
-        if workload.is_ingester and policy.rollout_group and policy.strategy != "OnDelete":
+        if workload.is_ingester and policy.rollout_group and is_rolling:
             yield (
                 "An upgrade that changes the ingesters' template restarts all zones at once, which"
                 " stops writes meanwhile."
@@ -252,6 +211,8 @@ class PodRepairs:
         }[cause]
         condition, steps = f"{name} is still needed", (manual(name, text),)
         self.repairs.append(Repair(condition, replacement_risk(workload), steps))
+        if pod.is_outdated:
+            self.advice.append(f"{name} has an earlier template. If that is the cause, delete it.")
         self.advice += [command_lines.drift_advice(workload), *self._hazards(workload)]
 
 

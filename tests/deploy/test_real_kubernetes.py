@@ -67,7 +67,7 @@ def test_faults_are_refused_and_no_pod_is_replaced(result_of):
 def test_patch_from_tune_halves_the_predicted_outage(result_of):
     result = result_of("consul")
     (command,) = result["commands"]
-    assert "list-peers" in command
+    assert "minReadySeconds" in command
     assert 40 < result["outage"] < 100
     assert result["tuned_outage"] < result["outage"] / 2
 

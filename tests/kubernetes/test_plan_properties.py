@@ -129,7 +129,7 @@ class Imitation:
                     break
 
     def start_pods(self):
-        """Let pods become ready, and the controllers go on, until nothing changes."""
+        """Let pods become ready, and the controllers continue, until nothing changes."""
         while starting := [pod for pod in self.pods.values() if pod.can_run and not pod.is_ready]:
             for pod in starting:
                 pod.is_ready = True

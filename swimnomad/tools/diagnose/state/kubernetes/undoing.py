@@ -35,14 +35,15 @@ def undo_for(
         for pod in objects.pods_of(workload)
         if _has_latest_change(pod, workload.release if release else None, objects.time)
     ]
-    if not all(pod in changed for pod in pods):
+    changed_pods = frozenset(pod.name for pod in changed)
+    if not changed_pods.issuperset(pod.name for pod in pods):
         return None
     troubled = {pod.workload for pod in changed if pod.name in all_broken}
     return Undo(
         tuple(workload for workload in workloads if workload.resource in troubled),
         release,
         tuple(workload for workload in workloads if workload.resource not in troubled),
-        changed_pods=frozenset(pod.name for pod in changed),
+        changed_pods=changed_pods,
     )
 
 

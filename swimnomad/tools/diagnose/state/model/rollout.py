@@ -64,7 +64,8 @@ class Rollout:
 
     def select(self, names: Collection[str]) -> list[PodFacts]:
         """Return the pods with these names."""
-        return [pod for pod in self.objects.pods if pod.name in names]
+        wanted = set(names)
+        return [pod for pod in self.objects.pods if pod.name in wanted]
 
     def steps_left(self, workload: WorkloadFacts) -> int:
         """Return how many are left of these: edit it, replace its pods, restore its strategy."""

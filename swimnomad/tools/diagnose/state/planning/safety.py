@@ -40,7 +40,7 @@ def safe_move(cluster: Cluster, action: Action) -> Move | None:
     On Kubernetes, a move includes the reaction of the controllers. It is not safe either if it
     stops pods that a quorum or a ring needs, or deletes what may be the only copy of some data.
     """
-    if any(_are_needed(cluster, action, pods) for pods in action.stopped_pods(cluster)):
+    if _stops_needed_pods(cluster, action):
         return None
     changed = action.apply(cluster)
     if _lets_sides_meet(cluster, changed):
@@ -65,11 +65,11 @@ def safe_move(cluster: Cluster, action: Action) -> Move | None:
     return Move(cluster, action, after, tuple(losses))
 
 
-def _are_needed(cluster: Cluster, action: Action, pods: frozenset[str]) -> bool:
-    """Return whether the cluster cannot spare some running pods at once."""
-    rollout = cluster.rollout
-    assert rollout is not None
-    down = rollout.down | rollout.starting
+def _stops_needed_pods(cluster: Cluster, action: Action) -> bool:
+    """Return whether a move stops running pods that the cluster cannot spare at once."""
+    if (rollout := cluster.rollout) is None:
+        return False
+    pods, down = action.stopped_pods(cluster), rollout.down | rollout.starting
     if pods & rollout.servers and (down & rollout.servers or not action.waits_for_quorum):
         return True
     spare = max(_replicas(cluster) - _write_quorum(cluster), 1)

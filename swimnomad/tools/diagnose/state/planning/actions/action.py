@@ -60,9 +60,9 @@ class Action:
         """Return whether each of its nodes is down for a while, one after the other."""
         return False
 
-    def stopped_pods(self, cluster: Cluster) -> Iterable[frozenset[str]]:
-        """Return the groups of running pods that it, or a controller, can have down at once."""
-        return ()
+    def stopped_pods(self, cluster: Cluster) -> frozenset[str]:
+        """Return the running pods that it, or a controller, can have down at once."""
+        return frozenset()
 
     def needs_leader(self, cluster: Cluster) -> bool:
         """Return whether it must wait for an election that an earlier action has made possible."""

@@ -29,7 +29,7 @@ from swimnomad.tools.diagnose.state.planning.actions.processes import restarted
 from swimnomad.tools.diagnose.state.pod_commands import PodCommands
 
 SERVERS_FOR_ROLLOUT = 3
-"""The number of servers from which on one can stop without the loss of the quorum."""
+"""The smallest number of servers that keep their quorum while one is stopped."""
 _LOST_RAFT_DATA = "The Raft data in {names} is lost, since it is on no persistent volume."
 _ELECTION = Loss("Writes pause for an election when the leader is replaced.")
 
@@ -66,8 +66,8 @@ def _data_losses(cluster: Cluster, names: Collection[str]) -> Iterator[Loss]:
     rollout = _rollout(cluster)
     pods = rollout.select(rollout.down.intersection(names))
     for pod in (pod for pod in pods if rollout.objects.workload_of(pod).loses_data):
-        node = cluster.node_in(pod)
-        if pod.name in rollout.servers:
+        if rollout.objects.workload_of(pod).is_server:
+            node = cluster.node_in(pod)
             keys = keys_of([node] if node else [])
             yield Loss(_LOST_RAFT_DATA, keys, is_raft_data=True, pods=(pod.name,))
         else:
@@ -76,8 +76,6 @@ def _data_losses(cluster: Cluster, names: Collection[str]) -> Iterator[Loss]:
 
 class ChangeRelease(Action):
     """Makes the change with Helm, in all workloads at once."""
-
-    order = 0
 
     @classmethod
     def possible(cls, cluster: Cluster, scope: Sequence[Node]) -> Iterator[Self]:
@@ -98,8 +96,8 @@ class ChangeRelease(Action):
     def apply(self, cluster: Cluster) -> Cluster:
         return _advanced(cluster, self._changed(cluster).after_controllers())
 
-    def stopped_pods(self, cluster: Cluster) -> list[Names]:
-        return [self._changed(cluster).stopped_by_controllers()]
+    def stopped_pods(self, cluster: Cluster) -> Names:
+        return self._changed(cluster).stopped_by_controllers()
 
     def losses(self, cluster: Cluster) -> Iterator[Loss]:
         # Only a rollback must replace the broken pods of several zones at once.
@@ -117,8 +115,11 @@ class EditTemplate(Action):
 
     @classmethod
     def possible(cls, cluster: Cluster, scope: Sequence[Node]) -> Iterator[Self]:
-        if _has_focus(cluster) and not (rollout := _rollout(cluster)).change.needs_helm:
-            yield from [cls(())] if _focus(cluster).resource not in rollout.edited else ()
+        if not _has_focus(cluster):
+            return
+        rollout = _rollout(cluster)
+        if not rollout.change.needs_helm and _focus(cluster).resource not in rollout.edited:
+            yield cls(())
 
     def _changed(self, cluster: Cluster) -> Rollout:
         return _rollout(cluster).with_templates([_focus(cluster)])
@@ -126,8 +127,8 @@ class EditTemplate(Action):
     def apply(self, cluster: Cluster) -> Cluster:
         return _advanced(cluster, self._changed(cluster).after_controllers())
 
-    def stopped_pods(self, cluster: Cluster) -> list[Names]:
-        return [self._changed(cluster).stopped_by_controllers()]
+    def stopped_pods(self, cluster: Cluster) -> Names:
+        return self._changed(cluster).stopped_by_controllers()
 
     def losses(self, cluster: Cluster) -> Iterator[Loss]:
         return _data_losses(cluster, self._changed(cluster).doomed(_focus(cluster)))
@@ -138,8 +139,6 @@ class EditTemplate(Action):
 
 class HoldRollout(Action):
     """Switches a StatefulSet to `OnDelete`, so that the plan decides which pod stops when."""
-
-    order = 2
 
     @classmethod
     def possible(cls, cluster: Cluster, scope: Sequence[Node]) -> Iterator[Self]:
@@ -230,8 +229,8 @@ class ReplaceRunning(Action):
             rollout = rollout.after_deleting(self.pods)
         return _advanced(cluster, rollout.with_new_pods(self.pods))
 
-    def stopped_pods(self, cluster: Cluster) -> list[Names]:
-        return [frozenset([pod]) for pod in self.pods]
+    def stopped_pods(self, cluster: Cluster) -> Names:
+        return frozenset(self.pods[:1])  # The cluster can spare any one of them, or none.
 
     def _can_keep_quorum(self, cluster: Cluster) -> bool:
         return len(_rollout(cluster).servers) >= SERVERS_FOR_ROLLOUT

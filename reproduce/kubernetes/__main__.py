@@ -17,6 +17,7 @@ from reproduce.kubernetes.faults import FAULTS, try_fault
 from reproduce.kubernetes.helm_trials import TRIALS, try_release
 from reproduce.kubernetes.rollouts import (
     ROLLOUTS,
+    TUNED,
     Outcome,
     Prediction,
     agrees,
@@ -28,7 +29,6 @@ from reproduce.kubernetes.rollouts import (
 
 PARALLEL = 10
 """The number of clusters that run at once. Twice as many saturate two cores."""
-TUNED = ("consul-tuned", "consul-five-tuned")
 _HEADINGS = (
     *("Rollout", "Predicted outage", "Real outages", "Agrees"),
     *("Predicted to recover", "Recovered"),
@@ -37,7 +37,7 @@ _HEADINGS = (
 
 @contextmanager
 def _started(name: str) -> Iterator[Workload]:
-    rollout = ROLLOUTS[name.removesuffix("-tuned")]
+    rollout = {**ROLLOUTS, **TUNED}[name]
     with Workload(rollout.product) as workload:
         rollout.change(workload)
         workload.start()

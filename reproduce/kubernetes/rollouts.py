@@ -35,6 +35,11 @@ def _five_servers(workload: Workload) -> None:
     workload.configure("bootstrap_expect = 5\nperformance { raft_multiplier = 2 }\n")
 
 
+def _with_shell(workload: Workload) -> None:
+    command = f"exec consul {' '.join(workload.container.pop('args'))}"
+    workload.container.update(image="test/consul-with-shell:1", command=["sh", "-c", command])
+
+
 class Rollout(NamedTuple):
     """A product, and a change to its manifest."""
 
@@ -45,12 +50,17 @@ class Rollout(NamedTuple):
 ROLLOUTS = {  # The slowest come first.
     "nomad": Rollout("nomad"),
     "consul": Rollout("consul"),
-    "consul-five": Rollout("consul", _five_servers),
     "consul-leave": Rollout("consul", lambda workload: workload.configure(_LEAVE)),
     "consul-no-volume": Rollout("consul", _without_volume),
     "nomad-leave": Rollout("nomad", lambda workload: workload.configure(_LEAVE)),
     "dskit": Rollout("dskit"),
 }
+TUNED = {
+    "consul-tuned": Rollout("consul"),
+    "consul-shell-tuned": Rollout("consul", _with_shell),
+    "consul-five-tuned": Rollout("consul", _five_servers),
+}
+"""The rollouts before which the commands from `tune` are executed."""
 
 
 class Outcome(NamedTuple):

@@ -35,11 +35,6 @@ def _five_servers(workload: Workload) -> None:
     workload.configure("bootstrap_expect = 5\nperformance { raft_multiplier = 2 }\n")
 
 
-def _with_shell(workload: Workload) -> None:
-    command = f"exec consul {' '.join(workload.container.pop('args'))}"
-    workload.container.update(image="test/consul-with-shell:1", command=["sh", "-c", command])
-
-
 class Rollout(NamedTuple):
     """A product, and a change to its manifest."""
 
@@ -57,7 +52,6 @@ ROLLOUTS = {  # The slowest come first.
 }
 TUNED = {
     "consul-tuned": Rollout("consul"),
-    "consul-shell-tuned": Rollout("consul", _with_shell),
     "consul-five-tuned": Rollout("consul", _five_servers),
 }
 """The rollouts before which the commands from `tune` are executed."""

@@ -28,7 +28,7 @@ from swimnomad.scenario.runtime.availability import with_availability
 from swimnomad.scenario.runtime.backend import Backend, IdleSkipping, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
-from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.runtime.kinds import Condition, Scenario, StepKind, TimedStep
 from swimnomad.scenario.runtime.observer import CheckDecided, StepStarted
 from swimnomad.scenario.runtime.outage_causes import OutageCause
 from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
@@ -47,6 +47,8 @@ from swimnomad.scenario.steps.rollout import RolloutStep
 if TYPE_CHECKING:
     from swimnomad.sim.idle import IdleSkipper
 
+ELECTION_TIME = 5.0
+"""Seconds for which a step on real agents waits for the leader that it needs."""
 POLL = 0.1
 
 
@@ -329,6 +331,7 @@ class Runner:
         """
         context, args = self._context, step.args
         if not isinstance(args, ChurnStep):  # Churn resolves its targets in each round.
+            await self._wait_for_election(args)
             args = await context.settled(args)
         context.acting = step.id
         context.lasting.step = step.id or f"step-{place}"
@@ -340,6 +343,14 @@ class Runner:
         finally:
             context.acting = ""
         return hit
+
+    async def _wait_for_election(self, args: StepKind) -> None:
+        """Let real agents finish an election, which any stall of their machine can cause."""
+        if capabilities(self._backend.name).is_simulated:
+            return
+        limit = self._backend.now + ELECTION_TIME
+        while self._backend.now < limit and await self._context.lacks_leader(args):
+            await self._pause(COSTLY_POLL, limit)
 
     def _report_step(self, step: TimedStep, place: str, start: float, hit: tuple[str, ...]) -> None:
         """Report a step to the observer, along with any faults that it ended."""

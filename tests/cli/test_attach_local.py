@@ -88,6 +88,13 @@ def test_scenarios_act_on_the_running_agents_and_undo_their_faults(cluster_at, t
         assert after["faults"] == []
 
 
+def test_step_waits_for_the_election_of_its_leader(cluster_at, tmp_path):
+    steps = "steps: [{after: leader, kill: leader}, {kill: leader}]\n"
+    (tmp_path / "twice.yaml").write_text(f"cluster: {{nodes: 5, raft: true}}\n{steps}")
+    with cluster_at("127.62.19.1"):
+        assert run_file(tmp_path / "twice.yaml", attach="local").passed
+
+
 def test_partition_is_listed_recorded_and_healed(cluster_at, tmp_path):
     path = tmp_path / "record.jsonl"
 

@@ -24,6 +24,11 @@ JOIN_SEEDS_MAX = 3
 """Maximum number of running nodes that a started or restarted node joins."""
 
 
+def _targets_in(args: msgspec.Struct, field: str) -> Sequence[str]:
+    found = getattr(args, field, ())
+    return (found,) if isinstance(found, str) else found
+
+
 class _SettingsByNode(dict[str, NodeSettings]):
     def __init__(self, cluster: ScenarioCluster) -> None:
         self._cluster = cluster
@@ -125,8 +130,7 @@ class StepContext:
         """
         changes: dict[str, object] = {}
         for field in TARGET_FIELDS:
-            found = getattr(args, field, ())
-            targets = (found,) if isinstance(found, str) else found
+            found, targets = getattr(args, field, ()), _targets_in(args, field)
             if not any(of_step(one) or raft_role(one) for one in targets):
                 continue
             names: dict[str, None] = {}
@@ -134,6 +138,13 @@ class StepContext:
                 names.update(dict.fromkeys(await self._resolve_target(target, names)))
             changes[field] = next(iter(names)) if isinstance(found, str) else tuple(names)
         return msgspec.structs.replace(args, **changes)
+
+    async def lacks_leader(self, args: msgspec.Struct) -> bool:
+        """Return whether the arguments name a Raft role while running servers have no leader."""
+        if not any(raft_role(one) for field in TARGET_FIELDS for one in _targets_in(args, field)):
+            return False
+        groups = self.facts.groups(self.facts.running_servers)
+        return None in [await leading(self.backend, servers) for servers in groups]
 
     async def _resolve_target(self, target: str, taken: Container[str]) -> Sequence[str]:
         """Resolve a Raft role or `of STEP`; return any other target unchanged."""

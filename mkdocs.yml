@@ -44,7 +44,6 @@ nav:
       - how-to/python.md
       - how-to/embed.md
       - how-to/app.md
-      - how-to/own-program.md
       - how-to/testing.md
       - how-to/agents.md
       - how-to/observe.md

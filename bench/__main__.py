@@ -13,6 +13,7 @@ BENCHMARKS = (
     "pool",
     "embedded",
     "app",
+    "program",
     "sim",
     "rpc",
     "raft",

@@ -87,8 +87,8 @@ MARKED = {
 """The Python type for each marker of `scenario/spec/quantities.py`."""
 DEPENDS_ON_PRODUCT = {("loss", "transport")}
 """The arguments whose default the loader chooses."""
-OMITTED = ("nodes", "app", "app_members", "program", "programs", "kind")
-"""The keys of `cluster` that `Simulation` declares itself, or that only apply to real hosts."""
+OMITTED = ("nodes", "app", "app_members")
+"""The keys of `cluster` that `Simulation` declares itself."""
 CLASSES = {Latency: "Delay", Condition: "CheckSpec", TimedStep: "StepSpec", type(None): "None"}
 
 

@@ -1,3 +1,4 @@
+# swimnomad run kill-one --program examples/heartbeat/program.yaml --allow-commands
 # swimnomad run kill-one --on hosts --program examples/heartbeat/program.yaml --allow-commands
 command: [python3, heartbeat.py, "{name}", "{address}:{port}", "{peer}"]
 members:

@@ -1,4 +1,4 @@
-"""Starts Python child processes that do not import from the current directory.
+"""Child processes. Those that run Python do not import from the current directory.
 
 That directory may hold untrusted files, such as a `trio.py` that came with a scenario.
 """
@@ -34,3 +34,10 @@ def safe_path() -> Iterator[None]:
         os.environ[_SAFE_PATH] = previous
         if not previous:
             del os.environ[_SAFE_PATH]
+
+
+def exit_text(status: int) -> str:
+    """Describe the unexpected end of a node's program. A negative status is a signal."""
+    if status < 0:
+        return f"was killed by signal {-status}"
+    return f"exited with status {status}" + ("" if status else "; it must stay in the foreground")

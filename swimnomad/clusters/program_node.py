@@ -65,6 +65,7 @@ class ProgramNode(ABC):
         public_url: Where other programs on this machine reach its API; empty if they cannot.
         ports: The ports that differ from the program's defaults, by their default.
         keyring: The gossip keys, and `label` the cluster label, for a push/pull.
+        has_member_list: False if the program has turned out to have none.
         logged: The member list according to the log of the current process.
         on_log: Called with each recognized log message, or None for a match of a user's pattern.
         on_event: Called with the name of each user event in the log.
@@ -83,6 +84,7 @@ class ProgramNode(ABC):
         self.is_client = self.is_on_host_network = False
         self.ports: dict[int, int] = {}
         self.keyring, self.label = Keyring(), ""
+        self.has_member_list = True
         self.logged: dict[str, MemberEntry] = {}
         self.on_log: Callable[[LogMessage | None], None] = lambda _: None
         self.on_event: Callable[[str], None] = lambda _: None
@@ -192,6 +194,8 @@ class ProgramNode(ABC):
         """
         await self.check_running()
         source = self.source
+        if not self.has_member_list:
+            return list(self.logged.values())
         if source.url or source.command:
             return await self._parsed("member list", lambda: self._listed_by(source))
         if not self.logs_members:

@@ -1,25 +1,34 @@
-"""The programs that nodes run on the `hosts` backend: built-in products, or any command."""
+"""The programs that nodes run: built-in products, or any command."""
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
+import shutil
+import sys
+from collections.abc import Sequence
+from pathlib import Path
 from typing import Annotated, ClassVar, Literal
 
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.base.texts import printable
+from swimnomad.errors import UsageError
 from swimnomad.products.catalog import BY_NAME, PRODUCTS
-from swimnomad.products.launch import Launcher, LeaderSource, MemberSource
+from swimnomad.products.launch import Launcher, LeaderSource, MemberSource, Placeholders, expand
 from swimnomad.products.product import Product
 
 BUILT_IN = tuple(product.name for product in PRODUCTS if product.launcher)
 """The products that can be started."""
+SEEDS_MAX = 3
+"""Number of nodes in `{seeds}`."""
 PLACEHOLDERS = ("name", "number", "address", "port", "seeds", "seed", "peers", "peer", "data")
 
 
 class Program(Value, frozen=True, kw_only=True, rename="kebab"):
-    """A built-in `product`, or a `command` with a way to read its member list."""
+    """A built-in `product`, or a `command` that may have a member list."""
 
     SHORT: ClassVar[str] = "product"
     product: str = ""
@@ -83,5 +92,51 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
         ]
         return [shlex.join(line) for line in lines if line]
 
+    def environment(self, values: Placeholders) -> dict[str, str]:
+        """Return `env` with its placeholders replaced."""
+        return {name: ",".join(expand([text], values)) for name, text in self.env.items()}
+
+    def check_directory(self) -> None:
+        """Raise `UsageError` if the working directory is missing."""
+        if self.directory and not Path(self.directory).is_dir():
+            raise UsageError(printable(f"the directory {self.directory} does not exist"))
+
+    def find(self, name: str) -> str:
+        """Return the path of an executable, looking where the program's process would.
+
+        What is not on `PATH` may be in swimnomad's own virtual environment.
+
+        Raises:
+            UsageError: If there is none.
+        """
+        if "/" not in name:
+            for directories in (self.env.get("PATH"), os.path.dirname(sys.executable)):
+                if path := shutil.which(name, path=directories):
+                    return os.path.abspath(path)
+            hint = f"; write ./{name}" if Path(self.directory, name).is_file() else ""
+            raise UsageError(printable(f"cannot find {name} on PATH{hint}"))
+        path = os.path.abspath(Path(self.directory, os.path.expanduser(name)))
+        if not shutil.which(path):
+            why = "not an executable file" if os.path.exists(path) else "no such file"
+            raise UsageError(printable(f"cannot run {path}: {why}"))
+        return path
+
 
 OWN_AGENT = Program(product="swimnomad")
+
+
+def node_values(
+    name: str,
+    index: int,
+    host: str,
+    port: int,
+    data: Path,
+    seeds: Sequence[str],
+    peers: Sequence[str],
+) -> Placeholders:
+    """Return the value of each of `PLACEHOLDERS` for one start of a node. `index` counts from 0."""
+    return {
+        **{"name": name, "number": str(index + 1), "data": str(data)},
+        **{"address": host, "port": str(port)},
+        **{"seeds": ",".join(seeds), "peers": ",".join(peers), "seed": seeds, "peer": peers},
+    }

@@ -23,7 +23,7 @@ from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.summary import summarize, with_notes
 from swimnomad.scenario.rollout_driver import RolloutDriver
 from swimnomad.scenario.runtime.agenda import Agenda
-from swimnomad.scenario.runtime.app_failures import APP_PASSED, app_check
+from swimnomad.scenario.runtime.app_failures import APP_PASSED, app_checks, lacks_member_lists
 from swimnomad.scenario.runtime.availability import with_availability
 from swimnomad.scenario.runtime.backend import Backend, IdleSkipping, ability
 from swimnomad.scenario.runtime.facts import Facts
@@ -140,7 +140,7 @@ class Runner:
             except StepFailed:  # Already recorded as a failure. The checks are still decided.
                 with suppress(StepFailed):
                     await self._wait_for_checks()
-            if self._app_checks() == [APP_PASSED]:
+            if app_checks(self._scenario, self._facts, self._seed) == [APP_PASSED]:
                 self._observer(CheckDecided(backend.now, APP_PASSED))
             if self._is_endless or not self._facts.app_errors:
                 await self._checker.finish(self._calm_since)
@@ -256,7 +256,7 @@ class Runner:
     async def preview(self) -> Result:
         """Return the result as if the run ended now. The run can continue afterwards."""
         checks = (
-            *self._app_checks(),
+            *app_checks(self._scenario, self._facts, self._seed),
             *self._failures,
             *await self._checker.preview(self._calm_since),
         )
@@ -522,6 +522,8 @@ class Runner:
             await self.wait_until(self._backend.now + COSTLY_POLL)
 
     async def _wait_for_convergence(self) -> None:
+        if lacks_member_lists(self._scenario, self._facts):
+            return
         limit = self._calm_since + self._scenario.cluster.bound(self._node_count()).total
         while self._converged_since() is None and self._backend.now < limit - EPSILON:
             await self.wait_until(min(self._backend.now + POLL, limit))
@@ -533,12 +535,6 @@ class Runner:
             self._progress(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
         while self._checker.undecided():
             await self._pause(POLL)
-
-    def _app_checks(self) -> list[CheckResult]:
-        """Return the check that every run with an application has. Its first error decides it."""
-        for error in self._facts.app_errors:
-            return [app_check(error, self._seed)]
-        return [APP_PASSED] if self._scenario.cluster.app else []
 
     def _fail_step(self, label: str, expected: str, measured: str) -> NoReturn:
         self._note_failure(label, expected, measured)
@@ -565,7 +561,11 @@ class Runner:
 
     def _figures(self) -> Result:
         """Return the partial result, computed from the facts so far."""
-        checks = [*self._app_checks(), *self._failures, *self._checker.results()]
+        checks = [
+            *app_checks(self._scenario, self._facts, self._seed),
+            *self._failures,
+            *self._checker.results(),
+        ]
         facts, since = self._facts, self._converged_since()
         calls = facts.close_calls
         result = Result(
@@ -594,8 +594,8 @@ class Runner:
             flap_episodes=facts.flaps.episodes,
             warnings=dict(facts.warnings.counts.most_common()),
             app_errors=tuple(facts.app_errors),
-            app_messages=facts.app_traffic.sendings if self._scenario.cluster.app else None,
-            app_bytes=facts.app_traffic.bytes_sent if self._scenario.cluster.app else None,
+            app_messages=facts.app_traffic.sendings if facts.has_app else None,
+            app_bytes=facts.app_traffic.bytes_sent if facts.has_app else None,
         )
         return with_availability(result, self._scenario, facts, self._backend.now)
 

@@ -203,6 +203,10 @@ class SimCluster:
             self._node_ids[spec.name] = self._node_ids[copy_of]
         self._boot(spec.name, tuple(join))
 
+    def is_busy(self, name: str) -> bool:
+        """Return whether a node is computing. Only the user's own code takes time for that."""
+        return False
+
     def kill(self, name: str) -> None:
         """Kill a node's process immediately."""
         host = self.host(name)

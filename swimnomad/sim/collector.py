@@ -3,13 +3,29 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Iterator
+import threading
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 NEW_OBJECTS = 20_000
 """Net allocations that trigger a young-generation collection; Python's default is 700."""
 OLDER_ROUNDS = 100
 """Generation 0 collections per generation 1 collection; Python's default is 10."""
+POSTPONED_MAX = 1_000_000
+"""Net allocations that trigger a collection although collections are postponed."""
+BACKLOG_MAX = 100_000
+"""Number of objects that have skipped their collections from which `collect_backlog` acts."""
+
+
+class _State(threading.local):
+    blocks = 0
+    """Number of enclosing `collected_rarely` blocks."""
+    at_end: Callable[[], None] | None = None
+    """What to call when the outermost one ends; None unless collections are postponed."""
+    backlog = 0
+
+
+_state = _State()
 
 
 @contextmanager
@@ -18,7 +34,45 @@ def collected_rarely() -> Iterator[None]:
     before = gc.get_threshold()
     if 0 < before[0] < NEW_OBJECTS:  # 0 means the collector is disabled
         gc.set_threshold(NEW_OBJECTS, OLDER_ROUNDS, before[2])
+    _state.blocks += 1
     try:
         yield
     finally:
-        gc.set_threshold(*before)
+        _state.blocks -= 1
+        if not _state.blocks and (at_end := _state.at_end):
+            _state.at_end = None
+            at_end()
+            _state.backlog += gc.get_count()[0]
+            # This moves everything to the oldest generation, which the caller's code rarely visits.
+            gc.freeze()
+            gc.unfreeze()
+        if _state.at_end is None:
+            gc.set_threshold(*before)
+
+
+def postpone_collections(set_up: Callable[[], Callable[[], None]]) -> bool:
+    """Stop automatic collections until the outermost `collected_rarely` block ends.
+
+    They run an application's finalizers, at moments that would depend on unrelated allocations.
+
+    Args:
+        set_up: Called once for that block. It returns the function to call at its end.
+
+    Returns:
+        False if there is no such block.
+    """
+    if _state.at_end is not None:
+        return True
+    if not _state.blocks:
+        return False
+    _state.at_end = set_up()
+    if gc.get_threshold()[0]:
+        gc.set_threshold(POSTPONED_MAX)
+    return True
+
+
+def collect_backlog() -> None:
+    """Run a full collection if many objects have skipped theirs."""
+    if _state.backlog + gc.get_count()[0] > BACKLOG_MAX:
+        _state.backlog = 0
+        gc.collect()

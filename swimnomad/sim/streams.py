@@ -6,7 +6,7 @@
 Each end has a queue of segments (open, data, end, reset). On a blocked link, the first segment is
 retried with exponential backoff and the rest wait behind it. A blocked link is therefore silent:
 only the core's own deadline, or the kernel's timeout of several minutes, ends the stream. A killed
-process is not silent, because its kernel resets all open connections.
+process is not silent, because its kernel ends all open connections.
 """
 
 from __future__ import annotations
@@ -183,7 +183,7 @@ class StreamNetwork:
         wait = SYN_TIMEOUT * 2.0 ** (attempt - 1)
         at = self._schedule.now + wait
         if attempt >= DIAL_ATTEMPTS_MAX:
-            self._schedule.at(at, self._fail, end, "connection timed out")
+            self._schedule.at(at, self.fail, end, "connection timed out")
         else:
             self._schedule.at(at, self._send_syn, end, attempt + 1)
 
@@ -196,7 +196,7 @@ class StreamNetwork:
         delay = self.network.stream_delay(listener or end.host, end.host, back, timeout=SYN_TIMEOUT)
         at = self._schedule.now + delay
         if listener is None or not listener.is_listening():
-            self._schedule.at(at, self._fail, end, "connection refused")
+            self._schedule.at(at, self.fail, end, "connection refused")
         else:
             self._schedule.at(at, self._established, end, listener)
 
@@ -227,7 +227,7 @@ class StreamNetwork:
                 if end.attempts > SEGMENT_ATTEMPTS_MAX:
                     end.queue.clear()
                     # Deferred, because the core may still be in the step that wrote the data.
-                    schedule.at(schedule.now, self._fail, end, "connection timed out")
+                    schedule.at(schedule.now, self.fail, end, "connection timed out")
                     return
                 wait = RETRANSMISSION_TIMEOUT * 2.0 ** (end.attempts - 1)
                 end.waits = True
@@ -273,7 +273,7 @@ class StreamNetwork:
             case Segment.END:
                 host.receive_stream(StreamEnded(end.stream))
             case Segment.RESET:
-                self._fail(end, "connection reset by peer")
+                self.fail(end, "connection reset by peer")
 
     def _reset(self, end: StreamEnd, other: StreamEnd) -> None:
         """Send a reset to the other end; it is not retransmitted if the link is blocked."""
@@ -283,7 +283,8 @@ class StreamNetwork:
             at = max(end.last_arrival, self._schedule.now + delay)
             self._schedule.at(at, self._arrived, other, Segment.RESET, b"")
 
-    def _fail(self, end: StreamEnd, reason: str) -> None:
+    def fail(self, end: StreamEnd, reason: str) -> None:
+        """End a connection with an error for its own process. The peer is not notified."""
         if end.is_closed:
             return
         end.is_closed = True

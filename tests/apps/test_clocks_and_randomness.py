@@ -6,6 +6,7 @@ import pickle
 import queue
 import random
 import secrets
+import socket
 import threading
 import time
 import uuid
@@ -188,10 +189,11 @@ def test_kill_during_a_blocking_call_cleans_up_only_at_the_end(simulate):
         ("trio", lambda f: trio.to_thread.run_sync(f)),
     ],
 )
-def test_thread_pool_runs_its_function_in_place(library, in_thread):
+def test_thread_pool_runs_its_function_on_a_thread_of_the_node(library, in_thread):
     async def main():
         with pytest.raises(ZeroDivisionError):
             await in_thread(lambda: 1 / 0)
-        return await in_thread(threading.get_ident)
+        return await in_thread(lambda: (threading.get_ident(), socket.gethostname()))
 
-    assert value_of(main, app_loop=library) == threading.get_ident()
+    thread, host = value_of(main, app_loop=library)
+    assert (thread != threading.get_ident(), host) == (True, "node-1")

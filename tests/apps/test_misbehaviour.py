@@ -18,7 +18,7 @@ import pytest
 
 import swimnomad
 from swimnomad import ExpectationFailed, Simulation
-from swimnomad.sim.app import process, watchdog
+from swimnomad.sim.app import scheduler, watchdog
 from tests.apps.support import value_of
 from tests.cli.cli_support import CommandLine
 
@@ -40,12 +40,11 @@ def failure_of(function, **options):
 @pytest.mark.parametrize(
     "call",
     [
-        lambda: threading.Thread(target=int).start(),
-        lambda: threading.Event().wait(),
         lambda: subprocess.run(["true"]),
         lambda: os.system("true"),
         lambda: socket.socket(socket.AF_UNIX),
-        lambda: socket.socketpair(),
+        lambda: os.kill(os.getppid(), 0),
+        lambda: signal.alarm(1),
         lambda: socket.SocketType(),
         lambda: swimnomad.join().start(),
     ],
@@ -60,16 +59,6 @@ def test_refusal_fails_the_run_even_if_it_is_caught(library, call):
     assert "in swallow" in error.traceback
 
 
-def test_refused_thread_does_not_start():
-    thread = threading.Thread(target=int)
-
-    async def start():
-        thread.start()
-
-    assert failure_of(start).error.startswith("UsageError: threads are not simulated")
-    assert thread.ident is None
-
-
 @pytest.mark.live
 def test_socket_from_outside_the_simulation_cannot_send():
     async def send():
@@ -79,6 +68,9 @@ def test_socket_from_outside_the_simulation_cannot_send():
         real.bind(("127.0.0.1", 0))
         real.connect(real.getsockname())
         assert "real sockets" in failure_of(send).error
+
+
+REAL_LOCK = (threading.Lock(),)  # In a tuple, where the simulator cannot replace it.
 
 
 def spin():
@@ -97,6 +89,11 @@ def deadlock():
         pass
 
 
+def deadlock_in_c():
+    with REAL_LOCK[0], REAL_LOCK[0]:
+        pass
+
+
 def hanging(monkeypatch, function):
     async def hang():
         with monkeypatch.context() as patch:  # Only for this turn, to spare the healthy ones.
@@ -107,11 +104,25 @@ def hanging(monkeypatch, function):
 
 
 @pytest.mark.needs("time")
-@pytest.mark.parametrize("function", [spin, spin_and_catch, deadlock])
+@pytest.mark.parametrize("function", [spin, spin_and_catch, deadlock, deadlock_in_c])
 def test_hang_fails_with_the_traceback(monkeypatch, library, function):
     error = failure_of(hanging(monkeypatch, function), app_loop=library)
     assert error.error.startswith("Hang: ")
     assert f"in {function.__name__}" in error.traceback
+
+
+@pytest.mark.needs("time")
+def test_hang_in_a_worker_thread_fails_with_its_traceback(monkeypatch):
+    async def main(name):
+        await asyncio.to_thread(int)  # Starting the first thread may take a while.
+        await asyncio.sleep(1)
+        monkeypatch.setattr(watchdog, "HANG_SECONDS", 0.3)
+        await asyncio.to_thread(spin)
+
+    with Simulation(1, app=main) as sim:
+        with pytest.raises(ExpectationFailed, match="Hang"):
+            sim.run("2s")
+        assert "in spin" in sim.result().app_errors[0].traceback
 
 
 @pytest.mark.needs("time")
@@ -130,7 +141,7 @@ def test_tiny_sleeps_fail_with_the_traceback(monkeypatch, library, seconds, is_b
             else:
                 await anyio.sleep(seconds)
 
-    monkeypatch.setattr(process, "ITERATIONS_MAX", 100)
+    monkeypatch.setattr(scheduler, "STEPS_MAX", 100)
     error = failure_of(poll, app_loop=library)
     assert "busy loop" in error.error
     assert "in poll" in error.traceback

@@ -71,25 +71,24 @@ def test_full_buffer_blocks_the_writer_until_the_reader_resumes(library):
 
 
 @pytest.mark.parametrize(
-    ("step", "error", "seconds"),
-    [
-        ("kill", ConnectionResetError, 0),
-        ("pause", TimeoutError, 29),
-        ("partition", TimeoutError, 29),
-    ],
+    ("step", "outcome", "seconds"),
+    [("kill", b"", 0), ("pause", TimeoutError, 29), ("partition", TimeoutError, 29)],
 )
-def test_fault_ends_a_read(step, error, seconds):
-    times = []
+def test_fault_ends_a_read(step, outcome, seconds):
+    seen = []
 
     async def client():
-        with socket.create_connection(("server", 80), timeout=30) as sock, pytest.raises(error):
-            sock.recv(1)
-        times.append(round(time.monotonic()))
+        with socket.create_connection(("server", 80), timeout=30) as sock:
+            try:
+                seen.append(sock.recv(1))
+            except OSError as error:
+                seen.append(type(error))
+        seen.append(round(time.monotonic()))
 
     with pair(echo_server, client) as sim:
         getattr(sim, step)("server", at="2s")
         sim.run("1m")
-        assert times == [2 + seconds]
+        assert seen == [outcome, 2 + seconds]
 
 
 @pytest.mark.parametrize(

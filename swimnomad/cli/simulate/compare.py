@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -82,6 +83,11 @@ def _listed(text: str) -> tuple[str, ...]:
     is_flag=True,
     help="Skip backends that cannot run the scenario instead of failing.",
 )
+@option(
+    "--simulate-program",
+    is_flag=True,
+    help="Run the scenario's Python program on sim too, instead of swimnomad's own protocol.",
+)
 @output_option(
     "--json", "json_path", help="Write the table to FILE as JSON; use - for standard output."
 )
@@ -97,6 +103,7 @@ def command(
     sim_runs: int,
     seed: int,
     where_possible: bool,
+    simulate_program: bool,
     json_path: Path | None,
 ) -> int:
     """Run a scenario on several backends and compare the results.
@@ -118,9 +125,11 @@ def command(
 
     programs = ProgramChoice(program, binary, allow_commands)
     if attach is None:
-        programs.check_backends(*backends)
+        programs.check_backends(*(one for one in backends if one != YARDSTICK))
     else:
-        refuse_with_attach("binary", *(["backends"] if backends != (YARDSTICK,) else []))
+        refuse_with_attach(
+            "binary", "simulate_program", *(["backends"] if backends != (YARDSTICK,) else [])
+        )
     with attached(attach, "run", file.path) as running:
         found = described(running)
         with files_read(file.path) as inputs:
@@ -141,8 +150,14 @@ def command(
         real = [one for one in backends if one != YARDSTICK and one not in left_out]
         if not real:
             raise click.UsageError("nothing to compare: only sim can run this scenario")
+        if simulate_program:
+            if not scenario.cluster.runs_commands:
+                raise click.UsageError("--simulate-program requires a program with a command")
+            check_scenario(scenario, YARDSTICK)
         seeds = range(seed, seed + runs)
-        comparison, results = _measure(scenario, real, seeds, sim_runs, left_out, running)
+        comparison, results = _measure(
+            scenario, real, seeds, sim_runs, left_out, running, simulates_program=simulate_program
+        )
     if json_path != STDOUT:
         _show(comparison, results)
     if json_path is not None:
@@ -175,15 +190,17 @@ def _measure(
     sim_runs: int,
     left_out: Mapping[str, str],
     running: RunningCluster | None = None,
+    *,
+    simulates_program: bool = False,
 ) -> tuple[Comparison, dict[str, list[Result]]]:
     """Run `seeds` on each real backend, and `sim_runs` seeds from the same first seed on sim."""
     from swimnomad.scenario.programs import with_real_version
     from swimnomad.tools.batch.compare import TRIAL_RUNS, YARDSTICK, compare, lasting, standing
 
-    seed = seeds[0]
+    seed, simulated = seeds[0], partial(simulate, with_program=simulates_program)
     scenario = standing(with_real_version(scenario))
-    scenario = lasting(scenario, simulate(scenario, range(seed, seed + min(sim_runs, TRIAL_RUNS))))
-    results = {YARDSTICK: simulate(scenario, range(seed, seed + sim_runs))}
+    scenario = lasting(scenario, simulated(scenario, range(seed, seed + min(sim_runs, TRIAL_RUNS))))
+    results = {YARDSTICK: simulated(scenario, range(seed, seed + sim_runs))}
     results |= {backend: _run(scenario, backend, seeds, running) for backend in real}
     return compare(scenario, results, left_out), results
 
@@ -234,7 +251,7 @@ def _names_programs(path: Path) -> bool:
     return scenario != without_programs(scenario)
 
 
-def simulate(scenario: Scenario, seeds: range) -> list[Result]:
+def simulate(scenario: Scenario, seeds: range, *, with_program: bool = False) -> list[Result]:
     """Run every seed in the simulator, using all cores."""
     from swimnomad.cli.common.progress import run_progress
     from swimnomad.scenario.programs import for_simulator
@@ -243,7 +260,8 @@ def simulate(scenario: Scenario, seeds: range) -> list[Result]:
     from swimnomad.tools.engines import open_engine
 
     results: dict[int, Result] = {}
-    scenario = for_simulator(scenario)
+    if not with_program:
+        scenario = for_simulator(scenario)
     jobs = (Job(aged(scenario, seed), seed, has_journal=False) for seed in seeds)
     with (
         open_engine() as engine,

@@ -83,8 +83,8 @@ def command(
     invariant is shrunk and saved as a scenario that `run` reproduces. A second violated invariant
     is saved as FILE-2, and so on.
 
-    With cluster.app, it searches for exceptions in your application instead, and with
-    cluster.app-members also for member lists that do not converge.
+    With cluster.app or a Python program, it searches for exceptions in your code instead. If that
+    has a member list, it also searches for lists that do not converge.
 
     Ctrl-C stops the search and saves the violations found so far.
 
@@ -149,7 +149,7 @@ def _run_command(file: Path, shrunk: Shrunk) -> str:
 
 
 def _permission(shrunk: Shrunk) -> str:
-    return " --allow-commands" if shrunk.scenario.cluster.app else ""
+    return " --allow-commands" if shrunk.scenario.cluster.runs_own_code else ""
 
 
 def _write(file: Path, found: Found, search_command: str) -> None:

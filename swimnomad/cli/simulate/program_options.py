@@ -1,4 +1,4 @@
-"""The options that select the program of the nodes on `hosts`, or their application."""
+"""The options that select the program of the nodes, or their application."""
 
 from __future__ import annotations
 
@@ -41,7 +41,8 @@ def program_options(command: Command) -> Command:
         default="",
         metavar="NAME",
         help="Program that the nodes run on hosts or with --attach: a product such as consul,"
-        " nomad, serf or alertmanager, or a YAML file that describes your own.",
+        " nomad, serf or alertmanager, or a YAML file that describes your own. A Python program"
+        " also runs on sim.",
     )
     return program(binary_option(allow_commands_option(command)))
 
@@ -88,7 +89,9 @@ class ProgramChoice:
 
     def check_backends(self, *backends: str) -> None:
         """Raise a usage error if a program is selected, but no backend can run it."""
-        if (self.program or self.binary) and "hosts" not in backends:
+        is_file = self.program.lower().endswith((".yaml", ".yml"))
+        may_be_python = is_file and not self.binary and "sim" in backends
+        if (self.program or self.binary) and not ("hosts" in backends or may_be_python):
             raise click.UsageError(f"{self.arguments[0]} requires the hosts backend; use --on")
         if self.app and "sim" not in backends:
             raise click.UsageError("--app requires the sim backend")
@@ -130,7 +133,7 @@ class ProgramChoice:
         from swimnomad.scenario.files.with_app import with_app
         from swimnomad.scenario.programs import check_commands_allowed
 
-        if self.app:  # It replaces the only code that a file can name on sim.
+        if self.app:  # It replaces all code that a file can name.
             return with_app(scenario, self.app, self.app_members)
         if not self.allow_commands:
             check_commands_allowed(scenario, "add --allow-commands")

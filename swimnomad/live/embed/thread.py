@@ -123,9 +123,7 @@ async def result_of(future: Future[T], *, shield: bool = False) -> T:
 
     if _in_trio():
         done = trio.Event()
-        wake = done.set
-        if simulated.process is None:
-            wake = partial(trio.lowlevel.current_trio_token().run_sync_soon, done.set)
+        wake = partial(trio.lowlevel.current_trio_token().run_sync_soon, done.set)
         future.add_done_callback(on_done)
         with trio.CancelScope(shield=shield):
             await done.wait()

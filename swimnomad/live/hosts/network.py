@@ -7,10 +7,12 @@ all namespaces share, therefore needs two entries per host instead of one per pa
 
 from __future__ import annotations
 
+import ctypes
 import os
 import signal
+import socket
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -31,6 +33,7 @@ _QUEUE = 10_000
 """Length of the forwarder's packet queue, enough for a one-second stall of the machine."""
 _ROUTES = 100
 """Number of the routing table for packets that go to the forwarder."""
+_NEW_UTS, _HOST_NAME_MAX = 0x04000000, 64
 _SETTINGS = Path("/proc/sys/net/ipv4")
 
 
@@ -79,12 +82,13 @@ class HostNetwork:
 
     Args:
         count: Number of hosts.
+        names: Their names, by which all of them can look each other up.
 
     Raises:
         OperationError: If a setup command fails.
     """
 
-    def __init__(self, count: int) -> None:
+    def __init__(self, count: int, names: Sequence[str] = ()) -> None:
         assert 1 <= count <= HOSTS_MAX
         self.hosts = [address_of(number) for number in range(count)]
         self._faults = {host: FaultTable() for host in self.hosts}
@@ -92,6 +96,8 @@ class HostNetwork:
         # Named namespaces are files under /run; keep ours hidden from the real machine.
         _run(["mount", "-t", "tmpfs", "tmpfs", "/run"])
         self._lay_wires()
+        if names:
+            _add_names(dict(zip(names, self.hosts, strict=True)))
         _run(["nft", "-f", "-"], first_rules(self.hosts, ROUTER, _DEVICE))
 
     def _lay_wires(self) -> None:
@@ -159,6 +165,21 @@ class HostNetwork:
             raise OperationError(
                 "the packet forwarder has exited", may_have_happened=True
             ) from None
+
+
+def _add_names(addresses: Mapping[str, str]) -> None:
+    """Put names before those in the sandbox's view of `/etc/hosts`."""
+    system, own = Path("/etc/hosts"), Path("/run/hosts")
+    if system.exists():
+        lines = "".join(f"{address} {name}\n" for name, address in addresses.items())
+        own.write_bytes(lines.encode() + system.read_bytes())
+        _run(["mount", "--bind", str(own), str(system)])
+
+
+def take_host_name(name: str) -> None:
+    """Give this process its own host name. Call it only inside the sandbox, before an exec."""
+    if not ctypes.CDLL(None).unshare(_NEW_UTS):
+        socket.sethostname(name[:_HOST_NAME_MAX])
 
 
 def _start_carrier() -> subprocess.Popen[bytes]:

@@ -41,7 +41,7 @@ from swimnomad.scenario.runtime.kinds import (
     Survey,
     TimedStep,
 )
-from swimnomad.scenario.spec.capabilities import ATTACHED, supports
+from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities, supports
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
 from swimnomad.scenario.spec.targets import (
     CLIENTS,
@@ -192,12 +192,17 @@ class _Validator(Survey):
             yield from refused
             return
         product = self.cluster.definition
-        if not args.IS_UNIVERSAL and (lacking := list(unsupported(self._programs, word, key))):
+        # The simulator can do more to a process than a real host can.
+        is_simulated = self.cluster.runs_commands and capabilities(self.on).runs_python
+        needs_support = not (args.IS_UNIVERSAL or is_simulated)
+        if needs_support and (lacking := list(unsupported(self._programs, word, key))):
             yield from lacking
         elif args.NEEDS_SERF and not product.serf:
             yield Problem(key, f"{word} requires Serf, which {product.title} does not use")
         elif args.NEEDS_MEMBER and self.cluster.app_members:
             yield Problem(key, f"{word} requires swimnomad's gossip, which app-members replaces")
+        elif args.NEEDS_MEMBER and is_simulated:
+            yield Problem(key, f"{word} requires swimnomad's gossip, which the program replaces")
         if args.NEEDS_RAFT:
             yield from self._raft(word, key)
 

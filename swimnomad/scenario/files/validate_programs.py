@@ -16,6 +16,7 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.validate_cluster import no_clients
+from swimnomad.sim.app.program.command import parse_command
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 _ONLY_PRODUCTS = ("binary", "args")
@@ -39,12 +40,31 @@ def name_problems(cluster: ScenarioCluster, name: str, key: str, on: str) -> Pro
     if name not in cluster.programs and not Program(product=name).launcher:
         known = choices(name, (*cluster.programs, *BUILT_IN))
         yield Problem(key, f"unknown program {name!r}; expected one of {known}")
-    yield from _backend(key, on)
+    yield from _backend(cluster, cluster.program_named(name), key, on)
 
 
-def _backend(key: str, on: str) -> Problems:
-    if not capabilities(on).runs_programs:
+def _backend(cluster: ScenarioCluster, program: Program, key: str, on: str) -> Problems:
+    """Yield the reasons why a backend cannot run a program."""
+    if capabilities(on).runs_programs:
+        return
+    if not capabilities(on).runs_python:
         yield Problem(key, f"other programs are not supported on {on}; use --on hosts")
+    elif not program.command:
+        yield Problem(key, f"{on} runs only Python commands as programs; use --on hosts")
+    elif cluster.app:
+        yield Problem(key, "cannot be combined with `app`")
+    elif not all(one.command for one in cluster.node_programs.values()):
+        yield Problem(key, f"on {on}, either every node runs a command or none; use --on hosts")
+    elif program.members.command or (program.leader and cluster.raft):
+        what = "members.command" if program.members.command else "leader"
+        yield Problem(key, f"`{what}` is not supported on {on}; use --on hosts")
+    elif all(program.command) and "\0" not in "".join((*program.command, program.directory)):
+        try:
+            program.check_directory()
+            words = [program.find(program.command[0]), *program.command[1:]]
+            parse_command(words, program.env.get("PATH"))
+        except UsageError as error:
+            yield Problem(key, str(error))
 
 
 def program_problems(cluster: ScenarioCluster, on: str) -> Problems:
@@ -52,7 +72,7 @@ def program_problems(cluster: ScenarioCluster, on: str) -> Problems:
     for name, program in cluster.programs.items():
         yield from definition_problems(program, f"cluster.programs.{name}")
     if cluster.program is not None:
-        yield from _backend("cluster.program", on)
+        yield from _backend(cluster, cluster.main_program, "cluster.program", on)
         if cluster.program.product not in cluster.programs:
             yield from definition_problems(cluster.program, "cluster.program", cluster.programs)
         elif cluster.program != Program(product=cluster.program.product):

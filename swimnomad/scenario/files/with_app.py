@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.loader import check_scenario
+from swimnomad.scenario.programs import without_programs
 from swimnomad.scenario.runtime.kinds import Scenario
 
 
@@ -14,7 +15,8 @@ def with_app(scenario: Scenario, app: str, members: str) -> Scenario:
     Raises:
         ConfigError: If its cluster or one of its steps cannot run the application.
     """
-    # The file must not choose the directory, because --app needs no --allow-commands.
+    # The file must not choose a directory or a command, because --app needs no --allow-commands.
+    scenario = without_programs(scenario)
     cluster = replace(scenario.cluster, app=app, app_members=members, app_dir="", start="empty")
     notes = list(scenario.notes)
     if cluster.product and not cluster.raft:

@@ -80,15 +80,9 @@ def summarize(run: ObservedRun) -> Result:
 def _writers(run: ObservedRun) -> Sequence[Callable[[ObservedRun], Clauses]]:
     if run.result.app_errors:  # The crash of its node would only distract.
         return ()
-    if _has_no_membership(run):
+    if not run.facts.has_membership:
         return (traffic.application,)
     return DRILL_WRITERS if run.result.fault_costs else WRITERS
-
-
-def _has_no_membership(run: ObservedRun) -> bool:
-    """Return whether the nodes ran an application, and none had a member list."""
-    cluster = run.scenario.cluster
-    return bool(cluster.app) and not (cluster.app_members or run.facts.has_app_joined)
 
 
 def with_notes(result: Result, *notes: str) -> Result:
@@ -131,8 +125,13 @@ def _errors(run: ObservedRun) -> Clauses:
 def _notes(run: ObservedRun) -> Iterator[str]:
     yield printable(describe_steps(run))
     yield from run.scenario.notes
-    if _has_no_membership(run) and not run.result.app_errors:
-        yield "No node called join(). To check the application's own membership, set app-members."
+    if not (run.facts.has_membership or run.result.app_errors):
+        yield (
+            "No node called join(). To check the application's own membership, set app-members."
+            if run.scenario.cluster.app
+            else "No member list was read. If the program has one, set `members`."
+        )
+    yield from map(printable, run.facts.app_notes)
     yield from traffic.notes(run)
     if run.facts.has_app_timings:
         yield "Members used the timings given to join(), which time limits do not reflect."

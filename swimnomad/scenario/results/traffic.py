@@ -23,6 +23,9 @@ def rates(run: ObservedRun) -> Clauses:
 
 def application(run: ObservedRun) -> Clauses:
     """Describe an application that has no membership to report on."""
+    if run.result.app_bytes is None:
+        yield Topic.TRAFFIC, "no program exited by itself; nothing else was observed"
+        return
     sent = f"its nodes sent each other {run.result.app_bytes:,} bytes"
     yield Topic.TRAFFIC, f"the application raised no exception, and {sent}"
 
@@ -49,7 +52,7 @@ def notes(run: ObservedRun) -> Iterator[str]:
 
 def _load(run: ObservedRun) -> Load | None:
     result = run.result
-    if run.steps or run.scenario.cluster.app:
+    if run.steps or run.facts.has_app:
         return None
     if result.load or not result.bytes or not run.now:
         return result.load

@@ -1,43 +1,37 @@
-"""Describes the exceptions of the user's application."""
+"""The checks that every run of the user's own code has."""
 
 from __future__ import annotations
 
-import traceback
-
-from swimnomad.base.redaction import redact
-from swimnomad.base.texts import printable
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import AppError, CheckResult
 from swimnomad.scenario.spec.units import show_seconds
 
 APP_PASSED = CheckResult("app", True, "no exception", "the application raised no exception")
-_LIBRARIES = ("swimnomad", "asyncio", "trio", "concurrent", "contextlib")
-
-
-def message_of(error: BaseException) -> str:
-    """Return `str(error)`, which runs the application's code and so may fail."""
-    try:
-        return str(error)
-    except (Exception, SystemExit):
-        return "<exception str() failed>"
-
-
-def app_error(node: str, time: float, error: BaseException) -> AppError:
-    """Describe an exception, without the frames of swimnomad and of the event loop."""
-    report = traceback.TracebackException.from_exception(error)
-    frames = zip(report.stack, traceback.walk_tb(error.__traceback__), strict=False)
-    report.stack[:] = [
-        shown
-        for shown, (frame, _) in frames
-        if frame.f_globals.get("__name__", "").partition(".")[0] not in _LIBRARIES
-    ]
-    kind = type(error).__name__
-    headline = ": ".join([kind, *redact(message_of(error)).splitlines()[:1]])
-    origin = "".join(f" in {last.name}, line {last.lineno}" for last in report.stack[-1:])
-    text = printable(redact("".join(report.format())), keep="\n").rstrip()
-    return AppError(node, round(time, 6), printable(headline), printable(kind + origin), text)
+NO_MEMBER_LIST = CheckResult(
+    "members",
+    False,
+    "a member list for the scenario's checks",
+    "no node's member list could be read; say in `members` how to read it",
+)
 
 
 def app_check(error: AppError, seed: int | str) -> CheckResult:
     """Return the failed check that an exception counts as."""
     where = f"{error.node} at {show_seconds(error.time_s)}, seed {seed}"
     return CheckResult(APP_PASSED.name, False, APP_PASSED.expected, f"{where}: {error.error}")
+
+
+def lacks_member_lists(scenario: Scenario, facts: Facts) -> bool:
+    """Return whether the nodes run commands, none of which has shown a member list."""
+    return not facts.has_membership and scenario.cluster.runs_commands
+
+
+def app_checks(scenario: Scenario, facts: Facts, seed: int) -> list[CheckResult]:
+    """Return the checks that the scenario does not name. The first exception decides them."""
+    for error in facts.app_errors:
+        return [app_check(error, seed)]
+    checks = [APP_PASSED] if facts.has_app else []
+    if scenario.expect and lacks_member_lists(scenario, facts):
+        checks.append(NO_MEMBER_LIST)  # A check such as `flaps: 0` would pass without evidence.
+    return checks

@@ -133,8 +133,12 @@ class Facts:
         self.app_errors: dict[AppError, BaseException] = {}
         self.app_traffic = Traffic()
         """What the application's own sockets have sent to other nodes."""
-        self.has_app_joined = False
-        """Whether the application has called `join` on any node."""
+        self.app_notes: dict[str, None] = {}
+        """Sentences on what the application asked for, and that was not simulated."""
+        self.has_app = False
+        """Whether the nodes run the user's own code in the simulator."""
+        self.has_membership = True
+        """Whether any node has had a member list. The user's own code need not have one."""
         self.has_app_timings = False
         """Whether the application gave a member other timings than the cluster's."""
         self.watches: list[PairWatch] = []

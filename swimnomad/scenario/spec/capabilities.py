@@ -33,6 +33,8 @@ class Capabilities(Value, frozen=True, kw_only=True):
     """Whether packet loss can be applied to TCP only."""
     runs_programs: bool = False
     """Whether nodes can run programs other than swimnomad's agent."""
+    runs_python: bool = False
+    """Whether they can run Python commands on a simulated operating system."""
     has_node_settings: bool = False
     """Whether nodes can differ in their settings and in their role."""
     has_nomad_clients: bool = False
@@ -44,6 +46,7 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         implementation="sim.backend:SimBackend",
         is_simulated=True,
         has_journal=True,
+        runs_python=True,
         has_node_settings=True,
         simulates_links=True,
         has_nomad_clients=True,

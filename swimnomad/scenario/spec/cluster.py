@@ -16,6 +16,7 @@ from swimnomad.nomad.config.gossip_keys import decode_key
 from swimnomad.nomad.config.gossip_settings import expand_lifeguard
 from swimnomad.products.agent_settings import AGENT_TYPES
 from swimnomad.products.catalog import product_named
+from swimnomad.products.launch import MemberSource
 from swimnomad.products.product import Product, Profile
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.scenario.spec.bounds import ConvergenceBound, convergence_bound
@@ -82,7 +83,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     """The nodes that have each label, including nodes started later. Nodes with different labels
     reject each other's packets, and so form separate clusters."""
     program: Program | None = None
-    """The program that the nodes run on `hosts`; None for swimnomad's agent."""
+    """The program that the nodes run; None for swimnomad's agent. `sim` runs only Python."""
     programs: dict[str, Program] = msgspec.field(default_factory=dict)
     """Further programs, by the names that `program`, `kind` and `restart` can use."""
     kind: dict[str, Targets] = msgspec.field(default_factory=dict)
@@ -173,12 +174,13 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
 
     def node_settings(self, name: str) -> NodeSettings:
         """Return the settings of a node's first start."""
+        programs = self.node_programs if self.kind else {}
         values = {**self.settings, **self.agent_values}
         return NodeSettings(
             values=values,
             key=self.key_of(values["encrypt"]),
             label=self.label_of(name),
-            program=self.node_programs.get(name, OWN_AGENT) if self.kind else self.main_program,
+            program=programs.get(name, self.main_program),
             is_server=self.is_server(name),
         )
 
@@ -270,6 +272,29 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     def main_program(self) -> Program:
         """The program of the nodes that `kind` does not select."""
         return self.programs.get(self.program.product, self.program) if self.program else OWN_AGENT
+
+    @property
+    def runs_commands(self) -> bool:
+        """Whether an initial node runs a command."""
+        others = (self.program_named(name) for name in self.kind)
+        return any(program.command for program in (self.main_program, *others))
+
+    @property
+    def runs_own_code(self) -> bool:
+        """Whether the nodes run the user's code, as a function or as commands."""
+        return bool(self.app) or self.runs_commands
+
+    @property
+    def has_own_protocol(self) -> bool:
+        """Whether any member lists come from the user's code, rather than from our own gossip."""
+        return bool(self.app_members) or self.runs_commands
+
+    @property
+    def declares_members(self) -> bool:
+        """Whether the scenario says how to read the member lists of the user's code."""
+        if not self.runs_commands:
+            return bool(self.app_members)
+        return all(one.members != MemberSource() for one in self.node_programs.values())
 
     @property
     def node_programs(self) -> dict[str, Program]:

@@ -103,6 +103,8 @@ class StartStep(BootStep, frozen=True, tag="start"):
             if name in survey.names:
                 text = f"node {name!r} already exists; use restart for a dead node"
                 yield Problem(key, text)
+            if survey.cluster.runs_commands and not survey.cluster.main_program.command:
+                yield Problem(key, f"{name} has no command; set cluster.program")
             survey.names[name] = survey.places[name] = self.region
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
@@ -128,7 +130,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     Globs and random picks select only dead nodes, unless some target then has no match.
     `data` is `same` or `empty`, and `address` is `same` or `new`. With `join: false` a node joins
     no others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
-    address, and join automatically. On `hosts`, `program` switches to another program or version.
+    address, and join automatically. `program` switches to another program or version.
 
     `overrides` changes settings, which then stay changed; `encrypt` is short for that setting. A
     node whose key changes loses its stored keyring. On `live` and `compose`, settings are fixed.

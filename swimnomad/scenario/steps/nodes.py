@@ -350,6 +350,8 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
             yield Problem(
                 key, "not supported with `app`; start a node that passes the name to join"
             )
+        elif survey.cluster.runs_commands:
+            yield Problem(key, "not supported with a command")
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         run.facts.excuse((name,))

@@ -1,54 +1,35 @@
-"""A separate call stack, on which a process can wait in a blocking call while others run."""
+"""A separate call stack, on which a main thread can wait in a blocking call while others run."""
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable
-from typing import NoReturn
 
 from greenlet import getcurrent, greenlet
 
 from swimnomad.errors import UsageError
 
 
-class _Spare(threading.local):
-    worker: greenlet | None = None
-
-
-_spare = _Spare()
-"""An idle greenlet, because starting one costs more than a typical turn."""
-
-
-def _work(calls: list[Callable[[], None]]) -> NoReturn:
-    while True:
-        calls.pop()()  # An idle worker must not keep its last process alive.
-        parent = getcurrent().parent
-        assert parent is not None
-        calls = parent.switch()
-
-
 class CallStack:
     """Runs a function that may suspend itself at any depth."""
 
-    def __init__(self) -> None:
-        self.suspended: greenlet | None = None
-        self._worker = self._caller = getcurrent()
+    def __init__(self, function: Callable[[], None]) -> None:
+        self._root = self._suspended = greenlet(function)
+        self._caller = getcurrent()
 
-    def run(self, function: Callable[[], None]) -> None:
-        """Continue the suspended call, or else call `function`, until it returns or suspends."""
-        if self.suspended is None:
-            self._worker, _spare.worker = _spare.worker or greenlet(_work), None
-        try:
-            self._worker.parent = self._caller = getcurrent()
-        except ValueError:
-            raise UsageError("a node in a blocking call cannot move to another thread") from None
-        # The application may have suspended in a greenlet of its own, as SQLAlchemy's are.
-        target, self.suspended = self.suspended or self._worker, None
-        target.switch([function])
-        if self.suspended is None:
-            _spare.worker = self._worker
+    def run(self) -> bool:
+        """Continue the function until it suspends, and return whether it has ended instead."""
+        if (caller := getcurrent()) is not self._root.parent:
+            try:
+                self._root.parent = caller
+            except ValueError:
+                text = "a simulation with an app must stay on the thread that created it"
+                raise UsageError(text) from None
+        self._caller = caller
+        self._suspended.switch()
+        return self._root.dead
 
     def suspend(self) -> None:
         """Return from `run`, and continue here at its next call."""
-        self.suspended = getcurrent()
+        # The application may be in a greenlet of its own, as with SQLAlchemy.
+        self._suspended = getcurrent()
         self._caller.switch()

@@ -1,326 +1,236 @@
-"""One call of the application's `main`, with its event loop, sockets, member and log."""
+"""A simulated process: the state that an operating system keeps for it, and its turns."""
 
 from __future__ import annotations
 
-import asyncio
-import math
-import re
+import sys
 import threading
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, field
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from itertools import count
 from random import Random
-from typing import NoReturn
-
-import trio
+from typing import ClassVar, NoReturn
+from weakref import WeakKeyDictionary
 
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
-from swimnomad.live.embed.options import MemberOptions
-from swimnomad.protocol.swim.effects import Event
-from swimnomad.sim.app.asyncio_loop import AsyncioLoop
-from swimnomad.sim.app.call_stack import CallStack
-from swimnomad.sim.app.member_list import POLL_INTERVAL, Members, MembersListed, read_members
-from swimnomad.sim.app.net.messages import SocketInput
+from swimnomad.sim.app import scheduler as scheduling
+from swimnomad.sim.app.clock import Clocks
 from swimnomad.sim.app.net.table import SocketTable
-from swimnomad.sim.app.output import Log, OutputCapture
-from swimnomad.sim.app.running import running
-from swimnomad.sim.app.session import SimulatedMember
-from swimnomad.sim.app.tracebacks import coroutine_traceback, current_traceback
-from swimnomad.sim.app.trio_loop import TrioLoop
-from swimnomad.sim.app.watchdog import Hang, watchdog
-from swimnomad.sim.host import Host
+from swimnomad.sim.app.scheduler import Scheduler
+from swimnomad.sim.app.signals import Signals
+from swimnomad.sim.app.tracebacks import TaskSampler, traceback_to
+from swimnomad.sim.app.turns import Exit, Fail, Note, Turn, Wakeup
+from swimnomad.sim.app.watchdog import Hang, raise_hang_in, watchdog
 
-ITERATIONS_MAX = 100_000
-"""Maximum loop iterations in a simulated second without input. More are taken for a busy loop."""
-CLOSE_ROUNDS = 100
-"""Number of timers that clean-up code may wait for when its process is discarded."""
-_ONE_AT_A_TIME = threading.RLock()
-"""Guards the root logger and the standard streams against simulations in other threads."""
+FIRST_PID = 5_000_000
+"""Higher than any process ID on Linux, so that no real process is meant by mistake."""
+SAMPLED_STEPS = 10
+"""Number of steps of a busy loop during which its task is looked for."""
 
 
-class Program(Value, frozen=True):
-    """What all processes of an application run."""
-
-    main: Callable[[str], Awaitable[object]]
-    library: str
-    members: Members | None
-    import_path: Sequence[str]
+class _Running(threading.local):
+    process: Process | None = None
 
 
-class Fail(Value, frozen=True):
-    """The effect of an exception that was raised `ago` seconds earlier."""
-
-    error: BaseException
-    ago: float = 0.0
-    is_fatal: bool = True
+running = _Running()
+"""Holds the process whose code the current thread is running, if any."""
 
 
-class Exit(Value, frozen=True):
-    """The effect of `main` having ended without an error."""
+class Process(ABC):
+    """A process that runs only during `take_turn`.
 
-
-@dataclass(slots=True)
-class Turn:
-    """What a process did at one instant, and when it must run next. Times are its host's."""
-
-    time: float
-    effects: list[Value] = field(default_factory=list)
-    deadline: float = math.inf
-
-
-class AppProcess:
-    """A process that runs only during `take_turn`. To kill it, stop calling that.
+    Args:
+        name: The name of its node.
+        seed: The random seed of this start of the node.
+        clock_origin: The value of its monotonic clock when the simulation starts, in seconds.
 
     Attributes:
-        turns: Its turns so far, if the caller records them.
-        wake: Called when a task becomes ready between two turns.
-        thread: The thread that ran its last turn.
         random: The generator behind the functions of `random`, which the application may seed.
         entropy: The generator behind `os.urandom`.
+        task_order: The generator with which trio shuffles its tasks.
+        numbers: Numbers for objects whose hash or name would otherwise differ between runs.
+        observations: How often it has asked for randomness, or for the identity of a node.
+        pools: Its own copy of each thread pool, if nodes share their globals.
+        finalizers: The functions that make the hooks forget it.
     """
 
-    def __init__(self, program: Program, name: str, seed: str, numbers: Iterator[int]) -> None:
-        self.name, self.now, self.thread = name, 0.0, 0
-        self.turns: list[Turn] = []
-        self.wake: Callable[[], None] = lambda: None
-        self.sockets = SocketTable(name, self.emit)
+    is_isolated: ClassVar[bool]
+    """Whether it has an interpreter to itself, rather than sharing the simulator's."""
+
+    def __init__(self, name: str, seed: str, clock_origin: int = 0) -> None:
+        self.name = name
+        self.on_wake: Callable[[], None] = lambda: None
+        self._has_hung = False
         self.random, self.entropy = Random(f"{seed}/random"), Random(f"{seed}/entropy")
-        self.import_path = program.import_path
-        self.has_hung = False
-        self._program = program
-        self._numbers = numbers
-        """Counts the unnamed members of this node, across restarts."""
-        self._turn = Turn(0.0)
-        self._iterations, self._counted_since = 0, 0.0
-        self._events: list[Event] = []
-        self._sessions: list[SimulatedMember] = []
-        """The member, followed by any that waits for it to finish leaving."""
-        self._listed = MembersListed({})
-        self._output, self._stack = OutputCapture(), CallStack()
-        self._partial_lines: dict[str, str] = {}
+        self.task_order, rng = Random(f"{seed}/tasks"), Random(f"{seed}/threads")
+        self.pid = FIRST_PID + rng.randrange(10**6)
+        self.scheduler = scheduler = Scheduler(
+            self._run_main_thread, rng, self._on_busy_loop, has_exact_timers=not self.is_isolated
+        )
+        self.clocks = Clocks(scheduler, clock_origin)
+        self.sockets = SocketTable(name, self.emit, lambda: scheduler.now)
+        self.signals = Signals(scheduler, self.sockets, self.terminate)
+        self.numbers = count(1)
+        self.observations = 0
+        self.pools = WeakKeyDictionary[ThreadPoolExecutor, ThreadPoolExecutor]()
+        self.finalizers: dict[object, Callable[[], object]] = {}
+        self._turn = Turn(0.0, 0.0)
+        self._is_in_turn = False
         self._failure: Fail | None = None
-        self._is_interrupted = self._must_cancel = self._is_closing = False
-        self._loop = TrioLoop(self, seed) if program.library == "trio" else AsyncioLoop(self)
+        self._abandoned_descriptors: list[int] = []
+        self._notes: set[str] = set()
+        self._sampler: TaskSampler | None = None
+
+    @abstractmethod
+    def _main(self) -> None:
+        """Run the user's code on the main thread."""
+
+    @abstractmethod
+    def _run_threads(self, wakeup: Wakeup) -> float:
+        """Handle what is not for sockets, run the scheduler, and return when to continue."""
 
     # The interface to the simulator.
 
-    def take_turn(
-        self,
-        now: float,
-        events: Sequence[Event],
-        inputs: Sequence[SocketInput],
-        hosts: Mapping[str, Host],
-        *,
-        cancel: bool,
-    ) -> Turn:
-        """Deliver the core's events and the network's inputs, and run until every task waits."""
-        if now > self.now:
-            self.now = now
-            if events or inputs or now > self._counted_since + 1:
-                self._iterations, self._counted_since = 0, now
-        self._turn = turn = Turn(now)
-        self._events += events
-        self._must_cancel |= cancel
-        self.sockets.hosts = hosts
-        for incoming in inputs:
-            self.sockets.handle(incoming)
-        self._enter(self._run)
-        if self._is_interrupted:
-            raise KeyboardInterrupt
+    def take_turn(self, wakeup: Wakeup) -> Turn:
+        """Deliver what has arrived, and run until every thread waits or the quantum is used."""
+        self._turn = turn = Turn(wakeup.now, wakeup.now)
+        self.sockets.addresses = wakeup.addresses
+        self._inside(self._advance, wakeup)
+        turn.end, turn.resets = self.scheduler.now, tuple(self.sockets.resets)
         if self._failure is not None:
             turn.effects.append(self._failure)
+            if self._has_hung:  # How far its clock got depends on the speed of this machine.
+                turn.has_hung, turn.end = True, turn.time
         return turn
 
-    def close(self) -> None:
-        """Unwind the tasks without effects. Garbage collection would do it outside their loop."""
-        self._turn, self.wake = Turn(self.now), lambda: None
-        self._iterations, self._is_closing = 0, True
-        with suppress(UsageError):
-            if self._stack.suspended is not None:
-                self._enter(self._run)
-            self._enter(self._unwind)
+    def _advance(self, wakeup: Wakeup) -> None:
+        self.scheduler.advance(wakeup.now, has_input=bool(wakeup.inputs or wakeup.events))
+        if self._sampler is not None and self.scheduler.steps:
+            self._sampler.start()
+        else:
+            self._sampler = None
+        for incoming in wakeup.inputs:
+            self.sockets.handle(incoming)
+        if self._abandoned_descriptors:
+            self._close_abandoned()
+        self._turn.deadline = self._run_threads(wakeup)
+        if self._abandoned_descriptors:
+            self._close_abandoned()
 
-    # The interface to the application.
+    def _inside(self, function: Callable[[Wakeup], None], wakeup: Wakeup) -> None:
+        """Call a function as the process that the hooks find."""
+        # The garbage collector may close one simulation in the middle of another's turn.
+        outer, outer_turn = running.process, watchdog.turn
+        self.restart_watchdog()
+        try:
+            running.process, self._is_in_turn = self, True
+            function(wakeup)
+        except Hang as hang:
+            self.fail(hang)
+        finally:
+            if self._sampler is not None:
+                self._sampler.stop()
+            running.process, self._is_in_turn, watchdog.turn = outer, False, outer_turn
+
+    def _close_abandoned(self) -> None:
+        while self._abandoned_descriptors:
+            self.sockets.close(self._abandoned_descriptors.pop(0))
+
+    def _run_main_thread(self) -> None:
+        try:
+            self._main()
+        except BaseException as error:
+            self.fail(error)
+
+    # The interface to the hooks.
+
+    def must_adopt_locks(self) -> bool:
+        """Return whether locks from outside any process may need wrapping, as a thread starts."""
+        return False
+
+    def enter_thread(self) -> None:
+        """Make a new real thread part of this process."""
+        running.process = self
 
     def emit(self, effect: Value) -> None:
         if running.process is not self:
             raise UsageError(
                 f"only the application on {self.name} can send with its member or its sockets"
             )
-        if self._failure is None:
+        if not self.scheduler.is_stopped:
             self._turn.effects.append(effect)
 
-    def write(self, stream: str, text: str) -> None:
-        """Log the complete lines that were written to `stdout` or `stderr`."""
-        lines, _, rest = (self._partial_lines.pop(stream, "") + text).rpartition("\n")
-        if lines:
-            self.emit(Log("INFO", stream, lines))
-        if rest:
-            self._partial_lines[stream] = rest
+    def note(self, text: str) -> None:
+        """Add a sentence to the result, about something that was not simulated."""
+        if text not in self._notes:
+            self._notes.add(text)
+            self.emit(Note(text))
 
-    def block(self, seconds: float, is_ready: Callable[[], object] = lambda: False) -> bool:
-        """Stop all tasks until `is_ready()` or for `seconds`, and return whether it is ready."""
-        deadline = self.now + seconds
-        while not is_ready():
-            if self.now >= deadline:
-                return False
-            self._iterations += 1
-            if self._iterations > ITERATIONS_MAX:
-                self._stop_hang(_busy_loop())
-            if self._is_closing:
-                raise asyncio.CancelledError
-            self._turn.deadline = deadline
-            self._stack.suspend()
-        return True
+    def wake(self) -> None:
+        """Arrange a turn, because a test or another node has made a thread ready."""
+        if not self._is_in_turn:
+            self.on_wake()
+
+    def close_descriptor(self, descriptor: int) -> None:
+        """Close a socket. The garbage collector may do that while the process is not running."""
+        if running.process is self:
+            self.sockets.close(descriptor)
+        else:
+            self._abandoned_descriptors.append(descriptor)
+            self.wake()
+
+    def terminate(self, status: int) -> None:
+        """End the process at once, without running any more of its code."""
+        self.emit(Exit(status))
+        self.scheduler.is_stopped = True
+        if self.scheduler.current is not None:
+            self.scheduler.wait(float("inf"))
 
     def refuse(self, what: str) -> NoReturn:
-        text = f"{what} are not simulated; give the application a fake in its place"
-        self.fail_here(UsageError(text))
+        remedy = (
+            "use --on hosts" if self.is_isolated else "give the application a fake in its place"
+        )
+        self.fail_here(UsageError(f"{what} are not simulated; {remedy}"))
 
-    def fail_here(self, error: UsageError) -> NoReturn:
+    def fail_here(self, error: UsageError | Hang) -> NoReturn:
         """Raise an error that fails the run even if the application catches it."""
-        self.fail(UsageError(*error.args).with_traceback(current_traceback()))
+        self.fail(type(error)(*error.args).with_traceback(traceback_to(sys._getframe())))
         raise error
-
-    def default_name(self) -> str:
-        """Return a new member name. As in a real process, it differs after every restart."""
-        number = next(self._numbers)
-        return self.name if number == 1 else f"{self.name}.{number}"
-
-    def join(self, options: MemberOptions) -> SimulatedMember:
-        """Start the member for a call of `swimnomad.join`."""
-        if not all(one.is_leaving for one in self._sessions):
-            text = "a simulated node has one member at a time; leave before joining again"
-            self.fail_here(UsageError(text))
-        self._sessions.append(SimulatedMember(options, self.emit))
-        return self._sessions[-1]
-
-    async def main(self) -> None:
-        try:
-            await self._program.main(self.name)
-        except BaseException as error:
-            group = BaseExceptionGroup("", [error])
-            if group.split((asyncio.CancelledError, trio.Cancelled, GeneratorExit))[1] is None:
-                raise
-            self.fail(error)
 
     def fail(self, error: BaseException, ago: float = 0.0) -> None:
         """End the process because of an exception. Only the first one counts."""
-        if BaseExceptionGroup("", [error]).subgroup(KeyboardInterrupt):
-            self._is_interrupted = True
         while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
             error = error.exceptions[0]
-        if type(error) is RuntimeError and re.search("async context|running event", repr(error)):
-            error.add_note(
-                f"The application ran on {self._program.library}; `app-loop` selects the library."
-            )
-        self.has_hung |= isinstance(error, Hang)
-        if self._failure is None and not (isinstance(error, SystemExit) and not error.code):
-            if running.process is self:
-                self._flush()
-            self._failure = Fail(error, ago)
+        self._has_hung |= isinstance(error, Hang)
+        if self._failure is None and not self.scheduler.is_closing:
+            self._failure, self.scheduler.is_stopped = Fail(error, ago), True
 
-    # Running.
+    # Hangs.
 
-    def _enter(self, function: Callable[[], None]) -> None:
-        """Run a function as the process that `join`, the hooks, asyncio and trio find."""
-        with _ONE_AT_A_TIME:
-            # The garbage collector may close one simulation in the middle of another's turn.
-            outer, outer_turn = running.process, watchdog.turn
-            self.thread = threading.get_ident()
-            watchdog.watch(self.thread, self._stop_hang)
-            self._loop.state.swap()
-            self._output.start()
-            try:
-                running.process = self
-                self._stack.run(function)
-            except (Hang, SystemExit, trio.TrioInternalError) as error:
-                self.fail(error.__cause__ or error)
-                self.emit(Exit())
-            finally:
-                running.process, watchdog.turn = outer, outer_turn
-                self._output.stop()
-                self._loop.state.swap()
+    def restart_watchdog(self) -> None:
+        watchdog.watch(threading.get_ident(), self._stop_hang)
 
-    def _run(self) -> None:
-        loop, turn = self._loop, self._turn
-        self._deliver()
-        while self._turn is turn and self._failure is None and loop.step():
-            self._iterations += 1
-            if self._iterations > ITERATIONS_MAX:
-                self._report_busy_loop()
-        # After a blocking call, another turn delivers what has arrived in the meantime.
-        deadline = loop.deadline() if self._turn is turn else self.now
-        if self._program.members is not None and loop.tasks:
-            self._list_members(self._program.members)
-            deadline = min(deadline, self.now + POLL_INTERVAL)
-        if self._partial_lines:
-            self._flush()
-        if self._sessions:
-            for session in () if loop.tasks else self._sessions:
-                session.leave()
-            self._sessions = [session for session in self._sessions if not session.ended.done()]
-        if self._sessions:
-            deadline = min(deadline, self._sessions[0].end_turn(self.now))
-        elif not loop.tasks:
-            self.emit(Exit())
-        self._turn.deadline = deadline
-
-    def _deliver(self) -> None:
-        events, self._events = self._events, []
-        if self._sessions:
-            self._sessions[0].advance(self.now, events, self.sockets.hosts)
-        if self._must_cancel and self._loop.tasks:
-            self._loop.cancel()
-        self._must_cancel = False
-
-    def _list_members(self, members: Members) -> None:
-        try:
-            listed = read_members(members, self.name)
-        except Exception as error:
-            self.fail(error)
-            return
-        if listed != self._listed:
-            self._listed = listed
-            self.emit(listed)
-
-    def _flush(self) -> None:
-        for stream in list(self._partial_lines):
-            self.write(stream, "\n")
-
-    def _report_busy_loop(self) -> None:
-        coroutine = self._loop.busy_coroutine()
-        # Wait a few iterations for a task to blame; a loop of callbacks has none.
-        if coroutine is not None or self._iterations > ITERATIONS_MAX + 10:
-            self.fail(_busy_loop().with_traceback(coroutine_traceback(coroutine)))
-
-    def _stop_hang(self, error: Hang | None = None) -> NoReturn:
-        while self.has_hung:  # It has caught the exception, so it must never run again.
-            self._stack.suspend()
-        self.fail((error or Hang()).with_traceback(current_traceback()))
+    def _stop_hang(self) -> NoReturn:
+        """Interrupt the current thread. The watchdog calls this on the simulator's thread."""
+        if worker := watchdog.worker:
+            self.fail(Hang().with_traceback(traceback_to(sys._current_frames().get(worker))))
+            raise_hang_in(worker)
+        elif self._has_hung and self.scheduler.current is not None:
+            self.scheduler.halt()  # It has caught the exception, so it must never run again.
+        self.fail(Hang().with_traceback(traceback_to(sys._getframe())))
         raise Hang
 
-    def _unwind(self) -> None:
-        loop = self._loop
-        for _ in range(CLOSE_ROUNDS):
-            while self._sessions:
-                self._sessions.pop().close()
-            had_tasks = bool(loop.tasks)
-            loop.cancel(all_tasks=True)
-            loop.disconnect()
-            with suppress(SystemExit):
-                while self._iterations < ITERATIONS_MAX and loop.step():
-                    self._iterations += 1
-            if not (had_tasks or loop.tasks):
-                break
-            if (deadline := loop.deadline()) < math.inf:
-                self.now = deadline
-        loop.close()
-
-
-def _busy_loop() -> Hang:
-    return Hang(
-        f"the event loop ran {ITERATIONS_MAX:,} times within a second; simulated time "
-        "passes only while every task waits, so a busy loop must sleep for longer"
-    )
+    def _on_busy_loop(self) -> None:
+        if self.scheduler.is_closing:
+            self.scheduler.halt()
+        elif self._sampler is None:
+            self._sampler = TaskSampler()
+            self._sampler.start()
+        elif self.scheduler.steps > scheduling.STEPS_MAX + SAMPLED_STEPS:
+            text = (
+                f"the code polled {scheduling.STEPS_MAX:,} times without a pause; "
+                "a busy loop takes too long to simulate, so it must sleep for longer"
+            )
+            where = self._sampler.deepest or traceback_to(sys._getframe())
+            self.fail(Hang(text).with_traceback(where))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _thread
 import ctypes
 import os
 import signal
@@ -37,17 +38,23 @@ class Watchdog:
 
     Attributes:
         turn: The thread of the current turn, and the function to call in it if it hangs.
+        worker: The simulated thread that it is waiting for, if any.
     """
+
+    __slots__ = ("_hung", "_is_running", "_is_used", "_lock", "turn", "worker")
 
     def __init__(self) -> None:
         self.turn: tuple[int, Callable[[], None]] | None = None
+        self.worker: int | None = None
         self._hung: object = None
-        self._lock = threading.Lock()
+        self._lock = _thread.allocate_lock()
         self._is_running = self._is_used = False
 
     def watch(self, thread: int, on_hang: Callable[[], None]) -> None:
         """Watch a turn until the caller resets `turn`."""
         self.turn, self._is_used = (thread, on_hang), True
+        if self._is_running:  # It checks `turn` again before it ends.
+            return
         with self._lock:
             must_start, self._is_running = not self._is_running, True
         if must_start:
@@ -58,21 +65,27 @@ class Watchdog:
 
     def _run(self) -> None:
         watched, first, last, idle_checks = None, 0.0, 0.0, 0
+        never = _thread.allocate_lock()
+        never.acquire()
         while True:
             self._is_used = False
-            time.sleep(HANG_SECONDS / CHECKS)
+            never.acquire(timeout=HANG_SECONDS / CHECKS)  # A test may have mocked `time.sleep`.
             with self._lock:
+                self._is_running = False
                 if (turn := self.turn) is None and not self._is_used:
-                    self._is_running = False
                     return
+                self._is_running = True
             if turn is None:
                 continue
             # Real time alone would also interrupt healthy code on a saturated CPU.
-            used = _cpu_seconds(turn[0])
+            thread = self.worker or turn[0]
+            used = _cpu_seconds(thread)
             idle_checks = idle_checks + 1 if used == last else 0
             last = used
-            if turn is not watched or _is_debugged(turn[0]):
-                watched, first, idle_checks = turn, used, 0
+            if watched is None or turn is not watched[0] or thread != watched[1]:
+                watched, first, idle_checks = (turn, thread), used, 0
+            elif _is_debugged(thread):
+                watched = None
             elif used - first >= HANG_SECONDS or idle_checks >= CHECKS:
                 self._hung, watched = turn, None
                 self._interrupt(turn[0])
@@ -82,8 +95,7 @@ class Watchdog:
         if is_main and _SIGNAL is not None and signal.getsignal(_SIGNAL) == self._on_signal:
             signal.pthread_kill(thread, _SIGNAL)  # This also ends a system call.
         elif self.turn is self._hung:
-            raise_in_thread = ctypes.pythonapi.PyThreadState_SetAsyncExc
-            raise_in_thread(ctypes.c_ulong(thread), ctypes.py_object(Hang))
+            raise_hang_in(thread)
 
     def _on_signal(self, *_: object) -> None:
         if self.turn is not None and self.turn is self._hung:
@@ -91,7 +103,12 @@ class Watchdog:
 
     def forget_thread(self) -> None:
         """Reset the state in a forked child, which has none of its parent's threads."""
-        self._lock, self._is_running = threading.Lock(), False
+        self._lock, self._is_running = _thread.allocate_lock(), False
+
+
+def raise_hang_in(thread: int) -> None:
+    """Raise `Hang` in another thread, as soon as that runs Python code."""
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(Hang))
 
 
 def _cpu_seconds(thread: int) -> float:

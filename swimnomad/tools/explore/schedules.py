@@ -312,12 +312,17 @@ def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenar
     if not cluster.definition.serf:
         serf_only = {word for word, kind in STEPS.items() if kind.NEEDS_SERF}
         trouble = {word: draw for word, draw in trouble.items() if word not in serf_only}
-    if cluster.app:  # These test the decoder. A real kernel drops a corrupt packet by its checksum.
+    if cluster.runs_own_code:
+        # These test the decoder. A real kernel drops a corrupt packet by its checksum.
         junk = {word for word, kind in STEPS.items() if kind in (CorruptStep, FloodStep)}
         trouble = {word: draw for word, draw in trouble.items() if word not in junk}
-    if cluster.app_members:
+    if cluster.has_own_protocol:
         ours = {word for word, kind in STEPS.items() if kind.NEEDS_MEMBER}
         trouble = {word: draw for word, draw in trouble.items() if word not in ours}
+    if cluster.kind:  # A new node would have no role.
+        trouble = {
+            word: draw for word, draw in trouble.items() if STEPS[word] is not boots.StartStep
+        }
     words, weights = _vocabulary(rng, trouble)
     count = rng.randint(1, STEPS_MAX)
     pause_mean = rng.uniform(*WINDOW) * cluster.scale / count
@@ -340,9 +345,15 @@ def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenar
         cluster=cluster,
         network=base.network,
         steps=tuple(steps),
-        expect=(CONVERGES,) if cluster.app_members else EXPECTED,
+        expect=_expected(cluster),
         duration=round(length_of(steps) + settle, 1),
     )
+
+
+def _expected(cluster: ScenarioCluster) -> tuple[Expectation, ...]:
+    if cluster.declares_members:
+        return (CONVERGES,)
+    return () if cluster.runs_commands else EXPECTED
 
 
 def _vocabulary(rng: random.Random, trouble: Mapping[str, Draw]) -> tuple[list[str], list[float]]:

@@ -56,7 +56,7 @@ def schedule_of(base: Scenario, seed: int, number: int) -> Scenario:
     """Return the scenario for run `number` of the search with this seed."""
     rng = random.Random(f"{seed}/{number}")
     # An application may take much longer than gossip to notice that something is wrong.
-    watched = base.duration if base.cluster.app else 0.0
+    watched = base.duration if base.cluster.runs_own_code else 0.0
     return random_scenario(base, rng, max(settle_time(base.cluster), watched))
 
 

@@ -29,6 +29,11 @@ from swimnomad.tools.explore.trial import DIVERGED, BrokenInvariant, run_trial
 RUNS_MAX = 400
 """Maximum number of runs spent on shrinking one failure."""
 SHARES = (1.0, 0.5, 0.1)
+_FIXED_FIELDS = (
+    *("nodes", "regions", "app_dir", "app_loop", "app_members"),
+    *("program", "programs", "kind"),
+)
+"""The fields of a cluster that say what is being tested."""
 TIMES = (1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 90.0, 120.0, 180.0, 300.0)
 """Round durations in seconds, which the shrinker prefers."""
 PLAIN_SEED = 1
@@ -66,7 +71,7 @@ class Shrinker:
         on_run: Callable[[int], None] | None = None,
     ) -> None:
         # Fix the duration: nothing else ends a run that only checks invariants.
-        expect: tuple[Expectation, ...] = () if scenario.cluster.app else INVARIANTS_HOLD
+        expect: tuple[Expectation, ...] = () if scenario.cluster.runs_own_code else INVARIANTS_HOLD
         if failure.invariant == DIVERGED:
             expect = (replace(CONVERGES, within=None),)
         self._best = replace(scenario, expect=expect, duration=float(math.ceil(seconds)))
@@ -151,7 +156,7 @@ def _without_steps(scenario: Scenario, start: int, end: int) -> Scenario:
 def _fewer_nodes(scenario: Scenario) -> Iterator[Scenario]:
     """Yield the scenario with each node removed in turn and the rest renumbered."""
     cluster = scenario.cluster
-    if len(cluster.node_regions) < 2 or cluster.app:  # An application may name its seeds.
+    if len(cluster.node_regions) < 2 or cluster.runs_own_code:  # It may name its peers.
         return
     for victim, region in cluster.node_regions.items():
         groups = dict(cluster.groups)
@@ -271,8 +276,7 @@ def _plainer_cluster(scenario: Scenario) -> Iterator[Scenario]:
         yield replace(scenario, network=NetworkSpec())
     usual = ScenarioCluster(product=scenario.cluster.product, app=scenario.cluster.app)
     for field in ScenarioCluster.__struct_fields__:
-        is_fixed = field in ("nodes", "regions", "app_dir", "app_loop", "app_members")
-        if not is_fixed and getattr(scenario.cluster, field) != getattr(usual, field):
+        if field not in _FIXED_FIELDS and getattr(scenario.cluster, field) != getattr(usual, field):
             cluster = replace(scenario.cluster, **{field: getattr(usual, field)})
             yield replace(scenario, cluster=cluster)
 

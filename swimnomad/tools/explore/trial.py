@@ -17,6 +17,7 @@ from swimnomad.scenario.runtime.check_context import wrong_views
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario, word_of
 from swimnomad.scenario.runtime.linearizability import KeyAccess, judge_registers
+from swimnomad.sim.collector import collected_rarely
 
 LINEARIZABLE = "linearizable"
 """Failure name for a non-linearizable history of client operations."""
@@ -59,9 +60,11 @@ def run_trial(scenario: Scenario, seed: int) -> TrialOutcome:
 def _run(scenario: Scenario, seed: int) -> tuple[TrialOutcome, float]:
     """Return the outcome, and the run duration needed to evaluate the `agreement` invariant."""
     facts = Facts(0.0)  # No generated check uses the grace period.
-    backend = SimBackend(facts, seed, has_journal=False, has_invariants=not scenario.cluster.app)
+    is_own_code = scenario.cluster.runs_own_code
+    backend = SimBackend(facts, seed, has_journal=False, has_invariants=not is_own_code)
     try:
-        result = run_to_end(Runner(scenario, backend, facts, seed).run())
+        with collected_rarely():
+            result = run_to_end(Runner(scenario, backend, facts, seed).run())
     except (OperationError, ConfigError):
         raise
     except Exception as error:
@@ -78,8 +81,8 @@ def _run(scenario: Scenario, seed: int) -> tuple[TrialOutcome, float]:
     cut_short = f"{failed[0].name}: {failed[0].measured}" if failed else ""
     converged = word_of(ConvergedCheck)
     has_agreed = all(check.passed for check in result.checks if check.name == converged)
-    rest = 0.0 if has_agreed or scenario.cluster.app else backend.patience(result.nodes)
-    if scenario.cluster.app_members and result.convergence_s is None and not cut_short:
+    rest = 0.0 if has_agreed or is_own_code else backend.patience(result.nodes)
+    if scenario.cluster.declares_members and result.convergence_s is None and not cut_short:
         rest = scenario.cluster.bound(result.nodes).total
         if (calm := _calm_seconds(scenario, backend, facts)) >= rest:
             wrong = wrong_views(facts.converged, facts)

@@ -21,6 +21,7 @@ from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import without_programs
 from swimnomad.scenario.run import excuse_grace, expects_invariants
 from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.runtime.app_failures import lacks_member_lists
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario
 from swimnomad.scenario.runtime.observer import CheckDecided
@@ -40,12 +41,16 @@ async def save(stage: Stage, name: str = "") -> str:
     Raises:
         ConfigError: If the session is not a valid scenario.
     """
-    scenario = without_programs(stage.to_scenario())
+    scenario = stage.to_scenario()
+    if scenario.attached or stage.backend.name != "sim":
+        scenario = without_programs(scenario)
     end = math.ceil(scenario.duration * 1000) / 1000
     scenario = msgspec.structs.replace(
         scenario, name=printable(name or scenario.name), duration=round(end, 3)
     )
-    proposals = _proposals(scenario, stage.facts)
+    proposals = (
+        [] if lacks_member_lists(scenario, stage.facts) else _proposals(scenario, stage.facts)
+    )
     wanted = [one for one in (*scenario.expect, *proposals) if _is_possible(scenario, one)]
     if not wanted:
         check_scenario(msgspec.structs.replace(scenario, expect=()), "sim")
@@ -61,6 +66,7 @@ async def save(stage: Stage, name: str = "") -> str:
     comment = (
         f"Saved from `swimnomad lab`. To replay: swimnomad run FILE{where} --seed {stage.seed}"
     )
+    comment += " --allow-commands" if scenario.cluster.runs_own_code else ""
     for action in stage.actions:
         if action.problem and action.ended > action.at:  # it failed midway, which would abort a run
             comment += f"\nOmitted because it failed: {printable(describe_step(action.step))}"

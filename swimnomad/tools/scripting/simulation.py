@@ -29,6 +29,8 @@ from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.clusters.events import Life
 from swimnomad.errors import ConfigError, SwimnomadError, UsageError
+from swimnomad.scenario.backends.sim.app_choice import application_of
+from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.checker import EPSILON
 from swimnomad.scenario.expect.failures import DetectedCheck
@@ -37,7 +39,7 @@ from swimnomad.scenario.programs import program_notes
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.runner import POLL
-from swimnomad.scenario.runtime.app_failures import app_check
+from swimnomad.scenario.runtime.app_failures import NO_MEMBER_LIST, app_check, lacks_member_lists
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
@@ -167,13 +169,16 @@ class Simulation(StepMethods[StepResult]):
         self._playback: Playback | None = None
         self._reported = self._app_reported = 0
         """Numbers of the playback's failures and application errors that have been raised."""
-        self._app = None
+        self._app: Application | None = None
         if app:
-            from swimnomad.scenario.backends.sim.application import Application
+            from swimnomad.scenario.backends.sim.app_function import FunctionApp
 
             main = None if isinstance(app, str) else app
             lister = None if isinstance(members, str) else members
-            self._app = Application(setup.cluster, main, lister, is_recorded=True)
+            self._app = FunctionApp(setup.cluster, main, lister, is_recorded=True)
+        elif setup.cluster.runs_commands:
+            self._app = application_of(setup.cluster, is_recorded=True)
+        if self._app is not None:
             weakref.finalize(self, self._app.close)
         with self._advancing() as playback:
             self._script.started(playback.now)
@@ -283,7 +288,8 @@ class Simulation(StepMethods[StepResult]):
             playback = self._replay(scenario, has_new_limit=within is not None)
             script.add_check(expectation, playback.now)
         self._raise_app_failure()
-        result = playback.result().checks[-1]
+        lacks_lists = lacks_member_lists(scenario, playback.facts)
+        result = NO_MEMBER_LIST if lacks_lists else playback.result().checks[-1]
         if not result.passed:
             self._reported = len(playback.failures)
             raise ExpectationFailed(result)

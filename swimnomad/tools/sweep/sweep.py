@@ -53,7 +53,7 @@ class Sweep:
         self.crashed = ""
         """The combination and seed of the run that hit an internal error, if any."""
         self.store = store
-        for scenario in (one for one in self.scenarios if one.cluster.app):
+        for scenario in (one for one in self.scenarios if one.cluster.runs_own_code):
             self.store = None  # The cache would not notice a change in the user's code.
             if remedy:
                 check_commands_allowed(scenario, remedy)

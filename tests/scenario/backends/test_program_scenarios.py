@@ -117,7 +117,7 @@ def test_program_definitions_round_trip():
     assert load_text(to_yaml(scenario), "hosts") == scenario
 
 
-@pytest.mark.parametrize("page", ["how-to/own-program.md", "reference/programs.md"])
+@pytest.mark.parametrize("page", ["how-to/app.md", "reference/programs.md"])
 def test_documented_scenarios_load_and_match_the_schema(page):
     markdown = (Path(__file__).resolve().parents[3] / "docs" / page).read_text(encoding="utf-8")
     text = markdown.partition("```yaml\n")[2].partition("```")[0]

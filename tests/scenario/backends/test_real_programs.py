@@ -190,14 +190,15 @@ def test_heartbeat_example_detects_a_crash_but_marks_peers_failed_after_its_own_
     assert paused.false_positives >= 3
 
 
-def test_how_to_guide_scenario_produces_report(tmp_path):
-    page = (EXAMPLES.parent / "docs" / "how-to" / "own-program.md").read_text(encoding="utf-8")
-    text = page.partition("```yaml\n")[2].partition("```")[0]
+@pytest.mark.parametrize("backend", ["hosts", "sim"])
+def test_how_to_guide_scenario_produces_report(tmp_path, backend):
+    page = (EXAMPLES.parent / "docs" / "how-to" / "app.md").read_text(encoding="utf-8")
+    text = page.partition("## Check a member list")[2].split("```")[1].removeprefix("yaml\n")
     assert text.count("\n") <= 15
     (tmp_path / "crash.yaml").write_text(text)
     (tmp_path / "node").write_text(f"#!{sys.executable}{PROBER}")
     (tmp_path / "node").chmod(0o755)
-    words = "-m swimnomad run crash.yaml --on hosts --allow-commands --report out"
+    words = f"-m swimnomad run crash.yaml --on {backend} --allow-commands --report out"
     done = subprocess.run([sys.executable, *words.split()], cwd=tmp_path, capture_output=True)
     assert done.returncode == 0, done
     assert b"all 4 peers marked node-3 failed" in done.stdout

@@ -13,7 +13,7 @@ import trio
 import swimnomad
 from swimnomad import ExpectationFailed, Simulation, checks
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.sim.app import process
+from swimnomad.sim.app import scheduler
 
 log = logging.getLogger("shop")
 
@@ -282,7 +282,7 @@ def test_unsupported_call_fails_with_its_reason(monkeypatch, library, call, comp
     async def main(name):
         await call()
 
-    monkeypatch.setattr(process, "ITERATIONS_MAX", 100)
+    monkeypatch.setattr(scheduler, "STEPS_MAX", 100)
     with pytest.raises(ExpectationFailed, match=complaint):
         Simulation(1, app=main, app_loop=library).run("1m")
 

@@ -89,6 +89,7 @@ class AgentsWatch:
         self._by_member_name.update({node.member: node.name for node in nodes})
         self._suspicion_max = cluster.bound(len(nodes)).suspicion_max
         facts.close_calls.is_followed = True
+        facts.has_membership = any(node.has_member_list for node in nodes)
         self._is_publishing = facts.observer is not ignore
         if self._is_publishing:
             self._tasks.append(self._start_task(self._sample_traffic))
@@ -289,7 +290,7 @@ class AgentsWatch:
     async def _poll(self, node: ProgramNode) -> None:
         """Read what the log does not report: the leader, and for some programs the members."""
         name, lives, replied_at = node.name, self._facts.lives, self.now
-        while self._is_server(name) or not node.logs_members:
+        while self._is_server(name) or (node.has_member_list and not node.logs_members):
             began, is_slowed = self.now, name in self.slowed
             try:
                 if lives[name] == "running":

@@ -17,23 +17,31 @@ from swimnomad.clusters.program_node import ProgramFailed
 from swimnomad.clusters.roster import Roster
 from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.local import JOIN_TARGETS_MAX
 from swimnomad.live.cluster.spec import JOURNAL
 from swimnomad.live.cluster.starting import wait_until_complete
 from swimnomad.live.hosts.cpu_groups import CpuGroup
 from swimnomad.live.hosts.network import HostNetwork, processes_on
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.gossip_keys import encode_key
-from swimnomad.products.launch import NodeSetup
+from swimnomad.products.launch import MemberSource, NodeSetup
+from swimnomad.products.program import SEEDS_MAX
 from swimnomad.scenario.backends.agents.fleet import Fleet, agent_settings, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, node_folder, number_journal
 from swimnomad.scenario.backends.hosts.node import HostNode
 from swimnomad.scenario.programs import disk_steps, may_leave, programs_of
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.kinds import Condition, Scenario
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.steps.loops import all_steps
 
 START_TIME, START_TIME_EACH = 60.0, 3.0
 """Default seconds to wait for nodes to start: a base value, plus an amount per node."""
+
+
+def _needs_default_lists(scenario: Scenario) -> bool:
+    """Return whether the scenario looks at member lists, and no command says how to read one."""
+    waits = any(isinstance(step.after, Condition) for step in all_steps(scenario.steps))
+    has_source = any(program.members != MemberSource() for program in programs_of(scenario))
+    return bool(scenario.expect or waits) and not has_source
 
 
 class HostsFleet(Fleet):
@@ -71,6 +79,7 @@ class HostsFleet(Fleet):
         }
         self._settings = {name: cluster.node_settings(name) for name in self.nodes}
         self._may_leave = may_leave(scenario)
+        self._needs_lists = _needs_default_lists(scenario)
         self._may_fill = any(step.full for step in disk_steps(scenario))
         products = [one.definition.name for one in programs_of(scenario) if one.definition]
         self._region = "global" if {"nomad", "swimnomad"} & set(products) else ""
@@ -82,7 +91,9 @@ class HostsFleet(Fleet):
 
     async def up(self, cluster: ScenarioCluster) -> None:
         """Create the network, start all nodes, and wait until they see each other."""
-        self._network = await trio.to_thread.run_sync(HostNetwork, len(self.nodes))
+        self._network = await trio.to_thread.run_sync(
+            HostNetwork, len(self.nodes), list(self.nodes)
+        )
         # A program that cannot be told to join starts alone, when its seeds are already up.
         starting: list[HostNode] = []
         for node in self.nodes.values():
@@ -94,11 +105,16 @@ class HostsFleet(Fleet):
                 await self._wait_ready(starting)
                 starting = []
         await self._wait_ready(starting)
-        await self._wait_complete()
+        if all(node.has_member_list for node in self.nodes.values()):
+            await self._wait_complete()
 
     async def _wait_ready(self, nodes: Iterable[HostNode]) -> None:
         for node in nodes:
-            await node.wait_ready(self._timeout(node))
+            has_source = node.program.launcher or node.program.members != MemberSource()
+            if has_source or self._needs_lists:
+                await node.wait_ready(self._timeout(node))
+            else:
+                await node.wait_settled(self._timeout(node))
 
     def _timeout(self, node: HostNode) -> float:
         return node.program.timeout or START_TIME + START_TIME_EACH * len(self.nodes)
@@ -145,7 +161,7 @@ class HostsFleet(Fleet):
             host=node.host,
             directory=node.directory,
             data=node.directory / "data",
-            seeds=tuple(f"{one.host}:{one.port}" for one in seeds[:JOIN_TARGETS_MAX]),
+            seeds=tuple(f"{one.host}:{one.port}" for one in seeds[:SEEDS_MAX]),
             pool=tuple(f"{one.host}:{one.port}" for one in (node, *peers)),
             gossip=self._gossip(node),
             profile=cluster.profile,
@@ -191,7 +207,7 @@ class HostsFleet(Fleet):
                 keyring.unlink()
         self._settings[name], node.program = settings, settings.program
         await self._spawn(node)
-        await node.wait_ready(self._timeout(node))
+        await self._wait_ready([node])
 
     async def leave(self, name: str) -> None:
         await self.nodes[name].leave()

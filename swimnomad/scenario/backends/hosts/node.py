@@ -14,8 +14,7 @@ from pathlib import Path
 import httpx
 import trio  # noqa: TID251 - real programs run in real time
 
-from swimnomad.base.children import module_command
-from swimnomad.base.texts import printable
+from swimnomad.base.children import exit_text, module_command
 from swimnomad.clusters.api import read_all
 from swimnomad.clusters.program_node import TAIL_LINES, TAIL_WIDTH, ProgramNode, last_line
 from swimnomad.errors import OperationError, UsageError, error_text
@@ -23,13 +22,21 @@ from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import STOP_TIME
 from swimnomad.live.hosts.capped_log import CappedLog
 from swimnomad.live.hosts.disks import HostDisk
-from swimnomad.live.hosts.network import address_of, inside, processes_on, signal_host
+from swimnomad.live.hosts.network import (
+    address_of,
+    inside,
+    processes_on,
+    signal_host,
+    take_host_name,
+)
 from swimnomad.live.logs.log_tail import last_lines
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.products.launch import NodeSetup, expand
-from swimnomad.products.program import Program
+from swimnomad.products.program import Program, node_values
 
 LEAVE_TIME = 30.0
+IDLE_TIME, SETTLE_TIME = 0.5, 2.0
+"""Seconds after which a program has started: of being idle, or of having a socket."""
 _DRAIN_TIME = 2.0
 _ENVIRONMENT = {
     "CHECKPOINT_DISABLE": "1",  # HashiCorp's update checks
@@ -42,12 +49,11 @@ _ENVIRONMENT = {
 
 def check_executables(program: Program) -> None:
     """Raise `UsageError` if the working directory or an executable of a program is missing."""
-    if program.directory and not Path(program.directory).is_dir():
-        raise UsageError(printable(f"the directory {program.directory} does not exist"))
+    program.check_directory()
     _executable(program)
     for request in (program.members, program.leader):
         if request and request.command:
-            _find(request.command[0], program)
+            program.find(request.command[0])
 
 
 def _executable(program: Program) -> list[str]:
@@ -58,7 +64,7 @@ def _executable(program: Program) -> list[str]:
     """
     launcher = program.launcher
     if launcher is None or program.binary:
-        return [_find(program.binary or program.command[0], program)]
+        return [program.find(program.binary or program.command[0])]
     if not launcher.binaries:
         return module_command("swimnomad")
     for name in launcher.binaries:
@@ -68,24 +74,6 @@ def _executable(program: Program) -> list[str]:
         f"cannot find {' or '.join(launcher.binaries)} on PATH; "
         f"install {program.title}, or give its path with --binary"
     )
-
-
-def _find(name: str, program: Program) -> str:
-    """Return the path of an executable, looking where the program's process would.
-
-    Raises:
-        UsageError: If there is none.
-    """
-    if "/" not in name:
-        if path := shutil.which(name, path=program.env.get("PATH")):
-            return os.path.abspath(path)
-        hint = f"; write ./{name}" if Path(program.directory, name).is_file() else ""
-        raise UsageError(printable(f"cannot find {name} on PATH{hint}"))
-    path = os.path.abspath(Path(program.directory, os.path.expanduser(name)))
-    if not shutil.which(path):
-        why = "not an executable file" if os.path.exists(path) else "no such file"
-        raise UsageError(printable(f"cannot run {path}: {why}"))
-    return path
 
 
 class HostNode(ProgramNode):
@@ -131,12 +119,10 @@ class HostNode(ProgramNode):
             OperationError: If the process cannot be created.
         """
         program, start = self.program, _executable(self.program)
-        self._values = {
-            **{"name": self.name, "number": str(self.number + 1), "data": str(setup.data)},
-            **{"address": self.host, "port": str(self.port), "binary": start[0]},
-            **{"seeds": ",".join(setup.seeds), "peers": ",".join(peers)},
-            **{"seed": setup.seeds, "peer": peers},
-        }
+        values = node_values(
+            self.name, self.number, self.host, self.port, setup.data, setup.seeds, peers
+        )
+        self._values = {**values, "binary": start[0]}
         setup.data.mkdir(parents=True, exist_ok=True)
         if program.launcher:
             launch = program.launcher.launch(setup)
@@ -144,14 +130,13 @@ class HostNode(ProgramNode):
                 path.write_text(text, encoding="utf-8")
             start += launch.arguments
         start += expand(program.command[1:] or program.args, self._values)
-        self.logged, self._unparsable_since = {}, {}
+        self.logged, self._unparsable_since, self.has_member_list = {}, {}, True
         self._is_stopping, self._ended = False, trio.Event()
         self._process = await self._spawn(start, subprocess.STDOUT)
         nursery.start_soon(self._follow, self._process, self._ended)
 
     async def _spawn(self, command: Sequence[str], stderr: int) -> trio.Process:
-        given = self.program.env
-        extra = {name: ",".join(expand([text], self._values)) for name, text in given.items()}
+        extra = self.program.environment(self._values)
         enter, *arguments = inside(self.number)
         try:
             return await trio.lowlevel.open_process(
@@ -163,6 +148,7 @@ class HostNode(ProgramNode):
                 cwd=self.program.directory or None,
                 env={**os.environ, **_ENVIRONMENT, **extra},
                 start_new_session=True,
+                preexec_fn=partial(take_host_name, self.name) if self.program.command else None,
             )
         except OSError as error:
             text = f"{self.name}: cannot start {command[0]}: {error_text(error)}"
@@ -180,7 +166,7 @@ class HostNode(ProgramNode):
             if not self._is_stopping and self.on_exit:
                 self.on_exit()
             elif not self._is_stopping:
-                self.failure = self.error(_exit_text(status))
+                self.failure = self.error(exit_text(status))
         finally:
             ended.set()
 
@@ -194,6 +180,40 @@ class HostNode(ProgramNode):
             await self._ended.wait()
         if self.failure:
             raise self.failure
+
+    async def wait_settled(self, timeout: float) -> None:
+        """Wait until a program has started that may have no member list.
+
+        It has none if it does not return one before it is idle, or soon after it opens a socket.
+
+        Raises:
+            ProgramFailed: If it exits first, or the timeout expires.
+        """
+        idle_since = socket_since = trio.current_time()
+        with trio.move_on_after(timeout):
+            while True:
+                with suppress(NoAnswer), trio.move_on_after(SETTLE_TIME):
+                    await self.members()
+                    return
+                now = trio.current_time()
+                if self._is_computing():
+                    idle_since = now
+                if not self._has_socket():
+                    socket_since = now
+                if now - idle_since > IDLE_TIME or now - socket_since > SETTLE_TIME:
+                    self.has_member_list = False
+                    return
+                await trio.sleep(IDLE_TIME / 10)
+        raise self.error(f"was not ready after {timeout:g} s: it is busy, and has no socket")
+
+    def _is_computing(self) -> bool:
+        """Return whether a thread on the host is running, or waiting for a CPU or the disk."""
+        for pid in processes_on(self.number):
+            with suppress(OSError):  # It has exited.
+                for status in Path(f"/proc/{pid}/task").glob("*/stat"):
+                    if status.read_bytes().rpartition(b") ")[2][:1] in (b"R", b"D"):
+                        return True
+        return False
 
     def _has_socket(self) -> bool:
         """Return whether any TCP or UDP socket exists on the host."""
@@ -290,9 +310,3 @@ class HostNode(ProgramNode):
         with suppress(OSError):
             return last_lines(self._log.path, TAIL_LINES)
         return []
-
-
-def _exit_text(status: int) -> str:
-    if status < 0:
-        return f"was killed by signal {-status}"
-    return f"exited with status {status}" + ("" if status else "; it must stay in the foreground")

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 
 from msgspec.structs import replace
@@ -12,38 +11,38 @@ from msgspec.structs import replace
 from swimnomad.base.names import Value
 from swimnomad.base.redaction import redact
 from swimnomad.clusters.events import Life, ViewChanged
+from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import UsageError
 from swimnomad.live.embed.session import MemberSession
-from swimnomad.live.embed.thread import simulated
+from swimnomad.products.program import Program
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import PingCompleted
 from swimnomad.protocol.swim.inputs import Shutdown
+from swimnomad.scenario.backends.sim.app_turns import TurnScheduler
 from swimnomad.scenario.backends.sim.app_views import AppViews
-from swimnomad.scenario.backends.sim.application import Application
+from swimnomad.scenario.backends.sim.application import Application, NodeStart
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
-from swimnomad.scenario.runtime.app_failures import app_check, app_error
+from swimnomad.scenario.backends.sim.program_members import MemberReader
+from swimnomad.scenario.runtime.app_failures import app_check
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import AppLogged, CheckDecided
+from swimnomad.scenario.runtime.result import AppError
+from swimnomad.sim.app.function.session import Bind
 from swimnomad.sim.app.member_list import MembersListed
-from swimnomad.sim.app.net.messages import PacketArrived, SocketEffect, SocketInput
+from swimnomad.sim.app.net.messages import SocketEffect
 from swimnomad.sim.app.net.ports import Interface
-from swimnomad.sim.app.output import Log
-from swimnomad.sim.app.process import AppProcess, Exit, Fail, Turn
-from swimnomad.sim.app.session import Bind
+from swimnomad.sim.app.tracebacks import describe
+from swimnomad.sim.app.turns import Exit, Fail, Log, Note
 from swimnomad.sim.cluster import CoreFactory, NodeSpec, SimCluster
 from swimnomad.sim.host import Host, core_seed
 from swimnomad.sim.world import World
-
-INPUTS_MAX = 4096
-"""Number of inputs waiting for a paused process from which UDP packets are dropped."""
-WAKE_DELAY = 1e-6
-"""Seconds until a task runs that a test has woken, which orders it after the test's steps."""
 
 
 class AppCluster(SimCluster):
     """Executes the effects of the processes. A host has a core only while its process has a member.
 
-    `names` maps member names to node names, and is updated when a member starts.
+    `names` maps member names to node names, and is updated when a member starts. `program_of`
+    returns a node's program for its next start.
     """
 
     def __init__(
@@ -51,18 +50,25 @@ class AppCluster(SimCluster):
         world: World,
         make_core: CoreFactory,
         app: Application,
+        program_of: Callable[[str], Program],
         facts: Facts,
         names: dict[str, str],
         logs: NodeLogs | None,
     ) -> None:
         super().__init__(world, make_core)
         self.app = app
+        self.addresses: Mapping[str, str] = {}
+        self._program_of = program_of
         self._facts, self._names, self._logs = facts, names, logs
-        self._nodes: dict[str, _TurnScheduler] = {}
+        self._nodes: dict[str, TurnScheduler] = {}
+        self._readers: dict[str, MemberReader] = {}
         self._starts: Counter[str] = Counter()
+        self._wiped: set[str] = set()
+        """The nodes whose next start has an empty data directory."""
         self._interfaces: dict[str, Interface] = {}
         self._views = AppViews(facts)
         self.app_lists = self._views.lists
+        facts.has_app, facts.has_membership = True, app.has_members
 
     def add_hosts(self, regions: Iterable[tuple[str, str]]) -> None:
         """Create the hosts of nodes, so that their names resolve before they start."""
@@ -70,16 +76,26 @@ class AppCluster(SimCluster):
             if name not in self.world.hosts:
                 self._interface_of(self.world.add_host(name, region))
 
+    def is_busy(self, name: str) -> bool:
+        return name in self._nodes and self._nodes[name].is_busy
+
     def start(self, spec: NodeSpec, join: Sequence[str] = (), copy_of: str = "") -> None:
         self.add_hosts([(spec.name, spec.region)])
         self.specs[spec.name] = spec
         self._boot(spec.name, ())
 
+    def restart(
+        self, name: str, *, same_data: bool, new_address: bool, join: Sequence[str]
+    ) -> None:
+        if not same_data:
+            self._wiped.add(name)
+        super().restart(name, same_data=same_data, new_address=new_address, join=join)
+
     def kill(self, name: str) -> None:
-        node = self._nodes.pop(name)
-        node.is_dead = True
-        node.interface.close_all(is_reset=True)
-        node.host.clock_changed = None
+        self._nodes[name].finish_turn()  # Its files already have what it did in that turn.
+        if (node := self._nodes.pop(name, None)) is None:
+            return
+        node.kill()
         self._views.lists.pop(name, None)
         if self._cores.pop(name, None):
             node.host.kill()
@@ -88,29 +104,50 @@ class AppCluster(SimCluster):
 
     def leave(self, name: str, done: Callable[[], None]) -> None:
         node = self._nodes[name]
-        node.on_exit, node.must_cancel = done, True
+        node.on_exit, node.must_leave = done, True
         node.schedule()
 
     def pause(self, name: str) -> None:
-        self._nodes[name].is_paused = True
+        node = self._nodes[name]
+        node.finish_turn()  # A paused member takes no commands.
+        node.is_paused = True
         if self.core(name):
             super().pause(name)
 
     def resume(self, name: str) -> None:
         super().resume(name)
-        self._nodes[name].is_paused = False
-        self._nodes[name].schedule()
+        if node := self._nodes.get(name):
+            node.is_paused = False
+            node.schedule()
 
     def _boot(self, name: str, join: tuple[str, ...]) -> None:
         if name in self._nodes:  # It has ignored a leave.
             self.kill(name)
-        process = self.app.process(name, core_seed(self.world.seed, name, self._starts[name]))
+        interface, program = self._interface_of(self.host(name)), self._program_of(name)
+        start = NodeStart(
+            name=name,
+            seed=core_seed(self.world.seed, name, self._starts[name]),
+            program_of=self._program_of,
+            addresses=self.addresses,
+            running=[other for other in self.addresses if other in self._nodes],
+            keeps_data=name not in self._wiped,
+        )
         self._starts[name] += 1
+        self._wiped.discard(name)
         if self.app.has_members:
             self._views.lists[name] = {}
+        if self.app.has_members or program.command:
             self._facts.wrong_addresses.pop(name, None)  # Its lists need not have addresses.
-        interface = self._interface_of(self.host(name))
-        self._nodes[name] = node = _TurnScheduler(self, interface, process)
+        self._nodes[name] = node = TurnScheduler(self, interface, self.app.process(start))
+        if program.command:
+            self._readers[name] = MemberReader(
+                self.world.schedule,
+                node,
+                program,
+                start.placeholders(),
+                partial(self._on_list, name),
+                lambda error: self.execute(name, Fail(error)),
+            )
         node.take_turn()
 
     def _interface_of(self, host: Host) -> Interface:
@@ -118,7 +155,12 @@ class AppCluster(SimCluster):
         if address not in self._interfaces:
             self._interfaces[address] = Interface(self.world, host, self._interfaces, traffic)
             self._views.nodes |= {address: host.name, host.name: host.name}
+            self.addresses = {**self.addresses, host.name: address}
         return self._interfaces[address]
+
+    def _on_list(self, name: str, entries: Iterable[MemberEntry]) -> None:
+        self._facts.has_membership = True
+        self._views.update(self.world.now, name, self._views.statuses_in(entries))
 
     def _on_event(self, now: float, node: str, event: Event) -> None:
         if type(event) is PingCompleted:  # The only event of an idle member, which ignores it.
@@ -140,7 +182,7 @@ class AppCluster(SimCluster):
                 except UsageError as invalid:
                     self.execute(name, Fail(invalid))
             case Bind(session):
-                facts.has_app_joined = True
+                facts.has_membership = True
                 self._bind(name, session)
             case Shutdown():
                 self.host(name).stop()
@@ -150,20 +192,27 @@ class AppCluster(SimCluster):
                 for peer in list(facts.views[name]) if loses_list else ():
                     facts.saw(now, name, peer, "none")
                     facts.observer(ViewChanged(now, name, peer, "none"))
+            case Note(text):
+                facts.app_notes[text] = None
             case Log(level, logger, text):
+                if name in self._readers:
+                    self._readers[name].read_output(text)
                 for line in redact(text).splitlines():
                     facts.observer(AppLogged(now, name, level, f"{logger}: {line}"))
                     if self._logs is not None:
                         self._logs.note_app(name, level, f"{logger}: {line}")
             case Fail(error, ago, is_fatal):
-                failure = app_error(name, max(now - ago, 0.0), error)
+                described = describe(error)
+                at = round(max(now - ago, 0.0), 6)
+                failure = AppError(
+                    name, at, described.headline, described.origin, described.traceback
+                )
                 facts.app_errors[failure] = error
                 self.execute(name, Log("ERROR", "app", failure.traceback))
                 facts.observer(CheckDecided(now, app_check(failure, self.world.seed)))
                 if is_fatal:
                     self._exit(name, "killed")
             case Exit():
-                self._nodes[name].interface.close_all(is_reset=False)
                 self._exit(name, "left")
             case _:
                 self.host(name).give(effect)
@@ -183,81 +232,3 @@ class AppCluster(SimCluster):
         if self._facts.lives[name] == "running":
             self._facts.set_lives(self.world.now, {name: life})
         self.kill(name)
-
-
-class _TurnScheduler:
-    """Schedules the turns of a process. Turns that it has already taken are replayed."""
-
-    def __init__(self, cluster: AppCluster, interface: Interface, process: AppProcess) -> None:
-        self.interface, self.host = interface, interface.host
-        self._inputs: list[SocketInput] = []
-        self.events: list[Event] = []
-        self.is_paused = self.is_dead = self.must_cancel = False
-        self.on_exit: Callable[[], None] = lambda: None
-        self._cluster, self._process = cluster, process
-        self._last = Turn(0.0)
-        self._turns = self._timer = 0
-        self._armed = math.inf
-        """The simulated time for which the timer is set."""
-        self.host.clock_changed, process.wake = self.schedule, self._wake
-        interface.deliver = self._deliver
-
-    def schedule(self) -> None:
-        """Arrange the next turn. Most turns leave the timer as it was."""
-        schedule, due = self._cluster.world.schedule, self._last.deadline
-        if self.events or self._inputs or self.must_cancel:
-            schedule.at(schedule.now, self._when_scheduled, self._turns, 0.0)
-        if (time := self.host.world_time(due)) != self._armed:
-            self._timer, self._armed = self._timer + 1, time
-            if time < math.inf:
-                schedule.at(time, self._on_timer, self._timer, due)
-
-    def _deliver(self, incoming: SocketInput) -> None:
-        if len(self._inputs) < INPUTS_MAX or not isinstance(incoming, PacketArrived):
-            self._inputs.append(incoming)
-        if len(self._inputs) == 1:
-            self.schedule()
-
-    def _wake(self) -> None:
-        if simulated.process is not self._process:
-            self._last.deadline = min(self._last.deadline, self.host.clock_time + WAKE_DELAY)
-            self.schedule()
-
-    def _on_timer(self, timer: int, due: float) -> None:
-        if timer == self._timer:
-            self._armed = math.inf
-            self._when_scheduled(self._turns, due)
-
-    def _when_scheduled(self, turn: int, due: float) -> None:
-        # With a member, starvation delays that instead.
-        if self.host.core is None and self.host.is_starved:
-            self.host.do_in_time(partial(self._fire, turn, due))
-        else:
-            self._fire(turn, due)
-
-    def _fire(self, turn: int, due: float) -> None:
-        if turn == self._turns and not (self.is_paused or self.is_dead):
-            self.take_turn(due)
-
-    def take_turn(self, not_before: float = 0.0) -> None:
-        cluster, process, app = self._cluster, self._process, self._cluster.app
-        now = max(self.host.clock_time, not_before)
-        events, cancel, self.events, self.must_cancel = self.events, self.must_cancel, [], False
-        inputs, self._inputs = self._inputs, []
-        if self._turns < len(process.turns):
-            turn = process.turns[self._turns]
-            assert abs(turn.time - now) < WAKE_DELAY, "the replay differs from the run"
-        elif app.has_hung:  # The run has failed, and each other node might hang for as long.
-            return
-        else:
-            turn = process.take_turn(now, events, inputs, cluster.world.hosts, cancel=cancel)
-            app.has_hung = process.has_hung
-            if app.conditions:
-                turn.effects[:0] = app.check_conditions()
-            if app.is_recorded:
-                process.turns.append(turn)
-        self._turns, self._last = self._turns + 1, turn
-        for effect in turn.effects:
-            if not self.is_dead:
-                cluster.execute(self.host.name, effect)
-        self.schedule()

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from swimnomad.clusters.events import ViewChanged
+from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.sim.app.member_list import ListedStatus
+
+_KEPT: Mapping[str, ListedStatus] = {"alive": "alive", "failed": "failed", "left": "left"}
+"""The statuses with which a program's member is still in its list."""
 
 
 class AppViews:
@@ -21,6 +25,16 @@ class AppViews:
         self.nodes: dict[str, str] = {}
         self.lists: dict[str, dict[str, ListedStatus]] = {}
         self._facts = facts
+
+    def statuses_in(self, entries: Iterable[MemberEntry]) -> dict[str, ListedStatus]:
+        """Return the status of each node in a program's list, which may also name strangers."""
+        statuses: dict[str, ListedStatus] = {}
+        for entry in entries:
+            names = entry.name, entry.name.partition(":")[0], entry.address.partition(":")[0]
+            node = next((self.nodes[name] for name in names if name in self.nodes), None)
+            if node and entry.status in _KEPT and statuses.get(node) != "alive":
+                statuses[node] = _KEPT[entry.status]
+        return statuses
 
     def update(self, now: float, observer: str, listed: Mapping[str, ListedStatus]) -> None:
         """Record a node's new list. A member that it no longer contains has failed or left.

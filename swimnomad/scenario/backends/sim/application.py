@@ -1,77 +1,79 @@
-"""The user's application: importing it, and the processes that run it."""
+"""The user's own code in one run: the processes of its nodes, and the turns that they took."""
 
 from __future__ import annotations
 
-import inspect
-import os
-import sys
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import redirect_stderr, redirect_stdout
-from functools import partial
-from itertools import count
-from pkgutil import resolve_name
-from types import ModuleType
-from typing import Any
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
 
-from swimnomad.base.texts import printable
-from swimnomad.errors import ConfigError
-from swimnomad.scenario.runtime.app_failures import message_of
-from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.sim.app.hooks.install import install_hooks
-from swimnomad.sim.app.member_list import Members
-from swimnomad.sim.app.output import CapturedStream
-from swimnomad.sim.app.process import AppProcess, Fail, Program
-
-Main = Callable[[str], Awaitable[object]]
+from swimnomad.base.names import Value
+from swimnomad.products.launch import Placeholders
+from swimnomad.products.program import SEEDS_MAX, Program, node_values
+from swimnomad.sim.app.turns import Fail, NodeProcess, Turn
+from swimnomad.sim.collector import collect_backlog
 
 
-class Application:
-    """The processes of one run.
+class NodeStart(Value, frozen=True, kw_only=True):
+    """One start of a node."""
 
-    Args:
-        cluster: The cluster, whose `app` is imported unless `main` is given.
-        main: The function that each process calls.
-        members: The function that returns a node's member list, in place of `app_members`.
-        is_recorded: Whether processes keep their turns for a replay.
+    name: str
+    seed: str
+    """Its random seed, which also identifies it."""
+    program_of: Callable[[str], Program]
+    addresses: Mapping[str, str]
+    """The IP address of each node, in the order of their first starts."""
+    running: Sequence[str]
+    """The other nodes that are running."""
+    keeps_data: bool
+
+    @property
+    def index(self) -> int:
+        return list(self.addresses).index(self.name)
+
+    def placeholders(self, data: Path = Path()) -> Placeholders:
+        """Return the values for the node's command, as on `hosts`."""
+        name, port = self.name, self.program_of(self.name).port
+        gossip = {
+            node: f"{host}:{self.program_of(node).port}" for node, host in self.addresses.items()
+        }
+        seeds = [gossip[node] for node in self.running][:SEEDS_MAX]
+        peers = [address for node, address in gossip.items() if node != name]
+        return node_values(name, self.index, self.addresses[name], port, data, seeds, peers)
+
+
+@dataclass(slots=True)
+class RecordedProcess:
+    """A process, with its turns so far if they are kept for a replay."""
+
+    process: NodeProcess
+    turns: list[Turn] = field(default_factory=list)
+
+
+class Application(ABC):
+    """The processes of one run. A replay of that run gets the same ones again.
 
     Attributes:
+        is_recorded: Whether the turns of the processes are kept.
+        has_members: Whether a function reads the member lists, in place of `swimnomad.join`.
         conditions: Functions that are called after every turn, until they raise an exception.
     """
 
-    def __init__(
-        self,
-        cluster: ScenarioCluster,
-        main: Main | None = None,
-        members: Members | None = None,
-        *,
-        is_recorded: bool = False,
-    ) -> None:
-        install_hooks()
-        directories = [os.path.abspath(cluster.app_dir), os.getcwd()]
-        names = ["" if main else cluster.app, "" if members else cluster.app_members]
-        imported = _import(
-            list(filter(None, names)), directories, is_new_copy=not (main or members)
-        )
-        main, members = main or imported[cluster.app], members or imported.get(cluster.app_members)
-        if not any(map(inspect.iscoroutinefunction, (main, type(main).__call__))):
-            raise ConfigError(f"app: expected an async function, got {main!r:.80}")
-        if cluster.app_members and (not callable(members) or inspect.iscoroutinefunction(members)):
-            raise ConfigError(f"members: expected a plain function, got {members!r:.80}")
-        library = cluster.app_loop or _library_of(main)
-        self._program = Program(main, library, members, directories if imported else ())
-        self.has_members = members is not None
-        self._processes: dict[str, AppProcess] = {}
-        self._numbers: dict[str, Iterator[int]] = {}
+    def __init__(self, *, is_recorded: bool) -> None:
         self.is_recorded = is_recorded
-        self.is_closed = self.has_hung = False
+        self.is_closed = self.has_hung = self.has_members = False
         self.conditions: list[Callable[[], None]] = []
+        self._processes: dict[str, RecordedProcess] = {}
 
-    def process(self, name: str, seed: str) -> AppProcess:
-        """Return the process for one start of a node, which its seed identifies."""
-        if seed not in self._processes:
-            numbers = self._numbers.setdefault(name, count(1))
-            self._processes[seed] = AppProcess(self._program, name, seed, numbers)
-        return self._processes[seed]
+    @abstractmethod
+    def _start(self, start: NodeStart) -> NodeProcess:
+        """Create the process for a start that has not happened before."""
+
+    def process(self, start: NodeStart) -> RecordedProcess:
+        """Return the process for one start of a node."""
+        if start.seed not in self._processes:
+            self._processes[start.seed] = RecordedProcess(self._start(start))
+        return self._processes[start.seed]
 
     def check_conditions(self) -> list[Fail]:
         failures = []
@@ -84,48 +86,9 @@ class Application:
         return failures
 
     def close(self) -> None:
-        """Discard the processes. Only now does the clean-up code of killed ones run."""
+        """Discard the processes."""
         if not self.is_closed:
             self.is_closed = True
-            for process in self._processes.values():
-                process.close()
-
-
-def _import(names: list[str], directories: list[str], *, is_new_copy: bool) -> dict[str, Any]:
-    """Import functions. With a new copy of their modules, runs do not share variables."""
-    modules = {name.partition(":")[0] for name in names} if is_new_copy else set()
-    previous = {module: sys.modules.pop(module) for module in modules & sys.modules.keys()}
-    path, functions = list(sys.path), {}
-    sys.path[:] = [directories[0], *path, *directories[1:]]
-    try:
-        # Standard output may be the result, and log handlers keep the stream that they find.
-        with (
-            redirect_stdout(CapturedStream("stdout", sys.stderr)),
-            redirect_stderr(CapturedStream("stderr", sys.stderr)),
-        ):
-            for name in names:
-                functions[name] = resolve_name(name)
-    except (Exception, SystemExit) as error:
-        text = f"app: cannot import {name}: {type(error).__name__}: {message_of(error)}"
-        raise ConfigError(printable(text)) from error
-    finally:
-        # What the module itself has added stays.
-        sys.path[:] = [*(entry for entry in sys.path if entry not in path + directories), *path]
-        sys.modules.update(previous)
-    return functions
-
-
-def _library_of(main: Main) -> str:
-    """Return the only event loop library that a function, or else its module, refers to."""
-    while isinstance(main, partial):
-        main = main.func
-    function = inspect.unwrap(main if inspect.isroutine(main) else type(main).__call__)
-    imported = [
-        one.__name__ if isinstance(one, ModuleType) else one.__module__ or ""
-        for one in function.__globals__.values()
-        if isinstance(one, ModuleType | type) or inspect.isfunction(one)
-    ]
-    for names in (function.__code__.co_names, imported):
-        if len(found := {name.partition(".")[0] for name in names} & {"asyncio", "trio"}) == 1:
-            return str(found.pop())
-    return "asyncio"
+            for recorded in self._processes.values():
+                recorded.process.close()
+            collect_backlog()

@@ -65,6 +65,8 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.backends.sim.watch import SimWatch
 
+START_UP_MAX = 1.0
+"""Seconds for which the next node waits while a program that has just started is computing."""
 Observe = Callable[[World], None]
 """Callback that receives the world after every simulation step. It may raise to end the run."""
 
@@ -149,7 +151,7 @@ class SimBackend(Backend):
         self._nodes = ClientNodes(self.cluster, self._facts.clients)
         events = SimEvents(self._facts, self._names, self.host_of)
         self.world.observers.append(events.on_event)
-        self._facts.close_calls.is_followed = not cluster.app_members
+        self._facts.close_calls.is_followed = not cluster.has_own_protocol
         if self._facts.observer is not ignore:
             from swimnomad.scenario.backends.sim.watch import (
                 SimWatch,  # Only runs with an observer need this module.
@@ -164,7 +166,7 @@ class SimBackend(Backend):
         if cluster.zones:
             self.world.network.places.update(cluster.all_places)
         self._assign_sites(*cluster.all_places)
-        if cluster.definition.packets == "tcp":
+        if cluster.definition.packets == "tcp" and not cluster.runs_commands:
             self.world.network.send_over_tcp = self._tcp_packets.send
         self.world.network.default_link = default_link(network)
         for way, link in links_of(network, cluster.all_places):
@@ -172,7 +174,7 @@ class SimBackend(Backend):
         self._names.update(
             {f"{name}.{region}": name for name, region in cluster.node_regions.items()}
         )
-        if cluster.start == "converged":
+        if cluster.start == "converged" and not cluster.runs_commands:
             for name, region in cluster.node_regions.items():
                 self.cluster.start(self._cores.initial_spec(name, region))
             clusters: dict[str, list[Host]] = {}
@@ -189,15 +191,24 @@ class SimBackend(Backend):
             first = firsts.setdefault(cluster.label_of(name), name)
             self.cluster.start(spec, join=(first,) if name != first else ())
             await self._run_until(self.world.now + BOOT_SPACING)
+            if cluster.runs_commands:  # As on hosts, the next node finds this one ready.
+                await self._run_until(self.now + START_UP_MAX, partial(self.cluster.is_busy, name))
 
     def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
-        if cluster.app:  # Importing the event loops would slow down every other run.
+        if cluster.runs_own_code:  # Importing the event loops would slow down every other run.
+            from swimnomad.scenario.backends.sim.app_choice import application_of
             from swimnomad.scenario.backends.sim.app_cluster import AppCluster
-            from swimnomad.scenario.backends.sim.application import Application
 
-            self._app = app = self._app or Application(cluster)
+            self._app = app = self._app or application_of(cluster)
+            program_of = self._cores.program_of
             nodes = AppCluster(
-                self.world, self._core_factory, app, self._facts, self._names, self._logs
+                self.world,
+                self._core_factory,
+                app,
+                program_of,
+                self._facts,
+                self._names,
+                self._logs,
             )
             nodes.add_hosts(cluster.node_regions.items())
             return nodes

@@ -12,6 +12,7 @@ from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.nomad.config.gossip_settings import serf_settings
 from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.products.program import Program
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import profile_settings
@@ -37,6 +38,10 @@ class NodeCores:
     def settings_of(self, host: str) -> NodeSettings:
         """Return the settings of the node on a host, which may be a duplicate."""
         return self._settings[host.removesuffix(TWIN_MARK)]
+
+    def program_of(self, name: str) -> Program:
+        """Return the program of a node, which may not have started yet."""
+        return (self._settings.get(name) or self._cluster.node_settings(name)).program
 
     def initial_spec(self, name: str, region: str) -> NodeSpec:
         """Configure one of the cluster's initial nodes, and return its spec."""

@@ -3,55 +3,65 @@
 from __future__ import annotations
 
 import time
-from typing import Any
+from collections.abc import Callable
+from contextlib import suppress
 
-import _time_machine  # type: ignore[import-not-found]
 import time_machine
 
 from swimnomad.sim.app.hooks.redirect import Simulated, original
-from swimnomad.sim.app.running import Process, running
-from swimnomad.sim.clock import EPOCH
+from swimnomad.sim.app.process import Process, running
 
-EPOCH_NS = int(EPOCH.timestamp()) * 10**9
+_CPU_CLOCKS = [
+    getattr(time, name)
+    for name in ("CLOCK_PROCESS_CPUTIME_ID", "CLOCK_THREAD_CPUTIME_ID")
+    if hasattr(time, name)
+]
 
 
-class _WallClock:
-    """A clock for time-machine, whose own ones apply to all threads."""
-
-    def time_ns(self) -> int:
-        if running.process is None:
-            return int(_time_machine.original_time_ns())
-        return EPOCH_NS + monotonic_ns(running.process)
+def _wall_ns() -> int:
+    if running.process is None:
+        return time_machine.escape_hatch.time.time_ns()
+    return running.process.clocks.wall_ns()
 
 
 def install_wall_clock() -> None:
-    """Hook `time.time`, `datetime.now` and their relatives, which time-machine does in C."""
-    clocks: list[Any] = time_machine.traveller_stack
-    clocks.insert(0, _WallClock())  # A test's own use of time-machine takes precedence.
-    _time_machine.patch()
+    """Hook `time.time`, `datetime.now` and their relatives, which time-machine does in C.
 
-
-def monotonic_ns(process: Process) -> int:
-    return round(process.now * 1e9)
+    Its own clocks apply to all threads, so ours replaces the method that reads one. A test's own
+    use of time-machine or freezegun takes precedence.
+    """
+    if not time_machine.escape_hatch.is_travelling():
+        with suppress(RuntimeError):  # freezegun is active.
+            traveller = time_machine.travel(time.time()).start()
+            traveller.time_ns = _wall_ns  # type: ignore[method-assign]
 
 
 def _clock_ns(process: Process, clock: int) -> int:
-    return time.time_ns() if clock == time.CLOCK_REALTIME else monotonic_ns(process)
+    if clock == time.CLOCK_REALTIME:
+        return time.time_ns()
+    return process.clocks.cpu_ns() if clock in _CPU_CLOCKS else process.clocks.monotonic_ns()
+
+
+def _in_seconds(read: Callable[..., int]) -> Simulated:
+    return lambda *arguments: read(*arguments) / 1e9
 
 
 def _sleep(process: Process, seconds: float) -> None:
     if not seconds >= 0:
         raise ValueError("sleep length must be non-negative")
-    process.block(seconds)
+    process.scheduler.wait(seconds)
 
 
+_CLOCKS: dict[str, Callable[..., int]] = {
+    "monotonic": lambda process: process.clocks.monotonic_ns(),
+    "perf_counter": lambda process: process.clocks.performance_ns(),
+    "process_time": lambda process: process.clocks.cpu_ns(),
+    "thread_time": lambda process: process.clocks.cpu_ns(),
+    "clock_gettime": _clock_ns,
+}
 FUNCTIONS: dict[str, Simulated] = {
-    "time:monotonic": lambda process: process.now,
-    "time:monotonic_ns": monotonic_ns,
-    "time:perf_counter": lambda process: process.now,
-    "time:perf_counter_ns": monotonic_ns,
-    "time:clock_gettime": lambda process, clock: _clock_ns(process, clock) / 1e9,
-    "time:clock_gettime_ns": _clock_ns,
+    **{f"time:{name}_ns": read for name, read in _CLOCKS.items()},
+    **{f"time:{name}": _in_seconds(read) for name, read in _CLOCKS.items()},
     "time:asctime": lambda _, parts=None: original(time.asctime)(parts or time.localtime()),
     "time:ctime": lambda _, seconds=None: time.asctime(time.localtime(seconds)),
     "time:sleep": _sleep,

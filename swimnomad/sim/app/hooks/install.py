@@ -2,39 +2,49 @@
 
 from __future__ import annotations
 
-import sys
+import gc
 import threading
 from functools import cache
 
 from swimnomad.sim.app.hooks import (
     clocks,
-    environment,
+    descriptors,
+    identity,
+    locks,
     network,
+    ordering,
     randomness,
     refusals,
-    task_order,
+    signals,
+    sockets,
+    sqlite,
     threads,
 )
-from swimnomad.sim.app.hooks.redirect import Simulated, redirect_functions, redirect_method
+from swimnomad.sim.app.hooks.redirect import FunctionHooks, Simulated, redirect_method
 
 _INSTALLING = threading.Lock()
 
 
 def install_hooks() -> None:
-    """Install the hooks, unless they are installed."""
+    """Install the hooks that are not installed yet. Call this before each run."""
     with _INSTALLING:
-        _install()
+        gc.unfreeze()  # The collector does not list frozen objects.
+        clocks.install_wall_clock()
+        _install_once().install()
+        sqlite.forget_randomness()
 
 
 @cache
-def _install() -> None:
-    clocks.install_wall_clock()  # First, because time-machine needs the built-in functions.
-    functions: dict[str, Simulated] = {}
-    for module in (clocks, environment, network, randomness, refusals, threads):
-        functions |= module.FUNCTIONS
-    redirect_functions(functions)
-    for module in (environment, network, randomness, refusals, task_order, threads):
+def _install_once() -> FunctionHooks:
+    for module in (network, ordering, randomness, refusals, threads):
         for owner, name, simulated in module.METHODS:
             redirect_method(owner, name, simulated)
-    sys.meta_path.append(environment.AppModuleFinder())
-    sys.addaudithook(refusals.audit)
+    for module in (locks, ordering, refusals, sockets, sqlite):
+        module.install()
+    functions: dict[str, Simulated] = {}
+    for module in (
+        *(clocks, descriptors, identity, locks, network, ordering),
+        *(randomness, refusals, signals, sockets, threads),
+    ):
+        functions |= module.FUNCTIONS
+    return FunctionHooks(functions)

@@ -1,50 +1,32 @@
-"""Fails the run at calls that would leave the simulation. This is no sandbox: C code can."""
+"""Fails the run at calls that would leave the simulation. `confinement.py` deals with C code."""
 
 from __future__ import annotations
 
 import socket
-import ssl
-import threading
+import subprocess
 
-from swimnomad.sim.app.hooks.redirect import Simulated
-from swimnomad.sim.app.running import running
-
-_AUDIT_EVENTS = {
-    "subprocesses": (
-        *("subprocess.Popen", "os.system", "os.exec"),
-        *("os.fork", "os.forkpty", "os.spawn", "os.posix_spawn"),
-    ),
-    "real sockets": (
-        *("socket.__new__", "socket.bind", "socket.connect"),
-        *("socket.sendto", "socket.sendmsg"),
-    ),
-    "real name lookups": ("socket.getaddrinfo", "socket.gethostbyname", "socket.gethostbyaddr"),
-    "signals": ("os.kill", "os.killpg"),
-}
-_REFUSED = {event: what for what, events in _AUDIT_EVENTS.items() for event in events}
-
-
-def audit(event: str, _: object) -> None:
-    if event in _REFUSED and running.process is not None:
-        running.process.refuse(_REFUSED[event])
+from swimnomad.sim.app.hooks.redirect import Simulated, redirect_class
 
 
 def _refusing(what: str) -> Simulated:
     return lambda process, *_, **__: process.refuse(what)
 
 
+def install() -> None:
+    # Only this name: the class itself is the base of `socket.socket`.
+    vars(socket)["SocketType"] = redirect_class("socket:SocketType", _refusing("real sockets"))
+
+
+_SUBPROCESSES = (
+    *("os:system", "os:fork", "os:forkpty", "os:execv", "os:execve"),
+    *("os:posix_spawn", "os:posix_spawnp", "os:spawnv", "os:spawnve", "os:startfile"),
+    "multiprocessing.util:spawnv_passfds",
+)
 FUNCTIONS: dict[str, Simulated] = {
-    "_thread:start_new_thread": _refusing("threads"),
-    "socket:socketpair": _refusing("socket pairs and nested event loops"),
-    "multiprocessing.util:spawnv_passfds": _refusing("subprocesses"),
-    "signal:raise_signal": _refusing("signals"),
-    "trio.from_thread:run": _refusing("async calls from threads"),
-    "anyio.from_thread:run": _refusing("async calls from threads"),
+    **dict.fromkeys(_SUBPROCESSES, _refusing("subprocesses")),
+    "os:killpg": _refusing("signals to other processes"),
+    "select:kqueue": _refusing("kernel queues"),
 }
 METHODS: list[tuple[type, str, Simulated]] = [
-    (threading.Thread, "start", _refusing("threads")),
-    # A socket that was connected before the simulation raises no audit event.
-    (socket.socket, "send", _refusing("real sockets")),
-    (socket.socket, "sendall", _refusing("real sockets")),
-    (ssl.SSLSocket, "send", _refusing("real sockets")),
+    (subprocess.Popen, "__init__", _refusing("subprocesses"))
 ]

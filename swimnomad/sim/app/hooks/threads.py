@@ -1,66 +1,99 @@
-"""Runs the functions that are given to a thread pool in place."""
+"""Threads that run only when the scheduler of their process lets them."""
+
+# ruff: noqa: ANN401 - uses private attributes of the standard library
 
 from __future__ import annotations
 
+import copy
+import math
+import queue
 import threading
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextvars import copy_context
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
 from typing import Any
 
-import anyio.lowlevel
+import outcome
 
-from swimnomad.sim.app.hooks.redirect import Simulated
-from swimnomad.sim.app.running import Process
-
-
-def _call(_: Process, function: Callable[..., object], *arguments: object, **__: object) -> object:
-    return copy_context().run(function, *arguments)
+from swimnomad.sim.app.hooks.locks import adopt_locks
+from swimnomad.sim.app.hooks.redirect import Simulated, original, outside
+from swimnomad.sim.app.process import Process, running
+from swimnomad.sim.app.scheduler import SimulatedThread
 
 
-async def _run_sync(
-    process: Process, function: Callable[..., object], *arguments: object, **_: object
-) -> object:
-    await anyio.lowlevel.checkpoint()
-    return _call(process, function, *arguments)
+def _start(process: Process, thread: Any) -> None:
+    if thread.ident is not None:
+        raise RuntimeError("threads can only be started once")
+    simulated, is_daemon = process.scheduler.add(thread), thread.daemon
+    thread.run = partial(_run, process, simulated, thread.run)
+    thread.join = partial(_join, simulated)
+    with outside():
+        if process.must_adopt_locks():
+            adopt_locks()
+        thread.daemon = True  # It may never run again, and must not keep Python from exiting.
+        thread.start()
+    thread._daemonic = is_daemon
+    process.scheduler.offer_switch()
 
 
-def _submit(
-    _: Process,
-    __: object,
-    function: Callable[..., object],
-    /,
-    *arguments: object,
-    **options: object,
-) -> Future[object]:
-    future = Future[object]()
+def _run(process: Process, thread: SimulatedThread, run: Callable[[], None]) -> None:
+    thread.gate.wait()
+    process.enter_thread()
     try:
-        future.set_result(function(*arguments, **options))
-    except Exception as error:
-        future.set_exception(error)
-    return future
-
-
-def _wait(process: Process, condition: Any, timeout: float | None = None) -> bool:  # noqa: ANN401
-    """Time out in `Event.wait`, `Queue.get` and the like, since no other thread can notify."""
-    if timeout is None:
-        process.refuse("waits for other threads")
-    lock_state = condition._release_save()
-    try:
-        return process.block(timeout)
+        if not process.scheduler.is_closing:
+            with suppress(SystemExit):
+                run()
+    except BaseException as error:
+        process.fail(error)
     finally:
-        condition._acquire_restore(lock_state)
+        del run, vars(thread.real)["run"]
+        running.process = None
+        process.scheduler.finish(thread)
+
+
+def _join(thread: SimulatedThread, timeout: float | None = None) -> None:
+    """Wait for a thread. Outside a process that cannot succeed, so it returns at once."""
+    if (process := running.process) is None:
+        return
+    if thread is process.scheduler.current:
+        raise RuntimeError("cannot join current thread")
+    process.scheduler.wait(math.inf if timeout is None else timeout, lambda: thread.is_done)
+
+
+def _start_new_thread(
+    _: Process, function: Callable[..., object], arguments: Any, options: Any = None
+) -> int | None:
+    thread = threading.Thread(target=function, args=arguments, kwargs=options, daemon=True)
+    thread.start()
+    return thread.ident
+
+
+def _start_thread_soon(
+    _: Process, fn: Callable[[], object], deliver: Callable[[Any], object], name: str | None = None
+) -> None:
+    """Start a thread for trio, whose own pool is shared by all nodes and by real threads."""
+    threading.Thread(target=lambda: deliver(outcome.capture(fn)), name=name, daemon=True).start()
+
+
+def _on_own_pool(
+    method: str, process: Process, pool: Any, /, *arguments: Any, **options: Any
+) -> Any:
+    """Call a method of the node's copy of a pool, so that nodes do not run each other's jobs."""
+    if not process.is_isolated:
+        if pool not in process.pools:
+            process.pools[pool] = own = copy.copy(pool)
+            own._work_queue, own._threads = queue.SimpleQueue(), set()
+            own._idle_semaphore, own._shutdown_lock = threading.Semaphore(0), threading.Lock()
+        pool = process.pools[pool]
+    return original(getattr(ThreadPoolExecutor, method))(pool, *arguments, **options)
 
 
 FUNCTIONS: dict[str, Simulated] = {
-    "trio.to_thread:run_sync": _run_sync,
-    "trio.from_thread:run_sync": _call,
-    "trio.from_thread:check_cancelled": lambda _: None,
-    "anyio.to_thread:run_sync": _run_sync,
-    "anyio.from_thread:run_sync": _call,
-    "anyio.from_thread:check_cancelled": lambda _: None,
+    "_thread:start_new_thread": _start_new_thread,
+    "trio.lowlevel:start_thread_soon": _start_thread_soon,
 }
 METHODS: list[tuple[type, str, Simulated]] = [
-    (threading.Condition, "wait", _wait),
-    (ThreadPoolExecutor, "submit", _submit),
+    (threading.Thread, "start", _start),
+    *((ThreadPoolExecutor, name, partial(_on_own_pool, name)) for name in ("submit", "shutdown")),
 ]

@@ -8,10 +8,16 @@ from swimnomad.sim.streams import StreamInput
 
 ANY_HOST = "0.0.0.0"
 LOOPBACK = "127.0.0.1"
+ANY_HOST_V6 = "::"
+LOOPBACK_V6 = "::1"
 WINDOW_STEP_BYTES = 65_536
 """Data that a reader consumes before it lets the writer send as much again."""
 WINDOW_BYTES = 4 * WINDOW_STEP_BYTES
 """Unread data at which a writer blocks."""
+LOOPBACK_WINDOW_BYTES = 40 * WINDOW_STEP_BYTES
+"""The same on loopback, where Linux starts with a larger send buffer."""
+TIME_WAIT = 60.0
+"""Seconds for which the end that closes a connection first keeps its port."""
 
 
 class Binding(Value, frozen=True):
@@ -19,6 +25,15 @@ class Binding(Value, frozen=True):
 
     transport: Transport
     address: Address
+
+
+class TcpTimeouts(Value, frozen=True):
+    """The socket options that end a silent connection. Times are in seconds; 0 disables."""
+
+    keepalive_idle: float = 0.0
+    keepalive_interval: float = 0.0
+    keepalive_probes: int = 0
+    user_timeout: float = 0.0
 
 
 class SocketEffect(Value, frozen=True):
@@ -45,11 +60,12 @@ class Unbind(SocketEffect, frozen=True):
 
 
 class SendPacket(SocketEffect, frozen=True):
-    """Send a UDP packet."""
+    """Send a UDP packet. Only a connected socket is notified of a closed port."""
 
     source: Address
     to: Address
     data: bytes
+    is_connected: bool
 
 
 class Connect(SocketEffect, frozen=True):
@@ -65,6 +81,13 @@ class Write(SocketEffect, frozen=True):
 
     stream: Stream
     data: bytes
+
+
+class SetTimeouts(SocketEffect, frozen=True):
+    """Replace the timeouts of a connection."""
+
+    stream: Stream
+    timeouts: TcpTimeouts
 
 
 class OpenWindow(SocketEffect, frozen=True):
@@ -109,8 +132,28 @@ class PacketArrived(Value, frozen=True):
     data: bytes
 
 
-SocketInput = StreamInput | Connected | ConnectionArrived | PacketArrived
+class PortUnreachable(Value, frozen=True):
+    """The input for the ICMP error that a UDP packet from `source` to `to` has caused."""
+
+    source: Address
+    to: Address
+
+
+class PortsLinger(Value, frozen=True):
+    """The input with the remaining seconds for which earlier processes keep each TCP port."""
+
+    seconds: dict[int, float]
+
+
+SocketInput = (
+    StreamInput | Connected | ConnectionArrived | PacketArrived | PortUnreachable | PortsLinger
+)
 
 
 def is_loopback(host: str) -> bool:
-    return host.startswith("127.")
+    return host.startswith("127.") or host == LOOPBACK_V6
+
+
+def wildcard_of(host: str) -> str:
+    """Return the wildcard address of a host's IP version."""
+    return ANY_HOST_V6 if ":" in host else ANY_HOST

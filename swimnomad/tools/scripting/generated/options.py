@@ -24,6 +24,9 @@ class ClusterOptions(TypedDict, total=False):
     compat: Literal["safe", "upstream"]
     overrides: Mapping[str, object]
     labels: Mapping[str, str | Sequence[str]]
+    program: Mapping[str, object] | None
+    programs: Mapping[str, Mapping[str, object]]
+    kind: Mapping[str, str | Sequence[str]]
     raft: bool
     raft_protocol: Literal["2", "3"] | None
     cleanup: bool | None

@@ -49,8 +49,7 @@ class StepMethods(Generic[T]):
         Globs and random picks select only dead nodes, unless some target then has no match. `data`
         is `same` or `empty`, and `address` is `same` or `new`. With `join=False` a node joins no
         others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
-        address, and join automatically. On `hosts`, `program` switches to another program or
-        version.
+        address, and join automatically. `program` switches to another program or version.
 
         `overrides` changes settings, which then stay changed; `encrypt` is short for that setting.
         A node whose key changes loses its stored keyring. On `live` and `compose`, settings are

@@ -15,7 +15,6 @@ from swimnomad.live.embed.session import Job, MemberSession
 from swimnomad.nomad.gossip.joining import find_targets
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.inputs import JoinTarget, Shutdown
-from swimnomad.sim.host import Host
 from swimnomad.sim.world import GOSSIP_PORT
 
 FIRST_OPERATION = 1 << 30
@@ -43,7 +42,7 @@ class SimulatedMember(MemberSession):
         self.is_leaving = self._is_bound = False
         self._emit = emit
         self._now = 0.0
-        self._hosts: Mapping[str, Host] = {}
+        self._addresses: Mapping[str, str] = {}
         self._operations = count(FIRST_OPERATION)
         self._waiting: dict[object, _Running] = {}
         """The jobs that wait for an outcome, by operation."""
@@ -51,9 +50,9 @@ class SimulatedMember(MemberSession):
         self._lone_jobs: list[_Running] = []
         """The jobs that act only while the member has no peers. Losing a peer is an event."""
 
-    def advance(self, now: float, events: Iterable[Event], hosts: Mapping[str, Host]) -> None:
+    def advance(self, now: float, events: Iterable[Event], addresses: Mapping[str, str]) -> None:
         """Handle the core's events, and resume the jobs that are due."""
-        self._now, self._hosts = now, hosts
+        self._now, self._addresses = now, addresses
         for event in events:
             if not self.ended.done():
                 self._on_event(event)
@@ -113,9 +112,9 @@ class SimulatedMember(MemberSession):
 
     async def _find_seeds(self) -> list[JoinTarget | str]:
         async def resolve(name: str, _: int) -> list[str]:
-            if name not in self._hosts:
+            if name not in self._addresses:
                 raise OSError("no simulated node with this name has started")
-            return [self._hosts[name].address.host]
+            return [self._addresses[name]]
 
         # A host has one member, so any port means that member.
         return [

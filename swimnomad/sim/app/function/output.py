@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import logging
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from swimnomad.base.names import Value
-from swimnomad.sim.app.running import running
+from swimnomad.sim.app.process import running
+from swimnomad.sim.app.turns import Log
 from swimnomad.sim.app.watchdog import DEBUGGERS
 
 
-class Log(Value, frozen=True):
-    """The effect of a call to `logging` or `print`."""
-
-    level: str
-    logger: str
-    text: str
+def _own_capture() -> OutputCapture | None:
+    """Return the capture of the process that this thread is running, if there is one."""
+    return getattr(running.process, "output", None)
 
 
 class CapturedStream:
@@ -27,11 +25,12 @@ class CapturedStream:
         self._name, self.outer = name, outer
 
     def write(self, data: str | bytes) -> int:
-        if running.process is None or sys._getframe(1).f_globals.get("__name__") in DEBUGGERS:
+        capture = _own_capture()
+        if capture is None or sys._getframe(1).f_globals.get("__name__") in DEBUGGERS:
             self.outer.write(data)
         else:
             text = data if isinstance(data, str) else bytes(data).decode(errors="replace")
-            running.process.write(self._name, text)
+            capture.write(self._name, text)
         return len(data)
 
     def writelines(self, lines: Iterable[str | bytes]) -> None:
@@ -56,8 +55,10 @@ class CapturedStream:
 class OutputCapture(logging.Handler):
     """Replaces the standard streams and the root logger's handlers between `start` and `stop`."""
 
-    def __init__(self) -> None:
+    def __init__(self, emit: Callable[[Value], None]) -> None:
         super().__init__()
+        self._emit = emit
+        self._partial_lines: dict[str, str] = {}
         self._stdout = CapturedStream("stdout", sys.stdout)
         self._stderr = CapturedStream("stderr", sys.stderr)
         self._handlers: list[logging.Handler] = []
@@ -76,6 +77,19 @@ class OutputCapture(logging.Handler):
         root.handlers = self._handlers
         if root.level != self._root_level:
             root.setLevel(self._root_level)
+
+    def write(self, stream: str, text: str) -> None:
+        """Log the complete lines that were written to `stdout` or `stderr`."""
+        lines, _, rest = (self._partial_lines.pop(stream, "") + text).rpartition("\n")
+        if lines:
+            self._emit(Log("INFO", stream, lines))
+        if rest:
+            self._partial_lines[stream] = rest
+
+    def end_lines(self) -> None:
+        """Log the incomplete lines too."""
+        while self._partial_lines:
+            self.write(next(iter(self._partial_lines)), "\n")
 
     def emit(self, record: logging.LogRecord) -> None:
         if running.process is None:

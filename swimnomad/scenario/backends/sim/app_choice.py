@@ -1,0 +1,19 @@
+"""Selects how the user's own code runs, and imports only what that needs."""
+
+from __future__ import annotations
+
+from swimnomad.base.platforms import require_unix
+from swimnomad.scenario.backends.sim.application import Application
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+
+
+def application_of(cluster: ScenarioCluster, *, is_recorded: bool = False) -> Application:
+    """Return the application for one run of a cluster with `app` or with commands."""
+    if cluster.app:
+        from swimnomad.scenario.backends.sim.app_function import FunctionApp
+
+        return FunctionApp(cluster, is_recorded=is_recorded)
+    require_unix("a program on sim")
+    from swimnomad.scenario.backends.sim.app_programs import Programs
+
+    return Programs(is_recorded=is_recorded)

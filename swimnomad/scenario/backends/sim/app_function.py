@@ -1,0 +1,108 @@
+"""The user's function, `cluster.app`: importing it, and the processes that run it."""
+
+from __future__ import annotations
+
+import inspect
+import os
+import sys
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import redirect_stderr, redirect_stdout
+from functools import partial
+from itertools import count
+from pkgutil import resolve_name
+from types import ModuleType
+from typing import Any
+
+from swimnomad.base.texts import printable
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.backends.sim.application import Application, NodeStart
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.sim.app.function.environment import install_environment
+from swimnomad.sim.app.function.output import CapturedStream
+from swimnomad.sim.app.function.process import AppFunction, FunctionProcess
+from swimnomad.sim.app.hooks.install import install_hooks
+from swimnomad.sim.app.member_list import Members
+from swimnomad.sim.app.tracebacks import message_of
+
+Main = Callable[[str], Awaitable[object]]
+
+
+class FunctionApp(Application):
+    """Calls an async function on each node. Only `close` runs the clean-up code of killed ones.
+
+    Args:
+        cluster: The cluster, whose `app` is imported unless `main` is given.
+        main: The function that each process calls.
+        members: The function that returns a node's member list, in place of `app_members`.
+        is_recorded: Whether processes keep their turns for a replay.
+    """
+
+    def __init__(
+        self,
+        cluster: ScenarioCluster,
+        main: Main | None = None,
+        members: Members | None = None,
+        *,
+        is_recorded: bool = False,
+    ) -> None:
+        super().__init__(is_recorded=is_recorded)
+        install_hooks()
+        install_environment()
+        directories = [os.path.abspath(cluster.app_dir), os.getcwd()]
+        names = ["" if main else cluster.app, "" if members else cluster.app_members]
+        imported = _import(
+            list(filter(None, names)), directories, is_new_copy=not (main or members)
+        )
+        main, members = main or imported[cluster.app], members or imported.get(cluster.app_members)
+        if not any(map(inspect.iscoroutinefunction, (main, type(main).__call__))):
+            raise ConfigError(f"app: expected an async function, got {main!r:.80}")
+        if cluster.app_members and (not callable(members) or inspect.iscoroutinefunction(members)):
+            raise ConfigError(f"members: expected a plain function, got {members!r:.80}")
+        library = cluster.app_loop or _library_of(main)
+        self._function = AppFunction(main, library, members, directories if imported else ())
+        self.has_members = members is not None
+        self._member_numbers: dict[str, Iterator[int]] = {}
+
+    def _start(self, start: NodeStart) -> FunctionProcess:
+        numbers = self._member_numbers.setdefault(start.name, count(1))
+        return FunctionProcess(self._function, start.name, start.seed, numbers)
+
+
+def _import(names: list[str], directories: list[str], *, is_new_copy: bool) -> dict[str, Any]:
+    """Import functions. With a new copy of their modules, runs do not share variables."""
+    modules = {name.partition(":")[0] for name in names} if is_new_copy else set()
+    previous = {module: sys.modules.pop(module) for module in modules & sys.modules.keys()}
+    path, functions = list(sys.path), {}
+    sys.path[:] = [directories[0], *path, *directories[1:]]
+    try:
+        # Standard output may be the result, and log handlers keep the stream that they find.
+        with (
+            redirect_stdout(CapturedStream("stdout", sys.stderr)),
+            redirect_stderr(CapturedStream("stderr", sys.stderr)),
+        ):
+            for name in names:
+                functions[name] = resolve_name(name)
+    except (Exception, SystemExit) as error:
+        text = f"app: cannot import {name}: {type(error).__name__}: {message_of(error)}"
+        raise ConfigError(printable(text)) from error
+    finally:
+        # What the module itself has added stays.
+        sys.path[:] = [*(entry for entry in sys.path if entry not in path + directories), *path]
+        sys.modules.update(previous)
+    return functions
+
+
+def _library_of(main: Main) -> str:
+    """Return the only event loop library that a function, or else its module, refers to."""
+    while isinstance(main, partial):
+        main = main.func
+    function = inspect.unwrap(main if inspect.isroutine(main) else type(main).__call__)
+    imported = [
+        one.__name__ if isinstance(one, ModuleType) else one.__module__ or ""
+        for one in function.__globals__.values()
+        if isinstance(one, ModuleType | type) or inspect.isfunction(one)
+    ]
+    for names in (function.__code__.co_names, imported):
+        if len(found := {name.partition(".")[0] for name in names} & {"asyncio", "trio"}) == 1:
+            return str(found.pop())
+    return "asyncio"

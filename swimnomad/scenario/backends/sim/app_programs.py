@@ -1,0 +1,62 @@
+"""The user's commands, `cluster.program`: their arguments, environment and data directories."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import tempfile
+from pathlib import Path
+from random import Random
+
+from swimnomad.products.launch import expand, placeholders_in
+from swimnomad.scenario.backends.sim.application import Application, NodeStart
+from swimnomad.sim.app.program.command import parse_command
+from swimnomad.sim.app.program.messages import Start
+from swimnomad.sim.app.program.process import ChildProcess
+
+UPTIME_MAX = 100_000
+"""Seconds for which a host may have been running when the simulation starts."""
+_ENVIRONMENT = {"PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1"}
+
+
+class Programs(Application):
+    """Runs each start of a node in a child process."""
+
+    def __init__(self, *, is_recorded: bool = False) -> None:
+        super().__init__(is_recorded=is_recorded)
+        self._directory = Path(tempfile.mkdtemp(prefix="swimnomad-"))
+        self._clock_origins: dict[str, int] = {}
+
+    def _start(self, start: NodeStart) -> ChildProcess:
+        name, program = start.name, start.program_of(start.name)
+        data = self._directory / str(start.index + 1) / "data"
+        if not start.keeps_data:
+            shutil.rmtree(data, ignore_errors=True)
+        data.mkdir(parents=True, exist_ok=True)
+        values = start.placeholders(data)
+        program.check_directory()
+        words = [program.find(program.command[0]), *expand(program.command[1:], values)]
+        origin = Random(f"{start.seed}/uptime").randrange(UPTIME_MAX)
+        return ChildProcess(
+            Start(
+                name=name,
+                seed=start.seed,
+                clock_origin=self._clock_origins.setdefault(name, origin),
+                command=parse_command(words, program.env.get("PATH")),
+                directory=os.path.abspath(program.directory),
+                environment={**os.environ, **_ENVIRONMENT, **program.environment(values)},
+                own_variables=frozenset(
+                    variable for variable, text in program.env.items() if placeholders_in(text)
+                ),
+                leave_signal=signal.Signals[f"SIG{program.leave_signal}"],
+                output=str(data.parent / "output"),
+            )
+        )
+
+    def close(self) -> None:
+        """Kill the processes, and delete their data directories."""
+        try:
+            super().close()
+        finally:
+            shutil.rmtree(self._directory, ignore_errors=True)

@@ -1,0 +1,85 @@
+"""The calls that take the number of a descriptor, and the pipes with which a process wakes itself.
+
+Any other such call fails on a simulated socket, with `EBADF`.
+"""
+
+# ruff: noqa: ANN401 - a descriptor, or any object with `fileno`
+
+from __future__ import annotations
+
+import errno
+import os
+from functools import partial
+from pkgutil import resolve_name
+from typing import Any
+
+from swimnomad.sim.app.hooks.redirect import Simulated, original
+from swimnomad.sim.app.net.state import SocketState, os_error
+from swimnomad.sim.app.net.table import FIRST_DESCRIPTOR
+from swimnomad.sim.app.process import Process
+
+
+def _on_socket(
+    path: str, simulated: Simulated, process: Process, file: Any, /, *arguments: Any
+) -> Any:
+    descriptor = file if isinstance(file, int) else file.fileno()
+    if descriptor < FIRST_DESCRIPTOR:
+        if simulated is _close:
+            process.sockets.pipes.discard(descriptor)
+        return original(resolve_name(path))(file, *arguments)
+    if descriptor not in process.sockets.states:
+        raise os_error(errno.EBADF)
+    return simulated(process, descriptor, *arguments)
+
+
+def _state(process: Process, descriptor: int) -> SocketState:
+    return process.sockets.states[descriptor]
+
+
+def _close(process: Process, descriptor: int) -> None:
+    process.sockets.close(descriptor)
+
+
+def _duplicate(process: Process, descriptor: int) -> int:
+    return process.sockets.add_descriptor(_state(process, descriptor))
+
+
+def _get_blocking(process: Process, descriptor: int) -> bool:
+    return not _state(process, descriptor).is_nonblocking
+
+
+def _set_blocking(process: Process, descriptor: int, is_blocking: object) -> None:
+    _state(process, descriptor).is_nonblocking = not is_blocking
+
+
+def _fcntl(process: Process, descriptor: int, command: int, argument: int = 0) -> int:
+    import fcntl
+
+    if command == fcntl.F_GETFL:
+        return os.O_RDWR | (0 if _get_blocking(process, descriptor) else os.O_NONBLOCK)
+    if command == fcntl.F_SETFL:
+        _set_blocking(process, descriptor, not argument & os.O_NONBLOCK)
+    elif command not in (fcntl.F_GETFD, fcntl.F_SETFD):  # There are no child processes.
+        process.refuse("these commands of fcntl")
+    return 0
+
+
+def _open_pipe(path: str, process: Process, *arguments: Any) -> Any:
+    opened = original(resolve_name(path))(*arguments)
+    process.sockets.pipes.update(opened if isinstance(opened, tuple) else [opened])
+    return opened
+
+
+_CALLS: dict[str, Simulated] = {
+    "os:close": _close,
+    "os:dup": _duplicate,
+    "os:get_blocking": _get_blocking,
+    "os:set_blocking": _set_blocking,
+    "socket:close": _close,
+    "socket:dup": _duplicate,
+    "fcntl:fcntl": _fcntl,
+}
+FUNCTIONS: dict[str, Simulated] = {
+    **{path: partial(_on_socket, path, simulated) for path, simulated in _CALLS.items()},
+    **{path: partial(_open_pipe, path) for path in ("os:pipe", "os:pipe2", "os:eventfd")},
+}

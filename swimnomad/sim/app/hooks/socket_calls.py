@@ -1,0 +1,369 @@
+"""The methods of `socket.socket` on the simulated network, with the errors that Linux gives."""
+
+# ruff: noqa: ANN401 - the methods take any buffer and address, as the standard ones do
+
+from __future__ import annotations
+
+import errno
+import math
+import socket
+import struct
+from collections import deque
+from collections.abc import Callable, Iterable
+from functools import lru_cache
+from ipaddress import ip_address
+from typing import Any
+
+from swimnomad.base.names import Address
+from swimnomad.sim.app.net import messages
+from swimnomad.sim.app.net.messages import (
+    ANY_HOST,
+    ANY_HOST_V6,
+    LOOPBACK,
+    LOOPBACK_V6,
+    WINDOW_STEP_BYTES,
+)
+from swimnomad.sim.app.net.names import resolve, socket_address
+from swimnomad.sim.app.net.options import DEFAULTS, WITHOUT_EFFECT, option_name
+from swimnomad.sim.app.net.state import ERROR, READABLE, WRITABLE, SocketState, os_error
+from swimnomad.sim.app.process import Process, running
+from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES
+
+PACKET_BYTES_MAX = 65_507
+BROADCAST = "255.255.255.255"
+_DONT_WAIT = int(getattr(socket, "MSG_DONTWAIT", 0))
+_PEEK, _WAIT_ALL = int(socket.MSG_PEEK), int(socket.MSG_WAITALL)
+_TRUNCATED, _OUT_OF_BAND = int(getattr(socket, "MSG_TRUNC", 0)), int(socket.MSG_OOB)
+_DESTINATIONS = {ANY_HOST: LOOPBACK, ANY_HOST_V6: LOOPBACK_V6}
+"""What a wildcard means as a destination."""
+
+
+@lru_cache(maxsize=1024)
+def _is_multicast(host: str) -> bool:
+    return ip_address(host).is_multicast
+
+
+class SimulatedSocket:
+    """The part of a `socket.socket` that is written in C for a real one."""
+
+    __slots__ = ("_table", "descriptor", "family", "process", "proto", "timeout", "type")
+
+    def __init__(self, process: Process, descriptor: int, proto: int) -> None:
+        self.process, self._table = process, process.sockets
+        self.descriptor, self.proto = descriptor, proto
+        state = self.state()
+        self.family = state.family
+        self.type = socket.SOCK_STREAM if state.transport == "tcp" else socket.SOCK_DGRAM
+        self.timeout: float | None = None
+        if (default := socket.getdefaulttimeout()) is not None:
+            self.settimeout(default)
+
+    def state(self) -> SocketState:
+        if state := self._table.states.get(self.descriptor):
+            return state
+        raise os_error(errno.EBADF)
+
+    def wait(self, event: int, flags: int = 0) -> SocketState:
+        """Return the state once it is ready. A blocking socket blocks its thread until then."""
+        state, scheduler = self.state(), self.process.scheduler
+        if flags & _OUT_OF_BAND:
+            self.process.refuse("out-of-band messages")
+        if state.partner is None:
+            scheduler.is_working = True
+        event |= ERROR
+        while not state.ready_events() & event:
+            if flags & _DONT_WAIT or (state.is_nonblocking and not self.timeout):
+                scheduler.step()  # The caller may be retrying in a loop.
+                raise os_error(errno.EAGAIN)
+            if not scheduler.wait(self.timeout or math.inf, lambda: state.ready_events() & event):
+                raise TimeoutError("timed out")
+        return state
+
+    def _address(self, address: Any) -> Address:
+        host, port = address[:2]
+        if not 0 <= port <= 0xFFFF:
+            raise OverflowError("port must be 0-65535")
+        host = host.decode() if isinstance(host, bytes) else host
+        host = (
+            BROADCAST
+            if host == "<broadcast>"
+            else resolve(self._table.addresses, host, self.family)
+        )
+        if host == BROADCAST or _is_multicast(host):
+            self.process.refuse("broadcast and multicast")
+        return Address(host, port)
+
+    def _destination(self, address: Any) -> Address:
+        host, port = self._address(address)
+        return Address(_DESTINATIONS.get(host, host), port)
+
+    # Properties.
+
+    def fileno(self) -> int:
+        return self.descriptor
+
+    def getsockname(self) -> Any:
+        state = self.state()
+        return "" if state.partner else socket_address(self.family, *state.local)
+
+    def getpeername(self) -> Any:
+        state = self.state()
+        if state.partner:
+            return ""
+        if state.remote is None or state.is_connecting or state.is_broken:
+            raise os_error(errno.ENOTCONN)
+        return socket_address(self.family, *state.remote)
+
+    def settimeout(self, timeout: float | None) -> None:
+        if timeout is not None and not timeout >= 0:
+            raise ValueError("Timeout value out of range")
+        self.state().is_nonblocking = timeout is not None
+        self.timeout = None if timeout is None else float(timeout)
+
+    def gettimeout(self) -> float | None:
+        return self.timeout
+
+    def setblocking(self, is_blocking: bool) -> None:
+        self.settimeout(None if is_blocking else 0.0)
+
+    def getblocking(self) -> bool:
+        return self.timeout != 0
+
+    def set_inheritable(self, inheritable: bool) -> None:
+        """Do nothing: there are no child processes."""
+
+    def get_inheritable(self) -> bool:
+        return False
+
+    def setsockopt(self, level: int, option: int, value: Any, size: int = 0) -> None:
+        state, name = self.state(), option_name(level, option)
+        if "MEMBERSHIP" in name or "JOIN_GROUP" in name:
+            self.process.refuse("broadcast and multicast")
+        if name.startswith("TCP_KEEP") and isinstance(value, int) and value < 1:
+            raise os_error(errno.EINVAL)
+        state.options[name] = value if isinstance(value, int) else bytes(value or size)
+        is_udp_buffer = name == "SO_RCVBUF" and state.transport == "udp"
+        if name in DEFAULTS:
+            self._table.apply_options(state)
+        elif not (name in WITHOUT_EFFECT or is_udp_buffer or state.partner):
+            self.process.note(f"The socket option {name} is not simulated, and had no effect.")
+
+    def getsockopt(self, level: int, option: int, size: int = 0) -> int | bytes:
+        state, name = self.state(), option_name(level, option)
+        if name == "TCP_INFO":
+            raise os_error(errno.ENOPROTOOPT)
+        computed: dict[str, Callable[[], int]] = {
+            "SO_ERROR": state.take_error,
+            "SO_TYPE": lambda: self.type,
+            "SO_DOMAIN": lambda: self.family,
+            "SO_ACCEPTCONN": lambda: state.backlog is not None,
+        }
+        value = int(computed[name]()) if name in computed else state.options.value(name)
+        if size and isinstance(value, int):
+            return struct.pack("i", value).ljust(size, b"\0")
+        return value
+
+    # Opening and closing.
+
+    def bind(self, address: Any) -> None:
+        self._table.bind(self.state(), self._address(address))
+
+    def listen(self, backlog: int = 128) -> None:
+        state = self.state()
+        if state.transport == "udp":
+            raise os_error(errno.EOPNOTSUPP)
+        if state.is_connection:
+            raise os_error(errno.EINVAL)
+        if not state.bindings:
+            self._table.bind(state, state.local)
+        state.backlog, state.backlog_max = state.backlog or deque(), max(backlog, 0) + 1
+        self._table.listen(state)
+        if [binding.address.host for binding in state.bindings] == [ANY_HOST_V6]:
+            self.process.note(
+                f"A socket on port {state.local.port} has IPV6_V6ONLY, so no other node can reach "
+                "it: nodes have only IPv4 addresses."
+            )
+
+    def _accept(self) -> tuple[int, Any]:
+        if self.state().backlog is None:
+            raise os_error(errno.EINVAL)
+        if not (backlog := self.wait(READABLE).backlog):  # Another thread has shut it down.
+            raise os_error(errno.EINVAL)
+        binding, accepted = backlog.popleft()
+        self.process.emit(messages.Accept(binding))
+        descriptor = self._table.add_descriptor(accepted)
+        self._table.note_read(accepted)
+        assert accepted.remote is not None
+        return descriptor, socket_address(self.family, *accepted.remote)
+
+    def connect(self, address: Any) -> None:
+        if error := self._connect(address):
+            raise os_error(error)
+
+    def connect_ex(self, address: Any) -> int:
+        try:
+            return self._connect(address)
+        except TimeoutError:
+            return errno.EAGAIN
+
+    def _connect(self, address: Any) -> int:
+        state = self.state()
+        if state.is_connecting and state.is_broken and not state.error:
+            self._table.disconnect(state)
+        if state.is_connection:
+            return state.take_error() or (errno.EALREADY if state.is_connecting else errno.EISCONN)
+        self._table.connect(state, self._destination(address))
+        if state.transport == "udp":
+            return 0
+        if state.is_nonblocking and not self.timeout:
+            return errno.EINPROGRESS
+        return self.wait(WRITABLE).take_error()
+
+    def shutdown(self, how: int) -> None:
+        state = self.state()
+        if state.is_broken or not (state.is_connection or state.backlog is not None):
+            raise os_error(errno.ENOTCONN)
+        if how != socket.SHUT_WR:
+            state.has_read_ended = True
+        if how != socket.SHUT_RD and not state.has_write_ended:
+            state.has_write_ended = True
+            if state.partner:
+                state.partner.has_read_ended = True
+                state.partner.notify()
+            elif state.stream:
+                self.process.emit(messages.EndWriting(state.stream))
+        state.notify()
+
+    def detach(self) -> int:
+        descriptor, self.descriptor = self.descriptor, -1
+        return descriptor
+
+    def _real_close(self) -> None:
+        if (descriptor := self.detach()) in self._table.states:
+            self.process.close_descriptor(descriptor)
+
+    # Sending.
+
+    def send(self, data: Any, flags: int = 0) -> int:
+        state = self.state()
+        if state.transport == "udp":
+            if state.remote is None:
+                raise os_error(errno.EDESTADDRREQ)
+            return self._send_packet(state, data, state.remote)
+        if flags or not state.window > 0 or state.is_connecting:
+            self.wait(WRITABLE, flags)
+        if type(data) is bytes and len(data) <= min(state.window, WINDOW_STEP_BYTES):
+            self.write(data)
+            return len(data)
+        with memoryview(data).cast("B") as view:
+            size = min(len(view), max(state.window, 0))
+            for start in range(0, max(size, 1), WINDOW_STEP_BYTES):
+                self.write(bytes(view[start : min(start + WINDOW_STEP_BYTES, size)]))
+        return size
+
+    def write(self, segment: bytes) -> None:
+        """Send data on a connection at once, even if its window is full."""
+        state = self.state()
+        if state.has_write_ended or not state.is_connection:
+            raise os_error(state.take_error() or errno.EPIPE)
+        if state.stream is not None:
+            self.process.scheduler.is_working = True
+            self.process.emit(messages.Write(state.stream, segment))
+        elif state.partner is not None:
+            state.partner.received += segment
+            state.partner.notify()
+            if running.process is not self.process:  # A test is waking an event loop.
+                self.process.wake()
+        state.window -= len(segment)
+
+    def sendall(self, data: Any, flags: int = 0) -> None:
+        rest = memoryview(data).cast("B")
+        while rest:
+            rest = rest[self.send(rest, flags) :]
+
+    def sendto(self, data: Any, *flags_and_address: Any) -> int:
+        state = self.state()
+        if state.transport == "tcp":
+            return self.send(data)
+        return self._send_packet(state, data, self._destination(flags_and_address[-1]))
+
+    def _send_packet(self, state: SocketState, data: Any, to: Address) -> int:
+        packet = bytes(memoryview(data))
+        if len(packet) > PACKET_BYTES_MAX:
+            raise os_error(errno.EMSGSIZE)
+        if state.error:
+            raise os_error(state.take_error())
+        self.process.scheduler.is_working = True
+        source = self._table.source_for(state, to)
+        self.process.emit(messages.SendPacket(source, to, packet, state.remote == to))
+        return len(packet)
+
+    def sendmsg(
+        self, buffers: Iterable[Any], ancillary: Any = (), flags: int = 0, address: Any = None
+    ) -> int:
+        if ancillary:
+            self.process.refuse("ancillary data on sockets and descriptor passing")
+        data = bytearray()
+        for buffer in buffers:  # Copy no more of a large write than one segment.
+            data += memoryview(buffer).cast("B")[: WINDOW_STEP_BYTES - len(data)]
+        return self.send(data, flags) if address is None else self.sendto(data, address)
+
+    # Receiving.
+
+    def recv(self, size: int, flags: int = 0) -> bytes:
+        data = self.recvmsg(size, 0, flags)[0]
+        if flags & _WAIT_ALL and self.timeout is None and self.type == socket.SOCK_STREAM:
+            while len(data) < size and (more := self.recv(size - len(data))):
+                data += more
+        return data
+
+    def recvfrom(self, size: int, flags: int = 0) -> tuple[bytes, Any]:
+        data, _, _, source = self.recvmsg(size, 0, flags)
+        return data, source
+
+    def recv_into(self, buffer: Any, nbytes: int = 0, flags: int = 0) -> int:
+        return self.recvfrom_into(buffer, nbytes, flags)[0]
+
+    def recvfrom_into(self, buffer: Any, nbytes: int = 0, flags: int = 0) -> tuple[int, Any]:
+        with memoryview(buffer).cast("B") as view:
+            data, source = self.recvfrom(nbytes or len(view), flags)
+            view[: len(data)] = data
+        return len(data), source
+
+    def recvmsg_into(self, *_: object) -> None:
+        self.process.refuse("calls of recvmsg_into")
+
+    def recvmsg(
+        self, size: int, ancillary_size: int = 0, flags: int = 0
+    ) -> tuple[bytes, list[Any], int, Any]:
+        state = self.state()
+        if state.transport == "tcp" and not state.is_connection:
+            raise os_error(errno.ENOTCONN)
+        if flags or not state.received:
+            self.wait(READABLE, flags)
+        if state.error and not state.received:
+            raise os_error(state.take_error())
+        if state.transport == "tcp":
+            data = bytes(state.received[:size])
+            if not flags & _PEEK:
+                self._consume(state, len(data))
+            return data, [], 0, None
+        packet = state.packets[0]
+        if not flags & _PEEK:
+            state.packets.popleft()
+            state.packet_bytes -= len(packet.data) + DATAGRAM_OVERHEAD_BYTES
+        truncated = _TRUNCATED if len(packet.data) > size else 0
+        return packet.data[:size], [], truncated, socket_address(self.family, *packet.source)
+
+    def _consume(self, state: SocketState, size: int) -> None:
+        """Remove data that was read, and let the writer send as much again."""
+        del state.received[:size]
+        if state.partner is not None:
+            state.partner.window += size
+            state.partner.notify()
+        elif state.stream is not None:
+            self.process.scheduler.is_working = True
+            self._table.note_read(state)
+            steps, state.consumed = divmod(state.consumed + size, WINDOW_STEP_BYTES)
+            for _ in range(steps):
+                self.process.emit(messages.OpenWindow(state.stream))

@@ -1,0 +1,38 @@
+"""What the simulator, a template and its children send each other, besides turns."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from swimnomad.base.names import Value
+from swimnomad.sim.app.program.command import PythonCommand
+
+
+class Start(Value, frozen=True, kw_only=True):
+    """The request to fork a child. The reply is its process ID, or None if that is not safe."""
+
+    name: str
+    seed: str
+    clock_origin: int
+    command: PythonCommand
+    directory: str
+    environment: Mapping[str, str]
+    own_variables: frozenset[str]
+    """The environment variables that differ between nodes."""
+    leave_signal: int
+    output: str
+    """The file for standard output and standard error."""
+
+
+class Reap(Value, frozen=True):
+    """The request to kill a child and wait for it. The reply is its exit status."""
+
+    pid: int
+
+
+class Preload(Value, frozen=True):
+    """The effect of having imported packages, and the request to import them in the template."""
+
+    modules: Sequence[str]
+    variables: Mapping[str, str | None]
+    """The environment variables that their top-level code has read."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import statistics
+import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -17,7 +18,7 @@ SERVICE = {
     "env": {"ROLE": "{name}", "LEDGER_URL": "http://ledger:8000", "DB_PATH": "{data}/shop.db"},
     "directory": DIRECTORY,
 }
-CUSTOMER = {"command": ["python", "customer.py"], "directory": DIRECTORY}
+CUSTOMER = {"command": [sys.executable, "customer.py"], "directory": DIRECTORY}
 ROUNDS, RESTARTS = 5, 10
 
 

@@ -18,6 +18,11 @@ def module_command(module: str) -> list[str]:
     return [sys.executable, "-P", "-m", module]
 
 
+def scripts_directory() -> str:
+    """Return the directory of this interpreter, which in a virtual environment has its scripts."""
+    return os.path.dirname(sys.executable)
+
+
 def base_interpreter() -> str:
     """Return the real file of this interpreter, outside any virtual environment. Run it with -I."""
     return os.path.realpath(getattr(sys, "_base_executable", sys.executable))

@@ -6,13 +6,13 @@ import os
 import re
 import shlex
 import shutil
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, ClassVar, Literal
 
 import msgspec
 
+from swimnomad.base.children import scripts_directory
 from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
 from swimnomad.errors import UsageError
@@ -110,7 +110,7 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
             UsageError: If there is none.
         """
         if "/" not in name:
-            for directories in (self.env.get("PATH"), os.path.dirname(sys.executable)):
+            for directories in (self.env.get("PATH"), scripts_directory()):
                 if path := shutil.which(name, path=directories):
                     return os.path.abspath(path)
             hint = f"; write ./{name}" if Path(self.directory, name).is_file() else ""

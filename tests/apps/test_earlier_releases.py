@@ -87,7 +87,8 @@ def test_closed_simulation_is_freed():
 
     async def main(name):
         loops.append(weakref.ref(asyncio.get_running_loop()))
-        await asyncio.start_server(lambda reader, writer: None, port=80)
+        writers = []
+        await asyncio.start_server(lambda reader, writer: writers.append(writer), port=80)
         async with swimnomad.join(["node-1"], name=name):
             _connection = await asyncio.open_connection("node-1", 80)
             await asyncio.to_thread(time.sleep, 1e6)

@@ -31,6 +31,7 @@ IDLE = "\nimport time\ntime.sleep(1e6)\n"
 @pytest.fixture(autouse=True)
 def directory(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
     yield tmp_path
     close_templates()
 
@@ -85,7 +86,7 @@ def test_command_gets_its_arguments_and_environment(command):
     ("cluster", "complaint"),
     [
         ({"program": {"command": ["sh", "-c", "true"]}}, "sh is not a Python program.*--on hosts"),
-        ({"program": "consul"}, "only Python commands.*--on hosts"),
+        ({"program": "consul"}, "other than Python commands.*--on hosts"),
         ({"program": {"command": [sys.executable, "-I", "node.py"]}}, "option -I.*--on hosts"),
         ({"program": {"command": [sys.executable]}}, "expected a script"),
         ({"program": {"command": ["no-such-command"]}}, "cannot find no-such-command"),
@@ -102,6 +103,11 @@ def test_command_gets_its_arguments_and_environment(command):
 def test_other_programs_are_refused(cluster, complaint):
     with pytest.raises(ConfigError, match=complaint):
         Simulation(2, **cluster)
+
+
+def test_too_many_processes_are_refused():
+    with pytest.raises(ConfigError, match=r"at most \d+ nodes with a program, got 1000"):
+        Simulation(1000, program=program(""))
 
 
 def test_interpreter_of_another_version_is_refused(tmp_path):
@@ -285,9 +291,7 @@ def test_built_in_scenario_runs_on_a_program_with_a_member_list(cli, example):
         path = Path("program.yaml")
         path.write_text(json.dumps(program(source, "{name}", "{address}", "{seed}")))
     options = "--program", str(path), "--allow-commands", "--report", "out", "--json", "-"
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PATH", f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}")
-        result = cli("run", "kill-one", *options).json()
+    result = cli("run", "kill-one", *options).json()
     assert (result["passed"], result["detection"]["count"]) == (True, 4)
 
 

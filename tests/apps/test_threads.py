@@ -114,6 +114,32 @@ def test_thread_can_call_into_its_event_loop(library):
     assert value_of(main, app_loop=library) == 5
 
 
+def test_subclass_of_thread_keeps_its_own_methods():
+    calls = []
+
+    class Worker(threading.Thread):
+        def start(self):
+            calls.append("start")
+            self.stopping = threading.Event()
+            super().start()
+
+        def run(self):
+            self.stopping.wait()
+            calls.append("stopped")
+
+        def join(self):
+            self.stopping.set()
+            super().join()
+
+    async def main():
+        worker = Worker()
+        worker.start()
+        worker.join()
+        return worker.is_alive(), worker.daemon
+
+    assert (value_of(main), calls) == ((False, False), ["start", "stopped"])
+
+
 def test_exception_in_a_thread_fails_the_run():
     async def main(name):
         threading.Timer(1, lambda: 1 / 0).start()

@@ -181,3 +181,24 @@ from swimnomad.cli.root import LINES
 assert not any(main([name, "--help"]) for name in LINES)
 """
     machine.python("-c", code)
+
+
+APP = """
+import select, anyio, trio, swimnomad
+del select.epoll  # trio has chosen its I/O manager, but the simulator has to replace it.
+
+connected = []
+
+async def main(name):
+    async with await anyio.create_tcp_listener(local_port=80), await anyio.connect_tcp(name, 80):
+        await anyio.to_thread.run_sync(connected.append, library)
+
+for library in ("asyncio", "trio"):
+    with swimnomad.Simulation(1, app=main, app_loop=library) as sim:
+        sim.run("1s")
+print(*connected, sim.result().notes[2:])
+"""
+
+
+def test_app_runs_without_epoll(macos):
+    assert macos.python("-c", APP) == "asyncio trio ()\n"

@@ -14,6 +14,7 @@ from swimnomad.products.program import BUILT_IN, OWN_AGENT, PLACEHOLDERS, Progra
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
+from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.validate_cluster import no_clients
 from swimnomad.sim.app.program.command import parse_command
@@ -50,7 +51,10 @@ def _backend(cluster: ScenarioCluster, program: Program, key: str, on: str) -> P
     if not capabilities(on).runs_python:
         yield Problem(key, f"other programs are not supported on {on}; use --on hosts")
     elif not program.command:
-        yield Problem(key, f"{on} runs only Python commands as programs; use --on hosts")
+        text = f"programs other than Python commands are not supported on {on}"
+        yield Problem(key, f"{text}; use --on hosts")
+    elif (nodes := sum(cluster.sizes.values())) > LOCAL_NODES_MAX:
+        yield Problem(key, f"expected at most {LOCAL_NODES_MAX} nodes with a program, got {nodes}")
     elif cluster.app:
         yield Problem(key, "cannot be combined with `app`")
     elif not all(one.command for one in cluster.node_programs.values()):

@@ -198,11 +198,10 @@ class Scheduler:
 
     # The side of the threads.
 
-    def add(self, real: threading.Thread) -> SimulatedThread:
-        """Add a thread that is about to start. It must first wait at its `gate`."""
+    def add(self, thread: SimulatedThread) -> None:
+        """Add a thread that has been started, and waits at its `gate`."""
         self.is_working = True
-        self.threads.append(thread := SimulatedThread(real))
-        return thread
+        self.threads.append(thread)
 
     def finish(self, thread: SimulatedThread) -> None:
         """End a thread other than the main one. This must be its last call."""

@@ -325,6 +325,7 @@ class AgentsWatch:
     def _on_members(self, name: str, entries: Iterable[MemberEntry]) -> None:
         """Record the differences between a node's member list and its previous one."""
         facts, now, statuses = self._facts, self.now, self._roster.statuses(entries)
+        facts.has_membership |= bool(statuses)
         views = facts.views.get(name, {})
         for subject in self._roster.members:
             before, status = views.get(subject, "none"), statuses.get(subject, "gone")

@@ -92,7 +92,8 @@ class AppCluster(SimCluster):
         super().restart(name, same_data=same_data, new_address=new_address, join=join)
 
     def kill(self, name: str) -> None:
-        self._nodes[name].finish_turn()  # Its files already have what it did in that turn.
+        if name in self._nodes:  # Its files already have what it did in its last turn.
+            self._nodes[name].finish_turn()
         if (node := self._nodes.pop(name, None)) is None:
             return
         node.kill()

@@ -135,12 +135,10 @@ class AsyncioMain:
         loop.run_until_complete(loop.shutdown_asyncgens())
 
     def close(self) -> None:
-        """Close the loop and its transports, which would otherwise warn when they are collected."""
+        """Close the loop and its transports, when the process is discarded."""
         assert self._loop is not None
         try:
-            for transport in list(self._loop._transports.values()):
-                if transport._sock is not None:
-                    transport.abort()
+            self.abort()
             self._loop.run_until_complete(asyncio.sleep(0))
             self._end_tasks(self._loop)
         finally:
@@ -151,13 +149,18 @@ class AsyncioMain:
         while tasks := self._cancel_tasks(loop):
             self._finish(loop, tasks)
 
-    def cancel(self, *, all_tasks: bool = False) -> None:
+    def cancel(self) -> None:
         """Cancel the main task. As in `asyncio.run`, the others follow when it has ended."""
-        if self._loop is not None and self._task is not None:
-            if all_tasks:
-                self._cancel_tasks(self._loop)
-            else:
-                self._task.cancel()
+        if self._task is not None:
+            self._task.cancel()
+
+    def abort(self) -> None:
+        """Cancel all tasks, and abort the transports, which would warn when they are dropped."""
+        if self._loop is not None:
+            self._cancel_tasks(self._loop)
+            for transport in list(self._loop._transports.values()):
+                if transport._sock is not None:
+                    transport.abort()
 
     @staticmethod
     def _finish(loop: _Loop, tasks: list[asyncio.Task[Any]]) -> None:

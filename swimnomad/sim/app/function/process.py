@@ -214,7 +214,7 @@ class FunctionProcess(Process):
         for _round in range(CLOSE_ROUNDS):
             while self._sessions:
                 self._sessions.pop().close()
-            self._runner.cancel(all_tasks=True)
+            self._runner.abort()
             deadline = scheduler.run_until_idle()
             if scheduler.main.is_done:
                 break

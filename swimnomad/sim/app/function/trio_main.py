@@ -69,8 +69,10 @@ class TrioMain:
     def close(self) -> None:
         """Do nothing: trio's streams do not warn when they are collected."""
 
-    def cancel(self, *, all_tasks: bool = False) -> None:
+    def cancel(self) -> None:
         """Cancel the main task, and with it all others."""
         if self._token is not None:
             with suppress(trio.RunFinishedError):
                 self._token.run_sync_soon(self._scope.cancel)
+
+    abort = cancel

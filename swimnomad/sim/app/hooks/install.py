@@ -39,7 +39,7 @@ def _install_once() -> FunctionHooks:
     for module in (network, ordering, randomness, refusals, threads):
         for owner, name, simulated in module.METHODS:
             redirect_method(owner, name, simulated)
-    for module in (locks, ordering, refusals, sockets, sqlite):
+    for module in (locks, ordering, refusals, sockets, sqlite, threads):
         module.install()
     functions: dict[str, Simulated] = {}
     for module in (

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from functools import partial
+from functools import partial, wraps
 from typing import Any
 
 import outcome
@@ -21,24 +21,30 @@ from swimnomad.sim.app.hooks.redirect import Simulated, original, outside
 from swimnomad.sim.app.process import Process, running
 from swimnomad.sim.app.scheduler import SimulatedThread
 
+_SIMULATED = "_swimnomad_thread"
+"""The attribute of a `threading.Thread` that holds its `SimulatedThread`."""
+
 
 def _start(process: Process, thread: Any) -> None:
     if thread.ident is not None:
         raise RuntimeError("threads can only be started once")
-    simulated, is_daemon = process.scheduler.add(thread), thread.daemon
-    thread.run = partial(_run, process, simulated, thread.run)
-    thread.join = partial(_join, simulated)
+    simulated, is_daemon = SimulatedThread(thread), thread.daemon
+    vars(thread).update(
+        {_SIMULATED: simulated, "run": partial(_run, process, simulated, thread.run)}
+    )
     with outside():
         if process.must_adopt_locks():
             adopt_locks()
-        thread.daemon = True  # It may never run again, and must not keep Python from exiting.
-        thread.start()
+        thread._daemonic = True  # It may never run again, and must not keep Python from exiting.
+        original(threading.Thread.start)(thread)
     thread._daemonic = is_daemon
+    process.scheduler.add(simulated)
     process.scheduler.offer_switch()
 
 
 def _run(process: Process, thread: SimulatedThread, run: Callable[[], None]) -> None:
     thread.gate.wait()
+    del vars(thread.real)["run"]
     process.enter_thread()
     try:
         if not process.scheduler.is_closing:
@@ -47,18 +53,26 @@ def _run(process: Process, thread: SimulatedThread, run: Callable[[], None]) -> 
     except BaseException as error:
         process.fail(error)
     finally:
-        del run, vars(thread.real)["run"]
+        del vars(thread.real)[_SIMULATED]
         running.process = None
         process.scheduler.finish(thread)
 
 
-def _join(thread: SimulatedThread, timeout: float | None = None) -> None:
-    """Wait for a thread. Outside a process that cannot succeed, so it returns at once."""
-    if (process := running.process) is None:
-        return
-    if thread is process.scheduler.current:
-        raise RuntimeError("cannot join current thread")
-    process.scheduler.wait(math.inf if timeout is None else timeout, lambda: thread.is_done)
+def install() -> None:
+    real_join = threading.Thread.join
+
+    @wraps(real_join)
+    def join(thread: threading.Thread, timeout: float | None = None) -> None:
+        """Outside a process, a simulated thread cannot end, so this returns at once."""
+        if (simulated := vars(thread).get(_SIMULATED)) is None:
+            real_join(thread, timeout)
+        elif (process := running.process) is not None:
+            if simulated is process.scheduler.current:
+                raise RuntimeError("cannot join current thread")
+            seconds = math.inf if timeout is None else timeout
+            process.scheduler.wait(seconds, lambda: simulated.is_done)
+
+    threading.Thread.join = join  # type: ignore[assignment, method-assign]
 
 
 def _start_new_thread(

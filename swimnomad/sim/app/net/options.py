@@ -14,12 +14,6 @@ _LEVELS = {
     socket.IPPROTO_IP: "IP_",
     socket.IPPROTO_IPV6: "IPV6_",
 }
-_NAMES = {
-    (level, number): name
-    for level, prefix in _LEVELS.items()
-    for name, number in sorted(vars(socket).items(), reverse=True)
-    if name.startswith(prefix) and not name.startswith(("SO_J1939", "SO_VM", "IP_DEFAULT"))
-}
 DEFAULTS = {
     "SO_KEEPALIVE": 0,
     "SO_LINGER": 0,
@@ -36,6 +30,14 @@ WITHOUT_EFFECT = ("TCP_NODELAY", "TCP_NOTSENT_LOWAT", "TCP_QUICKACK")
 """Options against delays that simulated connections never have."""
 _NO_LINGER = struct.pack("ii", 1, 0)
 _BUFFERS = ("SO_RCVBUF", "SO_SNDBUF")
+_READ_ONLY = ("SO_ACCEPTCONN", "SO_DOMAIN", "SO_ERROR", "SO_TYPE")
+_NAMES = {
+    (level, getattr(socket, name)): name
+    for level, prefix in _LEVELS.items()
+    for name in (*dir(socket), *DEFAULTS, *WITHOUT_EFFECT, *_BUFFERS, *_READ_ONLY)
+    if name.startswith(prefix) and hasattr(socket, name)
+}
+"""The name of each option. Some numbers have several, of which the last is used."""
 
 
 def option_name(level: int, option: int) -> str:

@@ -23,14 +23,18 @@ class _Clock:
     readers: dict[CodeType, tuple[int, int]] = field(default_factory=dict)
     """The line and the instruction at which each function last read it within this step."""
 
-    def must_tick(self) -> bool:
-        """Return whether the caller is timing some code, rather than reading the time again."""
-        frame = sys._getframe(3)
-        while frame.f_back and frame.f_globals.get("__name__", "").startswith(__package__):
-            frame = frame.f_back
-        before = self.readers.get(frame.f_code)
-        self.readers[frame.f_code] = frame.f_lineno, frame.f_lasti
-        return before is not None and (before[0] != frame.f_lineno or before[1] == frame.f_lasti)
+    def is_timing(self, code: CodeType, place: tuple[int, int]) -> bool:
+        """Return whether a function is timing some code, rather than reading the time again."""
+        before, self.readers[code] = self.readers.get(code), place
+        return before is not None and (before[0] != place[0] or before[1] == place[1])
+
+
+def _reader() -> tuple[CodeType, tuple[int, int]]:
+    """Return the function that is reading a clock, with its line and its instruction."""
+    frame = sys._getframe(4)
+    while frame.f_back and frame.f_globals.get("__name__", "").startswith(__package__):
+        frame = frame.f_back
+    return frame.f_code, (frame.f_lineno, frame.f_lasti)
 
 
 class Clocks:
@@ -70,10 +74,12 @@ class Clocks:
         self.readings += 1
         exact = round(seconds * 1e9)
         if exact > clock.last_ns:
-            clock.readers.clear()
-        ticks = clock.always_ticks or self._scheduler.is_working or clock.must_tick()
-        clock.last_ns = max(exact, clock.last_ns + (clock.tick_ns if ticks else 0))
-        if clock.last_ns - exact > TICKS_MAX * clock.tick_ns:
-            self._scheduler.is_working = True
-            self._scheduler.spend(STEP_SECONDS)
+            clock.last_ns = exact
+            if not (clock.always_ticks or self._scheduler.is_working):
+                clock.readers = dict([_reader()])
+        elif clock.always_ticks or self._scheduler.is_working or clock.is_timing(*_reader()):
+            clock.last_ns += clock.tick_ns
+            if clock.last_ns - exact > TICKS_MAX * clock.tick_ns:
+                self._scheduler.is_working = True
+                self._scheduler.spend(STEP_SECONDS)
         return clock.last_ns

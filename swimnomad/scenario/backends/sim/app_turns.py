@@ -68,12 +68,15 @@ class TurnScheduler:
         """Arrange the next turn. Most turns leave the timer as it was."""
         schedule, due = self._schedule, self._last.deadline
         if self.events or self._inputs or self.must_leave:
-            time = max(schedule.now, self._busy_until)
-            schedule.at(time, self._when_scheduled, self._turns, 0.0)
+            self._schedule_now()
         if (time := self.host.world_time(due)) != self._armed:
             self._timer, self._armed = self._timer + 1, time
             if time < math.inf:
                 schedule.at(max(time, self._busy_until), self._on_timer, self._timer, due)
+
+    def _schedule_now(self) -> None:
+        time = max(self._schedule.now, self._busy_until)
+        self._schedule.at(time, self._when_scheduled, self._turns, 0.0)
 
     def kill(self) -> None:
         """End the process. As on Linux, a connection is reset only if it has unread data."""
@@ -92,7 +95,7 @@ class TurnScheduler:
         if len(self._inputs) < INPUTS_MAX or not isinstance(incoming, PacketArrived):
             self._inputs.append(incoming)
         if len(self._inputs) == 1:
-            self.schedule()
+            self._schedule_now()
 
     def _wake(self) -> None:
         self._last.deadline = min(self._last.deadline, self.host.clock_time + WAKE_DELAY)

@@ -57,6 +57,7 @@ class _Task(asyncio.Task[Any]):
 def _create_task(
     process: Process, loop: asyncio.BaseEventLoop, coro: Coroutine[Any, Any, Any], **options: Any
 ) -> Any:
+    """Create a task whose hash and default name are its number in the process."""
     factory = loop.get_task_factory()
     if loop.is_closed() or factory not in (None, _EAGER_FACTORY):
         return original(asyncio.BaseEventLoop.create_task)(loop, coro, **options)

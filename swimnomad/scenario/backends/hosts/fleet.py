@@ -80,6 +80,7 @@ class HostsFleet(Fleet):
         self._settings = {name: cluster.node_settings(name) for name in self.nodes}
         self._may_leave = may_leave(scenario)
         self._needs_lists = _needs_default_lists(scenario)
+        self._has_commands = any(program.command for program in programs_of(scenario))
         self._may_fill = any(step.full for step in disk_steps(scenario))
         products = [one.definition.name for one in programs_of(scenario) if one.definition]
         self._region = "global" if {"nomad", "swimnomad"} & set(products) else ""
@@ -91,9 +92,8 @@ class HostsFleet(Fleet):
 
     async def up(self, cluster: ScenarioCluster) -> None:
         """Create the network, start all nodes, and wait until they see each other."""
-        self._network = await trio.to_thread.run_sync(
-            HostNetwork, len(self.nodes), list(self.nodes)
-        )
+        names = list(self.nodes) if self._has_commands else []
+        self._network = await trio.to_thread.run_sync(HostNetwork, len(self.nodes), names)
         # A program that cannot be told to join starts alone, when its seeds are already up.
         starting: list[HostNode] = []
         for node in self.nodes.values():

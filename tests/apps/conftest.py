@@ -7,6 +7,14 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from swimnomad import Simulation
+from swimnomad.sim.app.program.template import close_templates
+
+
+@pytest.fixture(autouse=True)
+def without_templates():
+    """End the interpreters that a test's programs were forked from."""
+    yield
+    close_templates()
 
 
 @pytest.fixture(params=["asyncio", "trio"])

@@ -95,6 +95,9 @@ def deadlock_in_c():
 
 
 def hanging(monkeypatch, function):
+    # This restores the value after the test, even if the function below never returns.
+    monkeypatch.setattr(watchdog, "HANG_SECONDS", watchdog.HANG_SECONDS)
+
     async def hang():
         with monkeypatch.context() as patch:  # Only for this turn, to spare the healthy ones.
             patch.setattr(watchdog, "HANG_SECONDS", 0.3)

@@ -18,7 +18,6 @@ from swimnomad import ExpectationFailed, Simulation, checks
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.run import run_file
-from swimnomad.sim.app.program.template import close_templates
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.sim_session import SimSession
 from tests.apps.hash_seeds import ROOT
@@ -29,11 +28,9 @@ IDLE = "\nimport time\ntime.sleep(1e6)\n"
 
 
 @pytest.fixture(autouse=True)
-def directory(monkeypatch, tmp_path):
+def workspace(monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
-    yield tmp_path
-    close_templates()
 
 
 @pytest.fixture

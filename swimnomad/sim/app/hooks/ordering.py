@@ -106,7 +106,7 @@ def _init(cls: type[Any], _: Process, group: object, *arguments: object, **optio
 
 
 class _TrioRandom:
-    """Stands in for the generator with which trio shuffles its tasks."""
+    """Replaces the generator with which trio shuffles its tasks."""
 
     def __init__(self, real: object) -> None:
         self._real = real

@@ -1,6 +1,6 @@
 """TLS on a blocking socket. OpenSSL would use its descriptor, so it gets memory buffers instead."""
 
-# ruff: noqa: ANN401 - stands in for an object of the `_ssl` module
+# ruff: noqa: ANN401 - replaces an object of the `_ssl` module
 
 from __future__ import annotations
 

@@ -40,7 +40,7 @@ PROBER = """
 import http.server, json, socket, socketserver
 def is_up(number):  # The kernel of a host refuses the connection only if its node is dead.
     with socket.socket() as probe:
-        return probe.connect_ex((f"10.77.0.{number}", 8080)) == 0
+        return probe.connect_ex((f"node-{number}", 8080)) == 0
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         members = [{"name": f"node-{number}"} for number in range(1, 6) if is_up(number)]

@@ -96,7 +96,7 @@ async def fail_and_force_leave(peers: dict[str, Peer]) -> None:
 
 
 async def leave_while_others_return(pool: MixedPool, peers: dict[str, Peer]) -> None:
-    """Two members leave gracefully while the two killed ones rejoin."""
+    """Two members leave gracefully, the second while the two killed ones rejoin."""
 
     async def bring_back_real() -> None:
         peers["real-3"] = await pool.real("real-3")
@@ -106,13 +106,12 @@ async def leave_while_others_return(pool: MixedPool, peers: dict[str, Peer]) -> 
         peers["ours-3"] = await pool.ours("ours-3")
         await peers["ours-3"].join(peers["real-1"])
 
-    async def leave_in_turn() -> None:
-        # memberlist's queue reuses IDs, so another leave of the same length can replace the real
-        # agent's own. `serf leave` then times out.
-        await peers["real-2"].leave()
-        await peers["ours-2"].leave()
-
-    await all_of(leave_in_turn, bring_back_real, bring_back_ours)
+    # memberlist's queue reuses IDs, so another message of the same length can replace the real
+    # agent's own leave, and `serf leave` then times out. It must leave while the pool is quiet.
+    running = {name: peers[name] for name in (*REAL[:2], *OURS[:2])}
+    await until("the force-leaves have been gossiped", partial(intents_are_drained, running))
+    await peers["real-2"].leave()
+    await all_of(peers["ours-2"].leave, bring_back_real, bring_back_ours)
     rest = [peers[name] for name in ("real-1", "ours-1")]
     await until_seen(rest, ALL_ALIVE | {"real-2": "left", "ours-2": "left"})
 

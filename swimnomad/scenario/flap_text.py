@@ -32,9 +32,17 @@ def flap_clauses(flaps: Sequence[Flap], name_nodes: NameNodes) -> list[str]:
     """Return a clause for each of the most common causes, and one that counts the other flaps."""
     groups = _by_cause(flaps)
     clauses = [_clause(group, name_nodes) for group in groups[:CAUSES_MAX]]
-    if others := sum(len(group) for group in groups[CAUSES_MAX:]):
-        clauses.append(f"{plural(others, 'more flap')} had other causes")
+    if others := [flap for group in groups[CAUSES_MAX:] for flap in group]:
+        clauses.append(f"{plural(len(others), 'more flap')} had other causes{late_note(others)}")
     return clauses
+
+
+def late_note(flaps: Sequence[Flap], fault: str = "the fault") -> str:
+    """Return a suffix that counts the episodes that started after their fault, if any did."""
+    late = sum(flap.fault_had_ended for flap in flaps)
+    if not late:
+        return ""
+    return f" ({late:,} of {plural(len(flaps), 'episode')} started after {fault} had ended)"
 
 
 def only_faulty_nodes_flapped(flaps: Sequence[Flap]) -> bool:
@@ -53,9 +61,8 @@ def flap_rows(flaps: Sequence[Flap]) -> list[tuple[str, int, str, str]]:
         by_node.setdefault(flap.node, []).append(flap)
     rows = []
     for node, group in sorted(by_node.items(), key=lambda item: -len(item[1])):
-        causes = Counter(_cause(flap, has_ended=flap.fault_had_ended) for flap in group)
         longest = "until the end" if _is_ongoing(group) else show_seconds(_longest(group))
-        rows.append((node, len(group), longest, causes.most_common(1)[0][0]))
+        rows.append((node, len(group), longest, _timing(_by_cause(group)[0])))
     return rows
 
 
@@ -74,13 +81,27 @@ def _clause(group: Sequence[Flap], name_nodes: NameNodes) -> str:
         often = times(count)
     else:
         often = "once each" if count == len(nodes) else f"{count:,} times in total"
-    cause = _cause(group[0], has_ended=all(flap.fault_had_ended for flap in group))
+    cause = f"({_timing(group)})" if len(_phases(group)) > 1 else _timing(group)
     if _is_ongoing(group):
         length = "until the end" if count == 1 else "in some cases until the end"
     else:
         length = f"for {'up to ' if count > 1 else ''}{show_seconds(_longest(group))}"
     who = f"{name_nodes(nodes)} {'was' if len(nodes) == 1 else 'were'}"
     return f"{who} marked failed {often} {cause}, by {_observers(group)}, {length}"
+
+
+def _phases(group: Sequence[Flap]) -> Counter[str]:
+    """Count the flaps of one cause that started during the fault, and those that started later."""
+    in_order = sorted(group, key=lambda flap: flap.fault_had_ended)
+    return Counter(_cause(flap, has_ended=flap.fault_had_ended) for flap in in_order)
+
+
+def _timing(group: Sequence[Flap]) -> str:
+    """Say when the flaps of one cause started, with counts if only some did during the fault."""
+    phases = _phases(group)
+    if len(phases) == 1:
+        return next(iter(phases))
+    return ", ".join(f"{times(count)} {phase}" for phase, count in phases.items())
 
 
 def _observers(group: Sequence[Flap]) -> str:
@@ -97,12 +118,14 @@ def _observers(group: Sequence[Flap]) -> str:
 def _cause(flap: Flap, *, has_ended: bool) -> str:
     if flap.fault is None:
         return "with no fault active"
-    cause = f"{'just after' if has_ended else 'during'} {FAULT_NOUNS[flap.fault]}"
+    fault, step = FAULT_NOUNS[flap.fault], STEPS.get(flap.fault)
     if flap.fault_node not in (None, flap.node):
-        return f"{cause} on {flap.fault_node}"
-    if step := STEPS.get(flap.fault):
-        return (step.FLAP_AFTER if has_ended else step.FLAP_DURING) or cause
-    return cause
+        fault = f"{fault} on {flap.fault_node}"
+    elif step and (own_words := step.FLAP_AFTER if has_ended else step.FLAP_DURING):
+        return own_words
+    if step and step.LOOK and step.LOOK.is_instant:
+        return f"after {fault}"
+    return f"after {fault} had ended" if has_ended else f"during {fault}"
 
 
 def _is_ongoing(group: Sequence[Flap]) -> bool:

@@ -13,6 +13,7 @@ from swimnomad.scenario.flap_text import (
     FAULT_NOUNS,
     NO_OTHER_FLAPS,
     flap_clauses,
+    late_note,
     only_faulty_nodes_flapped,
 )
 from swimnomad.scenario.results.executed import ObservedRun
@@ -59,7 +60,8 @@ def flaps(run: ObservedRun) -> Clauses:
     if across:
         nodes = run.describe(dict.fromkeys(flap.node for flap in across))
         first = show_seconds(min(flap.start_s - (flap.fault_start_s or 0.0) for flap in across))
-        yield Topic.PARTITION, f"the other side marked {nodes} failed, starting after {first}"
+        late = late_note(across, "the partition")
+        yield Topic.PARTITION, f"the other side marked {nodes} failed, starting after {first}{late}"
     if result.false_positives:
         yield Topic.FALSE_POSITIVES, f"false positives: {result.false_positives:,}"
 

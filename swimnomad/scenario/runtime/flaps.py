@@ -37,7 +37,7 @@ class Flap(Value, frozen=True):
     """The node with that fault, `node` or `first_observer`; null if it affects many nodes."""
     fault_start_s: float | None = None
     fault_had_ended: bool = False
-    """Whether the fault had just ended, and a suspicion from before then expired."""
+    """Whether the episode started after that fault had ended."""
     across_partition: bool = False
     """Whether a partition separated the node from its observers. Not counted as a flap."""
 

@@ -63,7 +63,7 @@ class StepKind(Value, frozen=True, rename=_key):
     """The step's fault in a sentence, such as `a packet flood`."""
     FLAP_DURING: ClassVar[str] = ""
     FLAP_AFTER: ClassVar[str] = ""
-    """The cause of a flap during the fault and just after it, if `NOUN` does not express that."""
+    """The cause of a flap during the fault and after it, if `NOUN` does not express that."""
     FAULT: ClassVar[FaultKind | None] = None
     """The type of its fault, if that needs more than the step's name; see `fault_kind`."""
     LOOK: ClassVar[FaultLook | None] = None

@@ -168,6 +168,7 @@ class PauseStep(OutageStep, frozen=True, tag="pause"):
 
     NOUN: ClassVar[str] = "a pause"
     FLAP_DURING: ClassVar[str] = "while paused"
+    FLAP_AFTER: ClassVar[str] = "after resuming"
     FAULT: ClassVar = PAUSE
     DETECTED_NODES: ClassVar[str] = "the paused nodes"
     LIVE: ClassVar[str] = "SIGSTOP"

@@ -5,11 +5,12 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.flap_text import describe_flaps
+from swimnomad.scenario.flap_text import describe_flaps, flap_rows
 from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault, FaultKind
+from swimnomad.scenario.runtime.flaps import Flap
 
 
 @pytest.fixture
@@ -146,3 +147,73 @@ expect: [{converged: , within: 60s}]
     results = [run_scenario(load_text(text), seed, has_journal=False) for seed in range(1, 6)]
     assert any(result.excused_reports for result in results)
     assert [result.flaps for result in results] == [0] * 5
+
+
+def flap_once(facts, now, observer="b", subject="a"):
+    see(facts, now, observer, subject, "failed")
+    see(facts, now + 0.5, observer, subject, "alive")
+
+
+def test_flaps_after_a_resume_are_counted_separately(facts):
+    facts.set_lives(1.0, {"a": "paused"})
+    flap_once(facts, 2.0)
+    facts.set_lives(3.0, {"a": "running"})
+    for now in (4.0, 5.0, 6.0):
+        flap_once(facts, now)
+    timing = "once while paused, 3 times after resuming"
+    flaps = facts.flaps.episodes
+    assert describe_flaps(flaps).startswith(f"a was marked failed 4 times ({timing}), by b")
+    assert describe_flaps(flaps[1:]).startswith("a was marked failed 3 times after resuming, by b")
+    assert flap_rows(flaps) == [("a", 4, "500 ms", timing)]
+
+
+@pytest.mark.parametrize(
+    ("word", "nodes", "other_side", "noun"),
+    [
+        ("loss", None, None, "packet loss"),
+        ("starve", "a", None, "CPU starvation"),
+        ("pause", "b", None, "a pause on b"),
+        ("partition", "ab", "cd", "a partition"),
+        ("network-stall", None, None, "a network stall"),
+    ],
+)
+def test_flaps_after_any_fault_are_counted_separately(facts, word, nodes, other_side, noun):
+    facts.faults.add(Fault(FaultKind(word), 1.0, nodes, other_side, end=3.0))
+    for now in (2.0, 4.0, 5.0):
+        flap_once(facts, now)
+    timing = f"(once during {noun}, twice after {noun} had ended)"
+    assert timing in describe_flaps(facts.flaps.episodes)
+
+
+def test_flap_long_after_a_fault_is_not_attributed_to_it(facts):
+    facts.faults.add(Fault(FaultKind("loss"), 1.0, None, end=3.0))
+    flap_once(facts, 60.0)
+    assert "once with no fault active" in describe_flaps(facts.flaps.episodes)
+
+
+def test_instant_fault_is_not_said_to_end():
+    flap = Flap("a", 2.0, 3.0, 1, 3, "b", "force-leave", "a", 1.0, fault_had_ended=True)
+    assert "once after a force-leave, by b" in describe_flaps([flap])
+
+
+def test_late_flaps_with_rare_causes_are_counted():
+    flaps = [
+        Flap("a", 2.0, 3.0, 1, 3, "b", fault, fault_had_ended=fault == "flood")
+        for fault in ("loss", "loss", "block", "block", "flood", "starve")
+    ]
+    assert describe_flaps(flaps).endswith(
+        "2 more flaps had other causes (1 of 2 episodes started after the fault had ended)"
+    )
+
+
+def test_summary_counts_failures_across_a_partition_that_has_healed():
+    result = run("""
+cluster: {nodes: 8, start: converged}
+steps: [{partition: {side: [node-1, node-2, node-3], for: 8s}}]
+duration: 40s
+""")
+    across = [flap for flap in result.flap_episodes if flap.across_partition]
+    late = sum(flap.start_s >= 8 for flap in across)
+    assert 0 < late < len(across)
+    note = f"({late} of {len(across)} episodes started after the partition had ended)"
+    assert note in " ".join(result.summary)

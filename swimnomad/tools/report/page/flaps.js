@@ -22,13 +22,14 @@ export function findFlaps(run, faultNouns) {
     first: visible(one.first_observer),
     fault: describeFault(one, faultNouns),
     isAcrossPartition: one.across_partition,
+    isAfterFault: one.fault_had_ended,
   }));
 }
 
 function describeFault({ node, fault, fault_node: faulty, fault_had_ended: hadEnded }, nouns) {
   if (!fault) return "";
   const where = faulty && faulty !== node ? ` on ${visible(faulty)}` : "";
-  return `${hadEnded ? "just after" : "during"} ${nouns.get(fault) ?? visible(fault)}${where}`;
+  return `${hadEnded ? "after" : "during"} ${nouns.get(fault) ?? visible(fault)}${where}`;
 }
 
 function reconstruct(run) {
@@ -77,6 +78,18 @@ export function markFlaps(run, flaps) {
   }
 }
 
+/** Return a paragraph that counts the episodes that started after their fault, if any did. */
+function drawLateNote(flaps) {
+  const late = flaps.filter(({ isAfterFault }) => isAfterFault).length;
+  if (!late) return null;
+  return html(
+    "p",
+    {},
+    `${late} of ${count(flaps.length, "episode")} started after the fault had ended. `,
+    "Possible causes are a timeout that was already running, and stale gossip.",
+  );
+}
+
 /** Return the tables of flaps; `select(at)` moves the cursor. */
 export function drawFlaps(flaps, select) {
   const table = (rows) =>
@@ -95,10 +108,12 @@ export function drawFlaps(flaps, select) {
   return html(
     "div",
     {},
+    drawLateNote(own),
     own.length ? table(own) : html("p", {}, "No node flapped."),
     expected.length > 0 && [
       html("h3", {}, `Marked failed across a partition: ${expected.length}`),
       html("p", { class: "faint" }, "These are expected, and do not count as flaps."),
+      drawLateNote(expected),
       table(expected),
     ],
   );

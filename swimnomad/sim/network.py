@@ -120,7 +120,7 @@ class Network:
         self.mtu_counts: dict[int, MtuCounts] = {}
         """The datagrams on links with an MTU, by MTU."""
         self.log: PacketLog | None = None
-        """Log of all gossip packets, or None if they are not recorded."""
+        """Log of the packets of gossip and of applications, or None if they are not recorded."""
         self.send_over_tcp: Callable[[Endpoint, Address, bytes], None] | None = None
         """Replaces UDP for all packets; see `tcp_packets.py`."""
         self._journal = journal
@@ -276,7 +276,9 @@ class Network:
             target.receive_datagram(data, source)
             return
         if target.faults.holds(True, source.host):
-            self._hold(target, self._arrive, to, data, source, number)
+            if self.log is not None:
+                self.log.correct(number, None)
+            self._hold(target, self._arrive_late, to, data, source, number)
             return
         now = self.schedule.now
         deliveries = target.faults.deliveries("udp", True, source.host, data, self.rng, now)
@@ -289,6 +291,12 @@ class Network:
                 self.schedule.at(now + one.delay, self._hand_over, to, one.data, source)
             else:
                 target.receive_datagram(one.data, source)
+
+    def _arrive_late(self, to: Address, data: bytes, source: Address, number: int) -> None:
+        """Deliver a datagram that the receiver's faults have held."""
+        if self.log is not None:
+            self.log.correct(number, self.schedule.now)
+        self._arrive(to, data, source, number)
 
     def _hold(self, holder: Endpoint, action: Callable[..., None], *arguments: object) -> None:
         """Hold a datagram until the node's faults change, or drop it if too many are held."""

@@ -7,6 +7,7 @@ is recorded when a packet is sent; the network corrects it later if necessary.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from itertools import islice
 from operator import itemgetter
 from typing import Literal
 
@@ -18,6 +19,9 @@ Way = Literal["datagram", "request", "answer"]
 SentPacket = tuple[int, float, Address, Address, bytes, float | None, Way]
 """A datagram or a single TCP write: number, send time, source, destination, data, arrival time
 (None if lost) and transport."""
+
+SEARCHED_MAX = 1_000
+"""Number of recent packets among which `reject` searches."""
 
 _sent = itemgetter(1)
 
@@ -45,6 +49,13 @@ class PacketLog:
             packet = self._packets[place]
             self._packets[place] = (*packet[:5], arrived, packet[6])
 
+    def reject(self, now: float, source: Address, to: Address) -> None:
+        """Mark the datagram that arrives now as lost, because its port is closed."""
+        for packet in islice(reversed(self._packets), SEARCHED_MAX):
+            if packet[5] == now and packet[2:4] == (source, to):
+                self.correct(packet[0], None)
+                return
+
     def between(self, start: float, end: float) -> list[SentPacket]:
         """Return the packets sent between `start` and `end`, inclusive."""
         first = bisect_left(self._packets, start, key=_sent)
@@ -60,9 +71,11 @@ class PacketLog:
         self._taken.update([packet[0] for packet in found])
         return found
 
-    def forget(self, before: float) -> None:
-        """Discard the packets sent before the given time."""
+    def forget(self, before: float) -> list[SentPacket]:
+        """Discard the packets sent before the given time, and return them."""
         count = bisect_left(self._packets, before, key=_sent)
+        discarded = self._packets[:count]
         del self._packets[:count]
         self._forgotten += count
         self._taken = {number for number in self._taken if number >= self._forgotten}
+        return discarded

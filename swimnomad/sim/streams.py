@@ -135,6 +135,8 @@ class StreamNetwork:
         if data and not end.is_closed:
             end.queue.append((Segment.DATA, data))
             self._pump(end)
+            if end.waits and end.peer is not None:  # A retransmission is logged separately.
+                self._note(end, end.peer.host.address, data, None)
 
     def signal(self, end: StreamEnd, segment: Segment) -> None:
         """Queue a segment without data, and leave the connection open."""
@@ -172,7 +174,8 @@ class StreamNetwork:
         )
         if is_blocked:
             if attempt == 1 and network.log is not None:
-                for _, data in list(end.queue)[1:]:
+                # Without data, the attempt itself is logged.
+                for _, data in list(end.queue)[1:] or end.queue:
                     self._note(end, end.remote, data, None)
             self._send_syn_again(end, attempt)
             return
@@ -196,6 +199,9 @@ class StreamNetwork:
         delay = self.network.stream_delay(listener or end.host, end.host, back, timeout=SYN_TIMEOUT)
         at = self._schedule.now + delay
         if listener is None or not listener.is_listening():
+            # If data is queued, the caller is a member, whose refused streams are not shown.
+            if self.network.log is not None and end.host.is_logged and len(end.queue) == 1:
+                self.network.log.note(self._schedule.now, end.remote, back, b"", at, "answer")
             self._schedule.at(at, self.fail, end, "connection refused")
         else:
             self._schedule.at(at, self._established, end, listener)

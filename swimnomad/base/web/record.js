@@ -178,7 +178,7 @@ const KINDS = {
   sent(run, at, [kinds]) {
     run.sent.push({ at, kinds });
   },
-  message(run, at, [from, to, transport, arrived, contents]) {
+  message(run, at, [from, to, transport, arrived, contents, appBytes = null]) {
     run.messages.push({
       at,
       from,
@@ -186,7 +186,11 @@ const KINDS = {
       transport: visible(transport),
       arrived,
       contents: (contents ?? []).map(visible),
+      appBytes, // the size of an application's message; null for gossip
     });
+  },
+  omitted(run, at, [until, count]) {
+    run.omitted.push({ at, until, count });
   },
   log(run, at, [node, level, words]) {
     run.log.push({ at, node, level: visible(level), text: visible(words) });
@@ -245,6 +249,7 @@ export const newRun = (head) => ({
   operations: [],
   sent: [],
   messages: [],
+  omitted: [], // the application's messages that were not recorded
   log: [],
   errors: [],
   result: null,

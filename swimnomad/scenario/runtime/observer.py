@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from swimnomad.base.faults import Transport
 from swimnomad.clusters.events import RunEvent
@@ -15,6 +15,20 @@ if TYPE_CHECKING:
 
 ShownPacket = tuple[float, str, str, Transport, float | None, tuple[str, ...]]
 """Send time, source, target, transport, arrival time (None if lost) and contents of a packet."""
+
+
+class AppMessage(NamedTuple):
+    """A UDP packet or TCP write of an application. `arrived` is None if it was lost."""
+
+    sent: float
+    source: str
+    target: str
+    transport: Transport
+    arrived: float | None
+    size: int
+    """Size of the payload in bytes."""
+    text: str
+    """The start of the payload, printable and with secrets masked."""
 
 
 class RunStarted(RunEvent, frozen=True):
@@ -104,6 +118,19 @@ class PacketsCaptured(RunEvent, frozen=True):
     """Packets that explain a suspicion or refutation, reported some time after they were sent."""
 
     packets: Sequence[ShownPacket]
+
+
+class AppMessagesCaptured(RunEvent, frozen=True):
+    """An application's messages, reported some time after they were sent.
+
+    `omitted` more were sent from `omitted_from` to `omitted_until`, but exceed the limits.
+    """
+
+    describe: Callable[[], Sequence[AppMessage]]
+    """Returns the messages. Masking their secrets takes time, so call it only to show them."""
+    omitted: int
+    omitted_from: float
+    omitted_until: float
 
 
 OnProgress = Callable[[str], None]

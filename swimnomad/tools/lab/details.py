@@ -11,6 +11,7 @@ from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.observer import AppMessage
 from swimnomad.sim.cores import find_gossip_node
 from swimnomad.tools.report.record import (
     ErrorLine,
@@ -56,7 +57,7 @@ class RunningSuspicion(Value, frozen=True):
 
 
 class NodeDetails(Value, frozen=True):
-    """A snapshot of one node. `health` is None if the node is not running."""
+    """A snapshot of one node. `health` is None unless it runs a member of swimnomad's gossip."""
 
     name: str
     life: str
@@ -66,6 +67,8 @@ class NodeDetails(Value, frozen=True):
     queue: int | None = None
     ltime: int | None = None
     log: list[tuple[float, str]] = msgspec.field(default_factory=list)
+    messages: list[AppMessage] | None = None
+    """The application's last messages from and to the node; None without a simulated one."""
 
 
 def inspect_node(sim: SimBackend, name: str, life: str, record: RecordView) -> NodeDetails:
@@ -76,10 +79,11 @@ def inspect_node(sim: SimBackend, name: str, life: str, record: RecordView) -> N
     """
     host, core = sim.cluster.host(name), sim.cluster.core(name)
     swim, log = find_gossip_node(host.core), record.log_of(name)
+    messages = sim.watch.messages.latest(name) if sim.watch and sim.watch.messages.sockets else None
     if swim is None or core is None:
         listed, changes = sim.cluster.app_lists.get(name, {}), record.changes_at(name)
         rows = [TableRow(peer, status, None, changes.get(peer)) for peer, status in listed.items()]
-        return NodeDetails(name, life, rows, log=log)
+        return NodeDetails(name, life, rows, log=log, messages=messages)
     names = {spec.member_name: one for one, spec in sim.cluster.specs.items()}
     places = {one: place for place, one in enumerate(sim.cluster.specs)}
     ahead = host.clock_time - sim.now
@@ -95,7 +99,7 @@ def inspect_node(sim: SimBackend, name: str, life: str, record: RecordView) -> N
             suspicions.append(_suspicion_of(member, accusers, left))
     table.sort(key=lambda row: places.get(row.name, len(places)))
     counts = swim.health_score, swim.queue_length, core.serf.ltimes.member
-    return NodeDetails(name, life, table, suspicions, *counts, log)
+    return NodeDetails(name, life, table, suspicions, *counts, log, messages)
 
 
 def suspects_of(sim: SimBackend, name: str) -> set[str]:

@@ -187,7 +187,10 @@ class SentLine(RecordLine, frozen=True, array_like=True):
 
 
 class MessageLine(RecordLine, frozen=True, array_like=True):
-    """A single packet. `arrived` is null if it was lost."""
+    """A single packet. `arrived` is null if it was lost.
+
+    For an application's message, `app_bytes` is its size, and `contents` has the start of its text.
+    """
 
     kind = "message"
     source: int
@@ -195,6 +198,15 @@ class MessageLine(RecordLine, frozen=True, array_like=True):
     transport: Transport
     arrived: float | None
     contents: tuple[str, ...]
+    app_bytes: int | None = None
+
+
+class OmittedLine(RecordLine, frozen=True, array_like=True):
+    """The application sent `count` messages from `time` to `until` that are not in the record."""
+
+    kind = "omitted"
+    until: float
+    count: int
 
 
 class ErrorLine(RecordLine, frozen=True, array_like=True):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from itertools import chain
 from math import floor
@@ -35,6 +35,7 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.linearizability import AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.observer import (
     AppLogged,
+    AppMessagesCaptured,
     CheckDecided,
     NetworkLossSet,
     NetworkStalled,
@@ -61,6 +62,7 @@ from swimnomad.tools.report.record import (
     MeetsLine,
     MessageLine,
     NodeLine,
+    OmittedLine,
     OperationLine,
     OperationOutcome,
     OverLine,
@@ -80,7 +82,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.spec.cluster import Setup
 
 MESSAGES_MAX = 50_000
-"""Maximum number of packets in a record."""
+"""Maximum number of gossip packets in a record."""
 OPERATIONS_MAX = 100_000
 """Maximum number of client operations in a record. Keep in sync with `page/operations.js`."""
 ERRORS_MAX = 2_000
@@ -139,6 +141,8 @@ class LineMaker:
 
     def _write_rare(self, event: RunEvent) -> None:
         match event:
+            case AppMessagesCaptured():
+                self._write_app_messages(event)
             case LifeChanged(now, node, region, life):
                 self._write_life(now, node, region, life)
             case IsolationChanged(now, isolated):
@@ -252,6 +256,24 @@ class LineMaker:
                     texts if is_clean else tuple(map(_text, texts)),
                 )
             )
+
+    def _write_app_messages(self, event: AppMessagesCaptured) -> None:
+        for sent, source, target, transport, arrived, size, text in event.describe():
+            ends = self._number(sent, source), self._number(sent, target)
+            arrival = None if arrived is None else round(arrived, 6)
+            self._write(MessageLine(round(sent, 6), *ends, transport, arrival, (text,), size))
+        if event.omitted:
+            start, until = _time(event.omitted_from), _time(event.omitted_until)
+            self._write(OmittedLine(start, until, event.omitted))
+
+    def preview(self, events: Iterable[RunEvent]) -> list[Line]:
+        """Return the lines that the events would add, without adding them."""
+        lines: list[Line] = []
+        maker = LineMaker(lines.append)
+        maker.numbers = dict(self.numbers)
+        for event in events:
+            maker(event)
+        return lines
 
     def _number(self, now: float, node: str, region: str = "") -> int:
         number = self.numbers.get(node)

@@ -17,7 +17,7 @@ from swimnomad.scenario.runtime.app_failures import APP_PASSED
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
-from swimnomad.scenario.runtime.observer import CheckDecided
+from swimnomad.scenario.runtime.observer import AppMessagesCaptured, CheckDecided
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.links import HealStep
@@ -48,6 +48,7 @@ class Playback:
         self._scenario = scenario
         self._lines: list[RecordLine] = []
         self._line_maker = LineMaker(self._lines.append)
+        self._messages: list[AppMessagesCaptured] = []
         self.failures: list[CheckResult] = []
         self.facts = Facts(excuse_grace(scenario))
         self.facts.observer = self._observe
@@ -91,6 +92,11 @@ class Playback:
         self._line_maker.finish_line()
         return self._lines
 
+    def report_lines(self) -> list[RecordLine]:
+        """Return `lines`, and the application's messages, which only a report needs."""
+        pending = self.backend.watch.messages.pending() if self.backend.watch else []
+        return [*self.lines, *self._line_maker.preview([*self._messages, *pending])]
+
     def wait_until(self, time: float) -> None:
         """Advance to a time, or until the application fails."""
         self._run(self._runner.wait_for_app_error(time))
@@ -126,6 +132,9 @@ class Playback:
             return self._tasks.run(coroutine)
 
     def _observe(self, event: RunEvent) -> None:
+        if isinstance(event, AppMessagesCaptured):
+            self._messages.append(event)
+            return
         self._line_maker(event)
         if (
             isinstance(event, CheckDecided)

@@ -564,7 +564,7 @@ class Simulation(StepMethods[StepResult]):
     def _page(self) -> str:
         ending = Ending(self.now, msgspec.to_builtins(self.result()))
         header = header_of(self._script.setup, "sim", self._seed)
-        return make_page(RunRecord(header, tuple(self._current().lines), ending))
+        return make_page(RunRecord(header, tuple(self._current().report_lines()), ending))
 
     def _write(self, path: str | os.PathLike[str], text: str) -> None:
         check_outputs(self._inputs, {"path": Path(path)})

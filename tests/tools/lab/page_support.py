@@ -13,6 +13,7 @@ import httpx
 import trio
 
 from swimnomad.base.names import Address
+from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.lab.run import run_lab
 from swimnomad.tools.lab.settings import plain_scenario
 from tests.interop.browser import Tab, open_tab
@@ -193,7 +194,9 @@ async def _stop_at_zero(url: httpx.URL) -> None:
 
 
 @asynccontextmanager
-async def open_lab(nodes: int, folder: Path, *flags: str) -> AsyncIterator[LabTab]:
+async def open_lab(
+    nodes: int, folder: Path, *flags: str, scenario: Scenario | None = None
+) -> AsyncIterator[LabTab]:
     """Start a simulated lab and open it in a tab, with the clock stopped at 0 s.
 
     With a running clock, the time of each action, and so the course of the simulation, would
@@ -201,7 +204,7 @@ async def open_lab(nodes: int, folder: Path, *flags: str) -> AsyncIterator[LabTa
     """
     send, receive = trio.open_memory_channel[str](1)
     async with trio.open_nursery() as nursery:
-        scenario = plain_scenario(nodes, None, "sim")
+        scenario = scenario or plain_scenario(nodes, None, "sim")
         place = Address("127.0.0.1", 0)
         nursery.start_soon(run_lab, scenario, "sim", 1, place, send.send)
         url = await receive.receive()
@@ -209,7 +212,8 @@ async def open_lab(nodes: int, folder: Path, *flags: str) -> AsyncIterator[LabTa
         async with open_tab(url, folder, *flags) as tab:
             await tab.until(f"document.querySelectorAll('[data-node]').length === {nodes}")
             lab = LabTab(tab)
-            await lab.reads("#history", "None.")  # The last of the initial events.
+            # The last of the initial events.
+            await lab.reads("#history", scenario.steps[0].word if scenario.steps else "None.")
             await lab.resize(*SCREEN)
             yield lab
             assert not tab.complaints

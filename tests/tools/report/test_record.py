@@ -31,6 +31,7 @@ from swimnomad.tools.report.record import (
     MeetsLine,
     MessageLine,
     NodeLine,
+    OmittedLine,
     OperationLine,
     OverLine,
     RefutesLine,
@@ -64,6 +65,8 @@ LINES = (
     OperationLine(4.0, 1, "write", "indeterminate", 8.0),
     SentLine(10.0, {"ping": (12, 400)}),
     MessageLine(9.4, 1, 0, "udp", None, ("ping node-1 #17",)),
+    MessageLine(9.5, 1, 0, "tcp", 9.6, ("GET / HTTP/1.1",), 120),
+    OmittedLine(9.5, 9.9, 12),
 )
 
 
@@ -99,7 +102,11 @@ def test_record_round_trips(path):
 def test_record_bytes_match_the_format():
     assert encode_line(HEADER).startswith(b'{"swimnomad-record":1,"program":"0.1.0","scenario"')
     assert encode_line(LINES[4]) == b'[8.8,"sees",0,1,"suspect",2,"somebody"]'
-    assert encode_line(LINES[-1]) == b'[9.4,"message",1,0,"udp",null,["ping node-1 #17"]]'
+    assert [encode_line(line) for line in LINES[-3:]] == [
+        b'[9.4,"message",1,0,"udp",null,["ping node-1 #17"],null]',
+        b'[9.5,"message",1,0,"tcp",9.6,["GET / HTTP/1.1"],120]',
+        b'[9.5,"omitted",9.9,12]',
+    ]
 
 
 def test_truncated_last_line_is_ignored(path):

@@ -12,7 +12,7 @@ import msgspec
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import OPERATION_TIMEOUT, Address, Operation, Value
-from swimnomad.clusters.events import ignore
+from swimnomad.clusters.events import fan_out, ignore
 from swimnomad.clusters.views import RaftInfo
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
@@ -153,13 +153,7 @@ class SimBackend(Backend):
         self.world.observers.append(events.on_event)
         self._facts.close_calls.is_followed = not cluster.has_own_protocol
         if self._facts.observer is not ignore:
-            from swimnomad.scenario.backends.sim.watch import (
-                SimWatch,  # Only runs with an observer need this module.
-            )
-
-            self.watch = SimWatch(
-                self.world, self._facts.observer, self._names, self._facts.app_traffic
-            )
+            self.watch = self._make_watch()
             self.watch.follow_servers(self.cluster)
             events.add_handlers(self.watch.handlers)
         self._sites = sites_in_turn(network.sites)
@@ -193,6 +187,17 @@ class SimBackend(Backend):
             await self._run_until(self.world.now + BOOT_SPACING)
             if cluster.runs_commands:  # As on hosts, the next node finds this one ready.
                 await self._run_until(self.now + START_UP_MAX, partial(self.cluster.is_busy, name))
+
+    def _make_watch(self) -> SimWatch:
+        # Only runs with an observer need these modules.
+        from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
+        from swimnomad.scenario.backends.sim.watch import SimWatch
+
+        facts = self._facts
+        sockets = SocketMessages(facts.faults) if facts.has_app else None
+        if sockets is not None:
+            facts.observer = fan_out([facts.observer, sockets.observe])
+        return SimWatch(self.world, facts.observer, self._names, facts.app_traffic, sockets)
 
     def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
         if cluster.runs_own_code:  # Importing the event loops would slow down every other run.

@@ -3,10 +3,13 @@
 Decoding a packet costs as much as simulating its receipt, so only short windows are decoded: around
 a member's first suspicion and around its refutation. A window shows the packets of the accused and
 the accuser. For the first suspicion in a small cluster, it shows the packets of all nodes.
+
+An application's messages are in the same log; `socket_messages.py` selects those.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
 
 from swimnomad.base.names import Address, Value
@@ -19,7 +22,13 @@ from swimnomad.scenario.backends.shared.packets import (
     SMALL,
     PacketDescriber,
 )
-from swimnomad.scenario.runtime.observer import PacketsCaptured, ShownPacket
+from swimnomad.scenario.backends.sim.socket_messages import SocketMessages, is_from_app
+from swimnomad.scenario.runtime.observer import (
+    AppMessage,
+    AppMessagesCaptured,
+    PacketsCaptured,
+    ShownPacket,
+)
 from swimnomad.sim.packet_log import PacketLog, Way
 from swimnomad.sim.world import World
 
@@ -59,6 +68,7 @@ class SimMessages:
         observer: Receives the packets.
         names: Scenario node names, by member name. The caller may add entries later.
         nodes: Each node's SWIM layer, used to decode its packets. The caller may add entries later.
+        sockets: Selects the application's messages; None without an application.
 
     Attributes:
         interval: Probe interval of a healthy node, in seconds.
@@ -70,12 +80,16 @@ class SimMessages:
         observer: RunObserver,
         names: Mapping[str, str],
         nodes: Mapping[str, SwimNode],
+        sockets: SocketMessages | None,
     ) -> None:
         self.interval = 1.0
         self._world = world
         self._observer = observer
         self._describe = PacketDescriber(nodes, names)
-        self._log = world.network.log = PacketLog()
+        self.sockets = sockets
+        self._log = world.network.log = sockets.log if sockets else PacketLog()
+        self._hosts = sockets.names if sockets else {}
+        """Node names by IP address."""
         self._windows: list[_Window] = []
         self._whole = 0
         """Number of windows opened so far that show the packets of all nodes."""
@@ -105,8 +119,23 @@ class SimMessages:
         if over:
             self._windows = [window for window in self._windows if window.settled > now]
             self._publish_windows(over)
-        oldest = self._world.now - KEPT * self.interval
-        self._log.forget(min([oldest, *(window.start for window in self._windows)]))
+        # Even with fast probes, keep an application's messages until their fate is known.
+        oldest = now - KEPT * (max(self.interval, 1.0) if self.sockets else self.interval)
+        oldest = min([oldest, *(window.start for window in self._windows)])
+        discarded = self._log.forget(oldest)
+        if self.sockets is not None:
+            self._know_addresses()
+            self._observer(self.sockets.retire(discarded, oldest))
+
+    def pending(self) -> list[AppMessagesCaptured]:
+        """Return the application's messages that would be published if the run ended now."""
+        self._know_addresses()
+        return [self.sockets.select(self._log.between(0.0, math.inf))] if self.sockets else []
+
+    def latest(self, node: str) -> list[AppMessage]:
+        """Return the last messages that the application on a node sent, or was sent."""
+        self._know_addresses()
+        return self.sockets.latest(node, self._log.between(0.0, math.inf)) if self.sockets else []
 
     def packets(
         self, start: float, after: int
@@ -114,16 +143,24 @@ class SimMessages:
         """Yield every packet sent since `start` whose sequence number is above `after`.
 
         Each item has the number, send time, arrival time (None if lost), source, target and
-        message descriptions.
+        message descriptions. That of an application's message starts with `app` and its size.
         """
-        names = self._know_addresses()
-        for number, sent, source, to, data, at, way in self._log.between(start, self._world.now):
-            if number > after and to in names and (node := names.get(source)):
-                yield number, sent, at, node, names[to], self._read(node, data, way)
+        self._know_addresses()
+        for packet in self._log.between(start, self._world.now):
+            number, sent, source, to, data, at, way = packet
+            if number <= after or source.host not in self._hosts or to.host not in self._hosts:
+                continue
+            node, target = self._hosts[source.host], self._hosts[to.host]
+            if self.sockets and is_from_app(source, to):
+                message = self.sockets.describe(packet)
+                yield number, sent, at, node, target, (f"app {message.size} B: {message.text}",)
+            else:
+                yield number, sent, at, node, target, self._read(node, data, way)
 
     def _know_addresses(self) -> Mapping[Address, str]:
         """Return node names by address, including addresses that nodes had earlier."""
         self._addresses.update({host.address: name for name, host in self._world.hosts.items()})
+        self._hosts.update({address.host: name for address, name in self._addresses.items()})
         return self._addresses
 
     def _publish_windows(self, windows: Sequence[_Window]) -> None:

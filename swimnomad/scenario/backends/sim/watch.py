@@ -24,6 +24,7 @@ from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.swim.sent_kinds import SentCounts
 from swimnomad.scenario.backends.sim.events import SEEN, Handler
 from swimnomad.scenario.backends.sim.messages import SimMessages
+from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
@@ -42,10 +43,16 @@ class SimWatch:
         observer: Receives the events.
         names: Scenario node names, by member name. The caller may add entries later.
         app_traffic: The counters of the application's sockets.
+        sockets: Selects the application's messages; None without an application.
     """
 
     def __init__(
-        self, world: World, observer: RunObserver, names: Mapping[str, str], app_traffic: Traffic
+        self,
+        world: World,
+        observer: RunObserver,
+        names: Mapping[str, str],
+        app_traffic: Traffic,
+        sockets: SocketMessages | None,
     ) -> None:
         self._app_traffic, self._app_sampled = app_traffic, (0, 0)
         self._world = world
@@ -53,7 +60,7 @@ class SimWatch:
         self._names = names
         self._nodes: dict[str, SwimNode] = {}
         """The SWIM layer of each node's most recent process."""
-        self.messages = SimMessages(world, observer, names, self._nodes)
+        self.messages = SimMessages(world, observer, names, self._nodes, sockets)
         self._messages_due = MESSAGES_INTERVAL
         self._sent = SentCounts()
         """Traffic since the previous sample."""

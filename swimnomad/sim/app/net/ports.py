@@ -172,7 +172,7 @@ class Interface:
 class _Port:
     """A `StreamHost` that passes packets and new connections to the socket that is bound to it."""
 
-    is_logged: ClassVar[bool] = False
+    is_logged: ClassVar[bool] = True
     needs_acks = False
     """False, because `Connection` waits for acknowledgements itself."""
     boots = 0
@@ -187,8 +187,11 @@ class _Port:
     def receive_datagram(self, data: bytes, source: Address) -> None:
         if binding := self._interface.binding_at("udp", self.address):
             self._interface.deliver(messages.PacketArrived(binding, source, data))
-        else:
-            self._interface.report_closed_port(self, self._route, source)
+            return
+        network = self._route.network
+        if network.log is not None:
+            network.log.reject(network.schedule.now, source, self.address)
+        self._interface.report_closed_port(self, self._route, source)
 
     def is_listening(self) -> bool:
         return self._interface.binding_at("tcp", self.address) is not None

@@ -9,6 +9,7 @@ const MOST = 1000; // maximum number of packets in flight
 const SIZE = 3.2; // px
 const SLOW = 0.05; // maximum speed at which packets are labelled
 const READABLE = 12; // maximum number of labelled packets
+const LABEL_MAX = 70; // characters of an application's message
 const LINGERS = 2000; // ms that a kind of packet stays in the legend, which would flicker otherwise
 
 export class Flights {
@@ -95,7 +96,7 @@ export class Flights {
     brush.fillStyle = color;
     for (const flight of shown) {
       const { x, y } = this.placeOf(flight);
-      const words = visible(flight.text).replace(/ \(incarnation \d+\)/g, "");
+      const words = labelOf(flight);
       const left = Math.min(x + 8, Math.max(ring.width - brush.measureText(words).width - 4, 0));
       brush.strokeText(words, left, y - 6);
       brush.fillText(words, left, y - 6);
@@ -166,6 +167,12 @@ export class Flights {
     }
     return this.styles.get(kind);
   }
+}
+
+function labelOf({ kind, text }) {
+  if (kind !== "app") return visible(text).replace(/ \(incarnation \d+\)/g, "");
+  const words = visible(text).replace(/^app /, "");
+  return words.length > LABEL_MAX ? `${words.slice(0, LABEL_MAX)}…` : words;
 }
 
 /** Draw a static line, for users who prefer reduced motion. */

@@ -1,4 +1,4 @@
-// The selected node: its health, its suspicions, its member list and its log.
+// The selected node: its health, its suspicions, its member list, messages and log.
 
 import { html } from "./draw.js";
 import { conditionAt, visible } from "./record.js";
@@ -16,6 +16,13 @@ export class NodeDetails {
     this.suspicions = html("div", { class: "suspicions" });
     this.rows = html("tbody", {});
     this.log = html("ol", { class: "events" });
+    this.messages = html("ol", { class: "events messages" });
+    this.traffic = html(
+      "details",
+      { open: true, hidden: true },
+      html("summary", {}, "Latest messages"),
+      this.messages,
+    );
     const head = ["Member", "Status", "Incarnation", "Since"].map((words) =>
       html("th", { scope: "col" }, words),
     );
@@ -26,6 +33,7 @@ export class NodeDetails {
       this.title,
       this.facts,
       this.suspicions,
+      this.traffic,
       this.table,
       html("details", {}, html("summary", {}, "Log"), this.log),
     );
@@ -64,12 +72,13 @@ export class NodeDetails {
     } catch (error) {
       this.facts.textContent = visible(error.message);
       for (const part of [this.suspicions, this.rows, this.log]) part.replaceChildren();
+      this.traffic.hidden = true;
     }
     this.isAsking = false;
     if (this.node() && node !== this.node()) this.look(); // The selection has changed.
   }
 
-  show({ table, suspicions, health, queue, ltime, log }) {
+  show({ life, table, suspicions, health, queue, ltime, log, messages }) {
     const facts = [
       [health, (score) => `health score ${score}`],
       [queue, (length) => `queue ${length}`],
@@ -79,7 +88,9 @@ export class NodeDetails {
       facts
         .filter(([value]) => value !== null && value !== undefined)
         .map(([value, say]) => say(value))
-        .join(" · ") || "The process is not running.";
+        .join(" · ") || describeProcess(life, Boolean(messages), table.length > 0);
+    this.traffic.hidden = !messages?.length;
+    this.messages.replaceChildren(...(messages ?? []).toReversed().map(showMessage));
     this.suspicions.replaceChildren(...suspicions.map(showSuspicion));
     // List members that are not alive first, since only a few rows fit.
     const rank = ({ status }) => ORDER.indexOf(status);
@@ -93,6 +104,29 @@ export class NodeDetails {
       }),
     );
   }
+}
+
+/** Describe a node that reports no figures of swimnomad's gossip. */
+function describeProcess(life, hasApp, hasList) {
+  if (life === "paused") return "The process is paused.";
+  if (life !== "running") return "The process is not running.";
+  if (hasList) return "The process reports only its member list.";
+  return hasApp ? "The application is running, and lists no peers." : "The process lists no peers.";
+}
+
+function showMessage([sent, source, target, transport, arrived, bytes, text]) {
+  return html(
+    "li",
+    {},
+    html("time", {}, clock(sent, 2)),
+    html(
+      "span",
+      {},
+      `${visible(source)} → ${visible(target)}, ${transport.toUpperCase()}, ${bytes} B`,
+      arrived === null && html("b", { class: "bad" }, ", lost"),
+      html("code", {}, visible(text)),
+    ),
+  );
 }
 
 function showSuspicion({ name, accuser, confirmations, seconds_left: left }) {

@@ -13,11 +13,29 @@ const BEFORE = 1.4; // s shown before a suspicion if its unanswered ping is unkn
 const BEFORE_MOST = 15;
 const AFTER = 0.25;
 
+const sizeOf = ({ appBytes, transport }) =>
+  appBytes === null ? "" : `${appBytes} B, ${transport.toUpperCase()}`;
+
+const total = (omitted) => omitted.reduce((sum, one) => sum + one.count, 0);
+
+/** Return a paragraph on the application's messages that were not recorded, if there are any. */
+function describeOmitted({ omitted, messages }) {
+  if (!omitted.length) return null;
+  const recorded = messages.filter(({ appBytes }) => appBytes !== null).length;
+  return html(
+    "p",
+    {},
+    `Only ${recorded} of the application's ${recorded + total(omitted)} messages were recorded: `,
+    "the first ones and, up to a limit, those around faults and failure events.",
+  );
+}
+
 export class Messages {
   constructor(run, episodes) {
     this.run = run;
     this.episodes = episodes;
     this.windows = findWindows(run.messages);
+    this.hasApp = run.messages.some(({ appBytes }) => appBytes !== null);
     this.frame = html("div", { class: "frame scrolls" });
     this.note = html("p", { class: "faint" });
     this.table = html("div", { class: "wide" });
@@ -26,10 +44,12 @@ export class Messages {
     this.element = html(
       "div",
       {},
+      describeOmitted(run),
       this.controls,
       this.note,
       this.frame,
-      html("details", {}, html("summary", {}, "Show as a table"), this.table),
+      // An application's messages are too long for the arrows' labels.
+      html("details", { open: this.hasApp }, html("summary", {}, "Show as a table"), this.table),
     );
     const [{ from, to }] = this.windows;
     const first = { node: run.nodes[run.messages[0].to], from, to: Math.min(to, from + BEFORE) };
@@ -38,9 +58,10 @@ export class Messages {
 
   // --- selection ---------------------------------------------------------------------------------
 
-  /** Return the suspicions and refutations whose packets were recorded. */
+  /** Return the suspicions and refutations whose packets were recorded, and an app's steps. */
   findChoices() {
     const has = (at) => this.windows.some(({ from, to }) => at >= from - 0.5 && at <= to + 0.5);
+    const others = this.hasApp ? this.appChoices() : [];
     return this.episodes
       .flatMap((one) => [
         {
@@ -64,7 +85,30 @@ export class Messages {
             ]
           : []),
       ])
-      .filter(({ at }) => has(at));
+      .filter(({ at }) => has(at))
+      .concat(others)
+      .sort((one, other) => (this.hasApp ? one.at - other.at : 0));
+  }
+
+  /** Return the steps, flaps and first message of an application, which may suspect no node. */
+  appChoices() {
+    const { nodes, steps, messages } = this.run;
+    const first = messages.find(({ appBytes }) => appBytes !== null);
+    const after = (node, at, text) => ({ node, at, from: at - 0.05, to: at + BEFORE, text });
+    const flaps = nodes.flatMap((node) =>
+      node.flaps.map((at) => ({
+        node,
+        at,
+        from: at - AFTER,
+        to: at + AFTER,
+        text: `${node.short} is marked failed`,
+      })),
+    );
+    return [
+      after(nodes[first.to], first.at, "first message"),
+      ...steps.map((step) => after(nodes[step.nodes[0] ?? first.to], step.at, step.text)),
+      ...flaps,
+    ];
   }
 
   /** Return the start of the probe that caused a suspicion, found by its sequence number. */
@@ -146,9 +190,12 @@ export class Messages {
     const shown = about.filter((one) => columns.includes(one.from) && columns.includes(one.to));
     const packets = shown.slice(0, DRAWN);
     this.tellHidden(about, inside, packets, shown);
+    if (this.run.omitted.some(({ at, until }) => at <= to && until >= from)) {
+      this.note.append(" Some of the application's messages in this interval may be missing.");
+    }
     this.table.replaceChildren(
       makeTable(
-        ["Sent", "From", "To", "Arrived", "Contents"],
+        ["Sent", "From", "To", "Arrived", ...(this.hasApp ? ["Size"] : []), "Contents"],
         packets.map((one) => this.row(one)),
       ),
     );
@@ -350,8 +397,11 @@ export class Messages {
     const { kind, fate } = this.fate(packet);
     const room = Math.abs(to - from) - 16;
     const choices = wordings(packet, node).flatMap((words) => [`${words}${fate}`, words]);
+    // An application's message rarely fits, so shorten it to leave room for its fate.
+    const suffix = packet.appBytes !== null && textWidth(fate, 11) < room / 2 ? fate : "";
     const words =
-      choices.find((one) => textWidth(one, 11) <= room) ?? fit(choices.at(-1), room, 11);
+      choices.find((one) => textWidth(one, 11) <= room) ??
+      fit(choices.at(-1), room - textWidth(suffix, 11), 11) + suffix;
     return svg(
       "g",
       { class: `packet ${kind}` },
@@ -385,6 +435,7 @@ export class Messages {
         nameOf(this.run, packet.from),
         nameOf(this.run, packet.to),
         arrived,
+        ...(this.hasApp ? [sizeOf(packet)] : []),
         packet.contents.join(" + "),
       ],
     };

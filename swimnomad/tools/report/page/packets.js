@@ -19,7 +19,8 @@ const namesOf = (node) =>
   new RegExp(`(?<![\\w.-])(${escaped(node.short)}|${escaped(node.name)})(?![\\w-])`);
 
 /** Return a packet's labels, longest first. Messages about the member or probe come first. */
-export function wordings({ contents, transport }, node) {
+export function wordings({ contents, transport, appBytes }, node) {
+  if (appBytes !== null) return [appBytes ? `${appBytes} B ${contents}` : `${contents}`];
   if (!contents.length) return [transport];
   const name = namesOf(node);
   const isTold = (words) => /#\d/.test(words) || name.test(words);

@@ -56,6 +56,16 @@ def wait_exited(workload: Workload, pod: str, *reasons: str) -> None:
     )
 
 
+def wait_restarts(workload: Workload, pod: str, count: int) -> None:
+    wait_until(lambda: container_status(workload, pod)["restartCount"] >= count)
+
+
+def wait_crash_loop(workload: Workload, pod: str) -> None:
+    """Wait until a pod has exited twice. One exit does not make a loop."""
+    wait_exited(workload, pod, "Error")
+    wait_restarts(workload, pod, 2)
+
+
 def wait_alone(workload: Workload, address: str) -> None:
     """Wait until a Consul server has no leader, and lists only itself as alive."""
 
@@ -90,7 +100,7 @@ def bad_flag(workload: Workload) -> None:
     start_with_data(workload)
     workload.container["args"].append("-no-such-flag")
     workload.create()
-    wait_exited(workload, "consul-2", "Error")
+    wait_crash_loop(workload, "consul-2")
 
 
 @fault("dskit", "pod-pending", "undone")

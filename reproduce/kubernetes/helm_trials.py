@@ -9,10 +9,11 @@ from typing import Any, NamedTuple
 from reproduce.kubernetes.cluster import wait_until
 from reproduce.kubernetes.faults import (
     KEY,
-    container_status,
     start_with_data,
     wait_alone,
+    wait_crash_loop,
     wait_exited,
+    wait_restarts,
 )
 from reproduce.kubernetes.releases import QuorumSamples, Release, watching_quorum
 from swimnomad.tools.diagnose.state.kubernetes.commands import RESTART_SCRIPT
@@ -109,7 +110,7 @@ def bad_value(release: Release) -> Outcome:
     """An upgrade adds a setting that Consul rejects. After the repair, each container restarts."""
     start_with_data(release)
     release.upgrade(extraConfig='{"no_such_setting": true}')
-    wait_exited(release, LAST, "Error")
+    wait_crash_loop(release, LAST)
     with watching_quorum(release) as quorum:
         executed = _repair(release, "crash-loop", "helm upgrade")
         _wait_whole(release)
@@ -118,13 +119,9 @@ def bad_value(release: Release) -> Outcome:
         is_restored = "! grep -q no_such_setting /extra/*.json"
         release.in_pod(pod, f"for try in $(seq 120); do {is_restored} && exit; sleep 1; done")
         release.in_pod(pod, RESTART_SCRIPT)
-        _wait_restarts(release, pod, 1)
+        wait_restarts(release, pod, 1)
         _wait_whole(release)
     return Outcome(executed, quorum)
-
-
-def _wait_restarts(release: Release, pod: str, count: int) -> None:
-    wait_until(lambda: container_status(release, pod)["restartCount"] >= count)
 
 
 @trial
@@ -149,7 +146,7 @@ def offline_for_a_week(release: Release) -> Outcome:
     for pod in (MIDDLE, LAST):
         release.in_pod(pod, f": >{_METADATA}; {RESTART_SCRIPT}")
     for pod in (MIDDLE, LAST):
-        _wait_restarts(release, pod, 2)
+        wait_restarts(release, pod, 2)
     executed = _repair(release, "rejoin-age", "")
     _wait_whole(release)
     return Outcome(executed)

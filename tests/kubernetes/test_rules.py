@@ -85,8 +85,16 @@ def test_crash_loop_quotes_the_previous_log(diagnosis_of):
     assert "panic: out of ideas" in str(only_finding(diagnosis_of(namespace), "crash-loop"))
 
 
+@pytest.mark.parametrize(("restarts", "expected"), [(1, []), (2, ["crash-loop"])])
+def test_crash_loop_is_found_while_the_pod_starts_again(diagnosis_of, restarts, expected):
+    namespace = consul()
+    namespace.pods[LAST].note_exit(restarts=restarts)
+    namespace.pods[LAST].conditions = []
+    assert causes(diagnosis_of(namespace)) == expected
+
+
 @pytest.mark.parametrize(
-    "last_exit", [{"reason": "OOMKilled", "age": 7200}, {"restarts": 1}, {"uptime": 80_000}]
+    "last_exit", [{"reason": "OOMKilled", "age": 7200}, {"restarts": 2}, {"uptime": 80_000}]
 )
 def test_old_or_rare_restart_is_only_a_note(diagnosis_of, last_exit):
     namespace = consul()

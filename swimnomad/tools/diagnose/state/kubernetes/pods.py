@@ -18,6 +18,7 @@ START_TIME = 120.0
 RECENT_TIME = 900.0
 """Seconds for which an OOM kill or repeated crashes count, although the pod runs again."""
 CRASHES_MIN = 3
+"""Number of exits that make a crash loop of a ready pod. Two do if it is not ready."""
 _STARTING = ("", "ContainerCreating", "PodInitializing")
 _BACKING_OFF = "CrashLoopBackOff"
 _SIGKILL_CODE = 137
@@ -47,9 +48,10 @@ def cause_of(product: Product, pod: PodFacts, now: float) -> str:
         return "" if pod.is_ready else "rejoin-age"
     if ended.reason == "OOMKilled":
         return "" if pod.is_resized and pod.is_ready else "oom-killed"
+    # A pod in a crash loop runs for a moment after each restart, which must not hide the loop.
+    exits = pod.restarts if pod.is_running else pod.restarts + 1
     # The restarts may have added up over months, so the last run must have been short too.
-    restarts_min = CRASHES_MIN if pod.is_running else 1
-    is_repeated = pod.restarts >= restarts_min and ended.uptime < RECENT_TIME
+    is_repeated = exits >= (CRASHES_MIN if pod.is_ready else 2) and ended.uptime < RECENT_TIME
     if is_repeated or pod.waiting_reason == _BACKING_OFF:
         return "liveness-probe" if pod.failed_liveness else "crash-loop"
     return ""

@@ -18,7 +18,7 @@ SERVICE = {
     "env": {"ROLE": "{name}", "LEDGER_URL": "http://ledger:8000", "DB_PATH": "{data}/shop.db"},
     "directory": DIRECTORY,
 }
-CUSTOMER = {"command": [sys.executable, "customer.py"], "directory": DIRECTORY}
+CUSTOMER = {"command": [sys.executable, "customer.py", "1000"], "directory": DIRECTORY}
 ROUNDS, RESTARTS = 5, 10
 
 
@@ -57,7 +57,7 @@ def measure(seed: int) -> tuple[float, float, float]:
 
         restarts = cost(restart)
         assert sim.logs()["ledger"].count("Uvicorn running") == RESTARTS + 1
-        assert sim.logs()["customer"].count(": 200") >= 119
+        assert sim.logs()["customer"].count("is confirmed") >= 119
     return start_up, two_minutes, restarts / RESTARTS
 
 

@@ -1,7 +1,7 @@
 """A shop that charges each order to a ledger. `ROLE` selects which of the two a process is.
 
 The ledger ignores a charge that it has seen, so the shop can retry. But it keeps what it has seen
-only in memory: after a restart, a retry is charged twice.
+only in memory: after a restart, a retry is charged twice. `REMEMBER_IN=database` fixes that.
 """
 
 import asyncio
@@ -14,6 +14,7 @@ import httpx
 from fastapi import FastAPI, HTTPException, Request
 
 ROLE, LEDGER_URL, DB_PATH = (os.environ[name] for name in ("ROLE", "LEDGER_URL", "DB_PATH"))
+REMEMBER_IN = os.environ.get("REMEMBER_IN", "memory")
 ATTEMPTS = 4
 charged: set[str] = set()
 
@@ -25,6 +26,10 @@ async def lifespan(app: FastAPI) -> AsyncIterator[dict[str, object]]:
         httpx.AsyncClient(base_url=LEDGER_URL, timeout=2, trust_env=False) as ledger,
     ):
         await db.execute("create table if not exists charges (id text)")
+        if REMEMBER_IN == "database":
+            charged.update(
+                order for (order,) in await db.execute_fetchall("select id from charges")
+            )
         yield {"db": db, "ledger": ledger}
 
 

@@ -44,6 +44,8 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
     leader: LeaderSource | None = None
     leave_signal: Literal["TERM", "INT", "HUP", "QUIT", "USR1", "USR2"] = "TERM"
     """The signal that makes the command leave the cluster and exit."""
+    test: bool = False
+    """Whether the command is a test, which starts after the other nodes and must exit with 0."""
     env: dict[str, str] = msgspec.field(default_factory=dict)
     directory: str = ""
     """The working directory. The loader resolves it against the file's own directory."""

@@ -118,6 +118,12 @@ class Checker:
         if isinstance(step.args, HealStep):
             await self._begin_healed(step.args.step)
 
+    async def after_faults(self, end: float) -> None:
+        """Start the checks whose time limit counts from the end of the last step or fault."""
+        for pending in self._pending:
+            if pending.check is None and _follows_faults(pending.expectation):
+                await self._begin(pending, self.scene(end))
+
     async def judge(self) -> None:
         """Evaluate the running checks, and finalize any whose outcome is known."""
         now = self._backend.now
@@ -252,6 +258,8 @@ class Checker:
         of = pending.expectation.of
         if pending.check is not None or pending.result is not None:
             return False
+        if _follows_faults(pending.expectation):
+            return False
         return step.id == of if of else step is self._scenario.steps[-1]
 
     async def finish(self, calm_since: float) -> None:
@@ -308,14 +316,18 @@ class Checker:
         return msgspec.structs.replace(scene, detected_nodes=step.args.DETECTED_NODES, place=place)
 
 
+def _follows_faults(expectation: Expectation) -> bool:
+    return expectation.args.FOLLOWS_FAULTS and expectation.within is not None and not expectation.of
+
+
 def _waits_for_end(expectation: Expectation, step: TimedStep) -> bool:
     """Return whether a check's time limit starts when its step's faults have ended.
 
     While more faults are still to come, a cluster that looks healthy proves nothing.
     """
     args, check = step.args, expectation.args
-    if expectation.within is None or check.KIND != "state":
+    if expectation.within is None or not (check.KIND == "state" or check.FOLLOWS_FAULTS):
         return False
     if args.RUNS_STEPS or args.period:
         return True
-    return check.RECOVERS and args.DISTURBS and args.length > 0
+    return (check.RECOVERS or check.FOLLOWS_FAULTS) and args.DISTURBS and args.length > 0

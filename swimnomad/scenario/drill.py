@@ -142,7 +142,7 @@ class DrillRunner(Runner):
         await super()._pause(seconds, limit)
 
     async def _wait_for_checks(self) -> None:
-        if not self._failures:
+        if not self.failed_steps:
             await self._wait_for_recovery()
         await super()._wait_for_checks()
 

@@ -30,7 +30,13 @@ from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import OnProgress, RunClosed, RunEnded, RunStarted
+from swimnomad.scenario.runtime.observer import (
+    CheckDecided,
+    OnProgress,
+    RunClosed,
+    RunEnded,
+    RunStarted,
+)
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.quantities import LARGE
@@ -113,6 +119,7 @@ def run_scenario(
     logs: NodeLogs | None = None,
     allow_commands: bool = False,
     running: RunningCluster | None = None,
+    checks_repeatable: bool = False,
 ) -> Result:
     """Run a scenario that has been validated for this backend.
 
@@ -132,6 +139,7 @@ def run_scenario(
         logs: On `sim`, receives each node's log lines.
         allow_commands: See `run_file`.
         running: The running cluster that the scenario was loaded for, if `on` is `attach`.
+        checks_repeatable: On `sim`, whether to run it twice, and check that the runs are the same.
 
     Raises:
         UsageError: If the scenario names a command and `allow_commands` is false.
@@ -150,10 +158,18 @@ def run_scenario(
     watched_by(RunStarted(scenario, on, seed))
     try:
         if on == "sim":
-            with collected_rarely():
-                result = _run_simulated(
-                    scenario, facts, seed, journal_path, observe, has_journal, on_unwritten, logs
-                )
+            run = partial(
+                _run_simulated,
+                scenario,
+                facts,
+                seed,
+                journal_path=journal_path,
+                observe=observe,
+                has_journal=has_journal or checks_repeatable,
+                on_unwritten=on_unwritten,
+                logs=logs,
+            )
+            result = _run_twice(run, scenario, facts, seed) if checks_repeatable else run()
         elif on == "model":
             result = _run_modelled(scenario, seed)
         else:
@@ -169,6 +185,28 @@ def run_scenario(
     return result
 
 
+def _run_twice(run: Callable[[], Result], scenario: Scenario, facts: Facts, seed: int) -> Result:
+    """Run a scenario silently and then with `run`, and add the check that both are the same."""
+    from swimnomad.scenario.isolation import isolated
+    from swimnomad.scenario.repeatability import USUAL_CAUSES, Trace, repeat_check
+
+    def run_silently() -> tuple[Result, Trace]:
+        own_facts, own_trace = Facts(excuse_grace(scenario)), Trace()
+        own_facts.on_app_effect = own_trace.add
+        return _run_simulated(scenario, own_facts, seed), own_trace
+
+    first, trace = isolated(scenario.cluster, run_silently), Trace()
+    facts.on_app_effect = trace.add
+    result = run()
+    check = repeat_check(first, (result, trace))
+    facts.observer(CheckDecided(scenario.settle + result.cluster_seconds, check))
+    checks, passed = (*result.checks, check), result.passed and check.passed
+    result = msgspec.structs.replace(result, checks=checks, passed=passed)
+    return (
+        result if check.passed else with_notes(result, f"The run is not repeatable. {USUAL_CAUSES}")
+    )
+
+
 def _with_launch_changes(
     settings: dict[str, str] | None, scenario: Scenario
 ) -> dict[str, str] | None:
@@ -176,15 +214,17 @@ def _with_launch_changes(
     return {**(settings or {}), **changes} if changes else settings
 
 
+@collected_rarely()
 def _run_simulated(
     scenario: Scenario,
     facts: Facts,
     seed: int,
-    journal_path: Path | None,
-    observe: Observe | None,
-    has_journal: bool,
-    on_unwritten: Callable[[str], None] | None,
-    logs: NodeLogs | None,
+    *,
+    journal_path: Path | None = None,
+    observe: Observe | None = None,
+    has_journal: bool = True,
+    on_unwritten: Callable[[str], None] | None = None,
+    logs: NodeLogs | None = None,
 ) -> Result:
     from swimnomad.scenario.backends.sim.backend import SimBackend
 

@@ -18,12 +18,18 @@ import msgspec
 from swimnomad.clusters.events import FaultEnded, IsolationChanged, StepDone, ignore
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
+from swimnomad.scenario.expect.programs import with_test_check
 from swimnomad.scenario.outage_watch import OutageWatch
 from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.summary import summarize, with_notes
 from swimnomad.scenario.rollout_driver import RolloutDriver
 from swimnomad.scenario.runtime.agenda import Agenda
-from swimnomad.scenario.runtime.app_failures import APP_PASSED, app_checks, lacks_member_lists
+from swimnomad.scenario.runtime.app_failures import (
+    APP_PASSED,
+    app_checks,
+    crashed_task_checks,
+    lacks_member_lists,
+)
 from swimnomad.scenario.runtime.availability import with_availability
 from swimnomad.scenario.runtime.backend import Backend, IdleSkipping, ability
 from swimnomad.scenario.runtime.facts import Facts
@@ -43,6 +49,7 @@ from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 from swimnomad.scenario.steps.nodes import ChurnStep
 from swimnomad.scenario.steps.rollout import RolloutStep
+from swimnomad.sim.app.turns import AWAIT_SECONDS
 
 if TYPE_CHECKING:
     from swimnomad.sim.idle import IdleSkipper
@@ -75,7 +82,7 @@ class Runner:
         *,
         is_endless: bool = False,
     ) -> None:
-        self._scenario = scenario
+        self._scenario = scenario = with_test_check(scenario)
         self._backend = backend
         self._facts = facts
         self._seed = seed
@@ -93,7 +100,9 @@ class Runner:
         self._checker = Checker(
             scenario, backend, facts, self._agenda, self._node_count, self._converged_since
         )
-        self._failures: list[CheckResult] = []
+        self.failed_steps: list[CheckResult] = []
+        self.step_ends: list[float] = []
+        """The time at which each of the scenario's steps returned, as far as `run` has got."""
         self._in_force: Collection[str] = ()
         """The steps whose faults are active, as last reported to the observer."""
         self._calm_since = self._origin
@@ -118,13 +127,11 @@ class Runner:
                 for number, step in enumerate(scenario.steps, 1):
                     with suppress(StepFailed) if self._is_endless else nullcontext():
                         await self.do(step, f"step {number}", str(number))
+                    self.step_ends.append(backend.now)
                 if scenario.attached:  # There a lasting status is printed, so it must be current.
                     self._progress("waiting for the scenario's duration and timed steps to end")
                 await self.wait_until(self._origin + scenario.duration)
-                while self._agenda.next_time < math.inf and not scenario.exact_timing:
-                    await self.wait_until(self._agenda.next_time)
-                    # An overdue entry does not make `wait_until` run the agenda.
-                    await self._do_agenda()
+                await self.wait_for_timed_faults()
                 if scenario.waits_for_effects:
                     if scenario.attached:
                         self._progress("waiting for peers to react to the last step")
@@ -140,6 +147,7 @@ class Runner:
             except StepFailed:  # Already recorded as a failure. The checks are still decided.
                 with suppress(StepFailed):
                     await self._wait_for_checks()
+            await self.wait_for_crashed_tasks()
             if app_checks(self._scenario, self._facts, self._seed) == [APP_PASSED]:
                 self._observer(CheckDecided(backend.now, APP_PASSED))
             if self._is_endless or not self._facts.app_errors:
@@ -160,6 +168,9 @@ class Runner:
         self._progress(f"starting {len(names)} nodes")
         labels = {name: scenario.cluster.label_of(name) for name in names}
         self._facts.labels.update({name: label for name, label in labels.items() if label})
+        self._facts.tests = tests = scenario.cluster.test_nodes
+        # With a label of its own, a test program is not expected in any member list.
+        self._facts.labels.update({name: f"test {name}" for name in tests})
         self._facts.regions.update(names)
         self._facts.places = scenario.cluster.all_places
         self._facts.clients.lives = dict.fromkeys(scenario.cluster.client_places, "running")
@@ -257,7 +268,8 @@ class Runner:
         """Return the result as if the run ended now. The run can continue afterwards."""
         checks = (
             *app_checks(self._scenario, self._facts, self._seed),
-            *self._failures,
+            *crashed_task_checks(self._facts, self._seed),
+            *self.failed_steps,
             *await self._checker.preview(self._calm_since),
         )
         passed = all(check.passed for check in checks)
@@ -455,6 +467,26 @@ class Runner:
         while self._backend.now < limit - EPSILON and len(self._facts.app_errors) == known:
             await self._poll(limit)
 
+    async def wait_for_timed_faults(self) -> None:
+        """After the last step, wait until the faults with `for` have ended."""
+        while self._agenda.next_time < math.inf and not self._scenario.exact_timing:
+            await self.wait_until(self._agenda.next_time)
+            # An overdue entry does not make `wait_until` run the agenda.
+            await self._do_agenda()
+        await self._checker.after_faults(self._calm_since)
+
+    async def wait_for_crashed_tasks(self) -> None:
+        """Continue until each task that has raised an exception is awaited, or fails the run."""
+        facts, backend = self._facts, self._backend
+        waiting, limit = dict(facts.caught.crashed_tasks), backend.now + AWAIT_SECONDS
+        while not facts.app_errors and waiting.items() & facts.caught.crashed_tasks.items():
+            if backend.now > limit:  # Its node is paused, or has a slow clock.
+                break
+            await self._poll(backend.now + POLL)
+        for node in facts.lives:
+            for undecided in facts.caught.take_crashed(node):
+                facts.caught.add_logged(undecided)
+
     async def _pause(self, seconds: float, limit: float = math.inf) -> None:
         """Wait before a condition is evaluated again. It cannot change while time is skipped."""
         if self._is_idle():
@@ -542,7 +574,7 @@ class Runner:
 
     def _note_failure(self, label: str, expected: str, measured: str) -> None:
         failure = CheckResult(label, False, expected, measured)
-        self._failures.append(failure)
+        self.failed_steps.append(failure)
         self._observer(CheckDecided(self._backend.now, failure))
 
     async def _result(self) -> Result:
@@ -563,7 +595,7 @@ class Runner:
         """Return the partial result, computed from the facts so far."""
         checks = [
             *app_checks(self._scenario, self._facts, self._seed),
-            *self._failures,
+            *self.failed_steps,
             *self._checker.results(),
         ]
         facts, since = self._facts, self._converged_since()
@@ -596,6 +628,8 @@ class Runner:
             app_errors=tuple(facts.app_errors),
             app_messages=facts.app_traffic.sendings if facts.has_app else None,
             app_bytes=facts.app_traffic.bytes_sent if facts.has_app else None,
+            logged_errors=facts.caught.logged if facts.has_app else None,
+            first_logged_error=facts.caught.first_logged,
         )
         return with_availability(result, self._scenario, facts, self._backend.now)
 
@@ -614,7 +648,7 @@ class Runner:
             now=self._backend.now,
             converged_since=self._converged_since(),
             is_over=is_over,
-            has_failed_step=bool(self._failures),
+            has_failed_step=bool(self.failed_steps),
             leaderless_causes=causes,
         )
         return with_notes(summarize(run), *skipped_sentences(result))

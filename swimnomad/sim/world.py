@@ -63,14 +63,16 @@ class World:
         host = self.hosts[name] = self.make_host(name, region)
         return host
 
-    def make_host(self, name: str, region: str = "global", *, is_observed: bool = True) -> Host:
-        """Return a host with a new address, without adding it to `hosts`.
+    def make_host(
+        self, name: str, region: str = "global", *, is_observed: bool = True, ip: str = ""
+    ) -> Host:
+        """Return a host with a new address or the given `ip`, without adding it to `hosts`.
 
         Unless it `is_observed`, it appears in no journal, and its events reach no observer.
         """
         return Host(
             name,
-            self.new_address(),
+            Address(ip, GOSSIP_PORT) if ip else self.new_address(),
             region,
             self.schedule,
             self.network,

@@ -1,5 +1,8 @@
+import os
+import sys
 from datetime import UTC, datetime
 from functools import partial
+from pathlib import Path
 
 import pytest
 from cryptography import x509
@@ -8,6 +11,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from swimnomad import Simulation
 from swimnomad.sim.app.program.template import close_templates
+from tests.cli.cli_support import CommandLine
 
 
 @pytest.fixture(autouse=True)
@@ -15,6 +19,18 @@ def without_templates():
     """End the interpreters that a test's programs were forked from."""
     yield
     close_templates()
+
+
+@pytest.fixture
+def workspace(monkeypatch, tmp_path):
+    """An empty working directory, with this interpreter's commands first on the PATH."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
+
+
+@pytest.fixture
+def cli(capsys, monkeypatch):
+    return CommandLine(capsys, monkeypatch)
 
 
 @pytest.fixture(params=["asyncio", "trio"])

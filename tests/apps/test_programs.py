@@ -2,7 +2,6 @@
 
 import csv
 import json
-import os
 import shutil
 import site
 import subprocess
@@ -13,6 +12,7 @@ from pathlib import Path
 
 import psutil
 import pytest
+import yaml
 
 from swimnomad import ExpectationFailed, Simulation, checks
 from swimnomad.errors import ConfigError, UsageError
@@ -21,31 +21,9 @@ from swimnomad.scenario.run import run_file
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.sim_session import SimSession
 from tests.apps.hash_seeds import ROOT
-from tests.cli.cli_support import CommandLine
+from tests.apps.support import IDLE, program, scenario_file
 
-pytestmark = pytest.mark.live
-IDLE = "\nimport time\ntime.sleep(1e6)\n"
-
-
-@pytest.fixture(autouse=True)
-def workspace(monkeypatch, tmp_path):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
-
-
-@pytest.fixture
-def cli(capsys, monkeypatch):
-    return CommandLine(capsys, monkeypatch)
-
-
-def program(source, *arguments, **keys):
-    Path("node.py").write_text(textwrap.dedent(source) + IDLE)
-    return {"command": [sys.executable, "node.py", *arguments], **keys}
-
-
-def scenario_file(cluster, **keys):
-    Path("case.yaml").write_text(json.dumps({"cluster": cluster, "duration": "1s", **keys}))
-    return Path("case.yaml")
+pytestmark = [pytest.mark.live, pytest.mark.usefixtures("workspace")]
 
 
 def output(sim, node):
@@ -363,12 +341,6 @@ async def test_lab_rewinds_a_program_and_saves_it():
     assert (saved.cluster.runs_commands, len(saved.steps), saved.expect) == (True, 1, ())
 
 
-@pytest.mark.needs("time")
-def test_example_charges_an_order_twice(cli):
-    done = cli("run", str(ROOT / "examples/shop/shop.yaml"), "--allow-commands")
-    assert (done.status, "was charged twice" in done.out) == (1, True)
-
-
 def guide_scenario(heading):
     page = (ROOT / "docs/how-to/app.md").read_text(encoding="utf-8")
     Path("case.yaml").write_text(page.partition(heading)[2].split("```")[1].removeprefix("yaml"))
@@ -381,6 +353,23 @@ def test_first_scenario_of_the_guide_runs(cli):
     path = guide_scenario("# Test my own program")
     assert cli("run", str(path), "--allow-commands", "--logs", "logs").status == 0
     assert Path("logs/ledger.log").read_text().count("Uvicorn running") == 2
+
+
+@pytest.mark.needs("time")
+def test_customer_of_the_guide_finishes_after_the_fault(cli):
+    shutil.copytree(ROOT / "examples/shop", ".", dirs_exist_ok=True)
+    done = cli("run", str(guide_scenario("## State what must be true")), "--allow-commands")
+    assert (done.status, "customer finished after" in done.out) == (0, True)
+
+
+@pytest.mark.needs("time")
+def test_requests_of_the_guide_succeed():
+    shutil.copy(ROOT / "examples/shop/shop.py", ".")
+    cluster = yaml.safe_load(guide_scenario("# Test my own program").read_text())["cluster"]
+    page = (ROOT / "docs/how-to/app.md").read_text(encoding="utf-8")
+    names = {"Simulation": Simulation, "program": cluster["program"]}
+    exec(page.split("```python")[1].partition("```")[0], names)
+    assert names["sim"].now > 5
 
 
 @pytest.mark.needs("time")

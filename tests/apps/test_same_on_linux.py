@@ -10,12 +10,10 @@ import pytest
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_file, run_scenario
+from tests.apps.support import HOSTS
 
 PROGRAMS = Path(__file__).parent / "programs"
 SHOP = Path(__file__).parents[2] / "examples" / "shop"
-HOSTS = pytest.param(
-    "hosts", marks=[pytest.mark.needs("namespaces", "ip", "nft"), pytest.mark.live]
-)
 SOCKET_CALLS = """\
 half_close b'late'
 write_after_close EPIPE

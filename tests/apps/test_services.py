@@ -8,15 +8,13 @@ import pytest
 from swimnomad.scenario.run import run_file
 from tests.apps import services
 from tests.apps.hash_seeds import run_with_hash_seed
+from tests.apps.support import HOSTS
 
 FAULTS = {
     "kill": ({"kill": "server"}, None),
     "pause": ({"pause": "server"}, {"resume": "server"}),
     "partition": ({"partition": {"side": "server"}}, {"heal": {}}),
 }
-HOSTS = pytest.param(
-    "hosts", marks=[pytest.mark.needs("namespaces", "ip", "nft"), pytest.mark.live]
-)
 
 
 def server_is(status):

@@ -215,5 +215,5 @@ def test_headline_of_a_service_without_members_is_not_about_membership():
     with pair(anyio.sleep_forever, client) as sim:
         sim.run("5s")
         result = sim.result()
-    assert result.headline.endswith("no exception, and its nodes sent each other 5 bytes.")
+    assert result.headline == "The nodes sent each other 5 bytes."
     assert not result.facts

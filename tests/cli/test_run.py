@@ -61,6 +61,8 @@ FIELDS = [
     "fault_costs",
     "app_messages",
     "app_bytes",
+    "logged_errors",
+    "first_logged_error",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

@@ -48,6 +48,19 @@ RUNS_MAX = 1_000_000
     metavar="S",
     help="Random seed.",
 )
+@option(
+    "--include",
+    multiple=True,
+    metavar="FAULT",
+    help="Also inject this fault, such as start, empty-data or new-address. Repeatable.",
+)
+@option("--exclude", multiple=True, metavar="FAULT", help="Never inject this fault. Repeatable.")
+@option(
+    "--first/--keep-going",
+    "stops_at_first",
+    default=None,
+    help="Stop at the first violation, or do all runs. [default: --first with programs]",
+)
 @allow_commands_option
 @app_options
 @engine_options
@@ -68,6 +81,9 @@ def command(
     file: ScenarioFile,
     runs: int,
     seed: int,
+    include: tuple[str, ...],
+    exclude: tuple[str, ...],
+    stops_at_first: bool | None,
     allow_commands: bool,
     app: str,
     app_members: str,
@@ -78,23 +94,27 @@ def command(
 ) -> int:
     """Search random fault schedules for invariant violations.
 
-    Appends random faults to the steps of SCENARIO, using its cluster and network but ignoring its
-    checks. Invariants are checked after every step of every node. The first run that violates an
-    invariant is shrunk and saved as a scenario that `run` reproduces. A second violated invariant
-    is saved as FILE-2, and so on.
+    Appends random faults to the steps of SCENARIO, using its cluster and network. Invariants are
+    checked after every step of every node. The first run that violates an invariant is replayed,
+    shrunk, and saved as a scenario that `run` reproduces. A second violated invariant is saved as
+    FILE-2, and so on.
 
-    With cluster.app or a Python program, it searches for exceptions in your code instead. If that
-    has a member list, it also searches for lists that do not converge.
+    With cluster.app or a Python program, it searches for failed assertions and uncaught exceptions
+    in your code instead, for test programs that do not finish, and for member lists that do not
+    converge. Of the scenario's checks, it keeps only `finished`.
 
     Ctrl-C stops the search and saves the violations found so far.
 
-    Exit status: 0 if no violation was found, 1 after a violation or an interruption, 2 for invalid
-    usage or an invalid file.
+    Exit status: 0 if no violation was found, 1 after a violation or if the outcome is unknown, 2
+    for invalid usage or an invalid file.
     """
     import msgspec
 
     from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.base.prose import plural
     from swimnomad.tools.explore.search import search
+    from swimnomad.tools.explore.shrink import runs_max
+    from swimnomad.tools.explore.verdict import closing_lines, doubts
 
     with files_read(file.path) as inputs:
         programs = ProgramChoice(allow_commands=allow_commands, app=app, app_members=app_members)
@@ -110,36 +130,44 @@ def command(
         *(out.with_name(one.name) for one in inputs if numbered.fullmatch(one.name)),
     ):
         check_outputs(inputs, {"--out": target})
+    stops = scenario.cluster.runs_commands if stops_at_first is None else stops_at_first
     start = perf_counter()
-    with opened_engine(jobs, cluster) as engine, _progress(runs) as (on_progress, on_shrink):
-        report = search(scenario, runs, seed, engine, on_progress, on_shrink)
+    progress = _progress(runs, runs_max(scenario.cluster))
+    with opened_engine(jobs, cluster) as engine, progress as (on_progress, on_shrink):
+        report = search(
+            scenario,
+            runs,
+            seed,
+            engine,
+            on_progress,
+            on_shrink,
+            include=include,
+            exclude=exclude,
+            stops_at_first=stops,
+        )
     took = perf_counter() - start
     if report.was_interrupted:
         text = f"swimnomad explore: interrupted after {report.runs} of {runs} runs"
         click.echo(text, err=True)
     click.echo(
-        f"{report.runs} runs, {report.cluster_seconds:.0f} s of simulated time in {took:.1f} s; "
-        f"{report.cut_short} ended early because a step could not be applied"
+        f"{plural(report.runs, 'run')}, {report.cluster_seconds:.0f} s of simulated time in "
+        f"{took:.1f} s; {report.cut_short} ended early"
     )
-    if not report.found:
-        click.echo("no violations found")
-        return OPERATION_FAILED if report.was_interrupted else 0
+    words = ["swimnomad", "explore", file.word, "--runs", str(runs), "--seed", str(seed)]
+    words += ["--compat", compat] if compat else []
+    words += [f"--include={name}" for name in include] + [f"--exclude={name}" for name in exclude]
+    words += ["--keep-going"] if stops_at_first is False else []
     unwritten = Unwritten()
     for place, found in enumerate(report.found, 1):
         target = out if place == 1 else out.with_stem(f"{out.stem}-{place}")
         for line in _lines(target, found):
             click.echo(line)
         with unwritten.deferred(target):
-            _write(target, found, _command_of(file, runs, seed, compat, programs))
+            _write(target, found, shlex.join([*words, *programs.arguments]))
+    for line in closing_lines(report, scenario.cluster):
+        click.echo(line)
     unwritten.raise_any()
-    return OPERATION_FAILED
-
-
-def _command_of(
-    file: ScenarioFile, runs: int, seed: int, compat: str | None, programs: ProgramChoice
-) -> str:
-    words = ["swimnomad", "explore", file.word, "--runs", str(runs), "--seed", str(seed)]
-    return shlex.join([*words, *(["--compat", compat] if compat else []), *programs.arguments])
+    return OPERATION_FAILED if report.found or doubts(report) else 0
 
 
 def _run_command(file: Path, shrunk: Shrunk) -> str:
@@ -158,7 +186,7 @@ def _write(file: Path, found: Found, search_command: str) -> None:
     from swimnomad.scenario.files.writing import to_yaml
 
     shrunk = found.shrunk
-    verb = "Violates the invariant" if shrunk.scenario.expect else "Raises"
+    verb = "Raises" if shrunk.failure.is_exception else "Violates the invariant"
     comment = (
         f"{verb} `{found.invariant}`. Found by\n  {search_command}\n"
         f"in run {found.runs[0]}. To reproduce it, run\n  {_run_command(file, shrunk)}\n\n"
@@ -180,16 +208,18 @@ def _lines(file: Path, found: Found) -> Iterator[str]:
     from swimnomad.scenario.files.writing import step_text
 
     shrunk, steps = found.shrunk, found.shrunk.scenario.steps
-    verb, runs = "violated" if shrunk.scenario.expect else "raised", len(found.runs)
-    yield f"{found.invariant}: {verb} in {plural(runs, 'run')}, first in run {found.runs[0]}"
+    verb, runs = "raised" if shrunk.failure.is_exception else "violated", len(found.runs)
+    first = f"first in run {found.runs[0]}" if found.runs[0] else "first without random faults"
+    yield f"{found.invariant}: {verb} in {plural(runs, 'run')}, {first}"
     yield f"  {shrunk.failure.text}"
-    yield f"  shrunk to {plural(len(steps), 'step')} in {shrunk.runs} runs, saved as {file}"
+    how = f"shrunk to {plural(len(steps), 'step')} in {plural(shrunk.runs, 'run')}"
+    yield f"  {how if found.is_confirmed else 'not yet replayed or shrunk'}, saved as {file}"
     yield from (f"    - {step_text(step)}" for step in steps)
     yield f"  repeat: {_run_command(file, shrunk)}"
 
 
 @contextmanager
-def _progress(runs: int) -> Iterator[tuple[OnProgress, OnShrink]]:
+def _progress(runs: int, shrink_runs: int) -> Iterator[tuple[OnProgress, OnShrink]]:
     """Yield callbacks that update a progress bar, or do nothing if there is no terminal."""
     if not sys.stderr.isatty():
         yield lambda done: None, lambda invariant, runs: None
@@ -205,10 +235,8 @@ def _progress(runs: int) -> Iterator[tuple[OnProgress, OnShrink]]:
         tasks: dict[str, TaskID] = {}
 
         def on_shrink(invariant: str, done: int) -> None:
-            from swimnomad.tools.explore.shrink import RUNS_MAX as SHRINK_RUNS_MAX
-
             if invariant not in tasks:
-                tasks[invariant] = bar.add_task(f"shrinking {invariant}", total=SHRINK_RUNS_MAX)
+                tasks[invariant] = bar.add_task(f"shrinking {invariant}", total=shrink_runs)
             bar.update(tasks[invariant], completed=done)
 
         yield lambda done: bar.update(task, completed=done), on_shrink

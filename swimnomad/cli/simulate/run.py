@@ -101,6 +101,11 @@ LARGE_JOURNAL_BYTES = 1_000_000
     " Repeatable.",
 )
 @skip_idle_option
+@option(
+    "--check-repeatable",
+    is_flag=True,
+    help="Run twice with the same seed, and fail where the runs first differ (sim only).",
+)
 @engine_options
 @output_option(
     "--json",
@@ -156,6 +161,7 @@ def command(
     seeds: range | None,
     settings: tuple[Setting, ...],
     skip_idle: bool,
+    check_repeatable: bool,
     jobs: int | None,
     cluster: str | None,
     json_path: Path | None,
@@ -201,8 +207,9 @@ def command(
             raise click.UsageError(
                 f"{flag} is not supported by the model backend, which records no events"
             )
-    if skip_idle and backend != "sim":
-        raise click.UsageError("--skip-idle requires the sim backend")
+    for flag, value in (("--skip-idle", skip_idle), ("--check-repeatable", check_repeatable)):
+        if value and backend != "sim":
+            raise click.UsageError(f"{flag} requires the sim backend")
     if journal is not None and no_journal:
         raise click.UsageError("--journal and --no-journal cannot be combined")
     is_many = seeds is not None or len(files) > 1
@@ -240,6 +247,7 @@ def command(
         logs=logs,
         programs=programs,
         skip_idle=skip_idle,
+        checks_repeatable=check_repeatable,
         settings=settings,
         like=read_like(like),
     )
@@ -270,6 +278,7 @@ class Runs:
     logs: Path | None = None
     programs: ProgramChoice = field(default_factory=ProgramChoice)
     skip_idle: bool = False
+    checks_repeatable: bool = False
     settings: Sequence[Setting] = ()
     running: RunningCluster | None = None
     """The running cluster that `--attach` selects."""
@@ -439,7 +448,16 @@ class Runs:
 
         record = None if directory is None else directory / RECORD_NAME
         journal = self._journal_in(directory)
-        return Job(scenario, seed, journal, self._needs_hash, record, Recorder, self.backend)
+        return Job(
+            scenario,
+            seed,
+            journal,
+            self._needs_hash,
+            record,
+            Recorder,
+            self.backend,
+            self.checks_repeatable,
+        )
 
     def _run(
         self,
@@ -484,6 +502,7 @@ class Runs:
                     logs=logs,
                     allow_commands=True,  # Checked when the scenario was loaded.
                     running=self.running,
+                    checks_repeatable=self.checks_repeatable,
                 )
         except AssertionError:
             self._report_bug(file, seed)
@@ -572,6 +591,7 @@ class Runs:
             words += ["--datacenter", self.running.selected]
         words += ["--like", self.like.target] if self.like else []
         words += ["--skip-idle"] if self.skip_idle else []
+        words += ["--check-repeatable"] if self.checks_repeatable else []
         for setting in self.settings:
             words += ["--set", f"{setting.key}={setting.values[0]}"]
         return shlex.join([*words, "--seed", str(seed)])

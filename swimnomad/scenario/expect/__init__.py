@@ -5,9 +5,9 @@ Start with `views.py`. To add a check, add a class to one of these modules.
 
 from __future__ import annotations
 
-from swimnomad.scenario.expect import failures, nodes, servers, views
+from swimnomad.scenario.expect import failures, nodes, programs, servers, views
 from swimnomad.scenario.runtime.kinds import CheckKind, by_word
 
-CHECKS = by_word(CheckKind, views, failures, nodes, servers)
+CHECKS = by_word(CheckKind, views, failures, nodes, servers, programs)
 CONDITIONS = [word for word, kind in CHECKS.items() if kind.KIND in ("state", "news")]
 """Checks that a step can wait for."""

@@ -21,7 +21,7 @@ from swimnomad.sim.app.program.command import parse_command
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 _ONLY_PRODUCTS = ("binary", "args")
-_ONLY_COMMANDS = ("port", "members", "leader", "leave-signal")
+_ONLY_COMMANDS = ("port", "members", "leader", "leave-signal", "test")
 _URL = re.compile(r"http://\{address\}(:\d{1,5})?([/?]\S*)?")
 
 
@@ -115,6 +115,8 @@ def definition_problems(program: Program, key: str, names: Iterable[str] = ()) -
             yield Problem(f"{key}.{name}", f"allowed only with `{other}`")
     if not 1 <= program.port <= PORT_MAX:
         yield Problem(f"{key}.port", f"expected 1 to {PORT_MAX}, got {program.port}")
+    if program.test and (program.members != MemberSource() or program.leader):
+        yield Problem(f"{key}.test", "cannot be combined with `members` or `leader`")
     if program.timeout == 0:
         yield Problem(f"{key}.timeout", "must be greater than 0 s")
     for name in program.env:

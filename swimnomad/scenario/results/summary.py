@@ -13,8 +13,16 @@ from msgspec.structs import replace
 
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.nodes import InvariantsCheck
+from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.expect.servers import LinearizableCheck, NoLostWritesCheck
-from swimnomad.scenario.results import availability, clients_down, costs, membership, traffic
+from swimnomad.scenario.results import (
+    application,
+    availability,
+    clients_down,
+    costs,
+    membership,
+    traffic,
+)
 from swimnomad.scenario.results.executed import ObservedRun, describe_steps
 from swimnomad.scenario.results.topics import LABELS, Clauses, Topic
 from swimnomad.scenario.runtime.kinds import word_of
@@ -25,6 +33,7 @@ HEADLINE_CLAUSES = 2
 SAFETY_CHECKS = (LinearizableCheck, NoLostWritesCheck, InvariantsCheck)
 """Checks whose failure is worse than any outage."""
 WRITERS = (
+    application.tests,
     clients_down.heartbeats,
     availability.writes,
     availability.leaders,
@@ -50,7 +59,7 @@ DRILL_WRITERS = (
 
 def summarize(run: ObservedRun) -> Result:
     """Return the run's result with its summary."""
-    writers = (_errors, *_writers(run))
+    writers = (_errors, *_writers(run), application.logged_errors)
     clauses = [(topic, printable(text)) for write in writers for topic, text in write(run)]
     reading_order = list(LABELS)
     clauses.sort(key=lambda clause: reading_order.index(clause[0]))
@@ -81,7 +90,7 @@ def _writers(run: ObservedRun) -> Sequence[Callable[[ObservedRun], Clauses]]:
     if run.result.app_errors:  # The crash of its node would only distract.
         return ()
     if not run.facts.has_membership:
-        return (traffic.application,)
+        return (application.tests, application.traffic)
     return DRILL_WRITERS if run.result.fault_costs else WRITERS
 
 
@@ -125,7 +134,7 @@ def _errors(run: ObservedRun) -> Clauses:
 def _notes(run: ObservedRun) -> Iterator[str]:
     yield printable(describe_steps(run))
     yield from run.scenario.notes
-    if not (run.facts.has_membership or run.result.app_errors):
+    if not (run.facts.has_membership or run.result.app_errors or run.checks(FinishedCheck)):
         yield (
             "No node called join(). To check the application's own membership, set app-members."
             if run.scenario.cluster.app

@@ -68,7 +68,7 @@ def report_lines(
         # A result that was stored before version 0.4.0 has only `summary`.
         wrap(result.notes or result.summary),
         wrap(_check_list(result, narrated), INDENT),
-        result.app_errors[0].traceback.splitlines() if result.app_errors else [],
+        _traceback(result),
         wrap(_flap_table(result), INDENT),
         wrap(_warning_list(result), INDENT + "  "),
         wrap(_figures(result, verbose), "  "),
@@ -106,6 +106,14 @@ def _check_list(result: Result, narrated: bool) -> Iterator[str]:
             check = replace(check, measured=check.measured.replace(f" after {time}", " in time"))
         if not (check.passed and narrated):
             yield from check_lines(check)
+
+
+def _traceback(result: Result) -> list[str]:
+    if result.app_errors:
+        return result.app_errors[0].traceback.splitlines()
+    if first := result.first_logged_error:
+        return ["The first exception that was logged:", *first.traceback.splitlines()]
+    return []
 
 
 def _flap_table(result: Result) -> Iterator[str]:

@@ -10,6 +10,7 @@ class Topic(IntEnum):
     """What a clause is about, starting with the most important. The first two form the headline."""
 
     ERROR = auto()
+    TESTS = auto()
     NO_LEADER = auto()
     COST = auto()
     CLIENTS_DOWN = auto()
@@ -41,10 +42,12 @@ class Topic(IntEnum):
     REQUESTS = auto()
     FALSE_POSITIVES = auto()
     CAUSE = auto()
+    LOGGED = auto()
 
 
 LABELS: Mapping[Topic, str] = {
     Topic.ERROR: "Errors",
+    Topic.TESTS: "Tests",
     Topic.COST: "Worst cost",
     Topic.CLIENTS_DOWN: "Clients",
     Topic.WRITE_OUTAGE: "Writes",
@@ -76,6 +79,7 @@ LABELS: Mapping[Topic, str] = {
     Topic.REQUESTS: "Client requests",
     Topic.FALSE_POSITIVES: "False positives",
     Topic.WARNINGS: "Logs",
+    Topic.LOGGED: "Exceptions",
 }
 """The topics in reading order, each with its label outside the headline."""
 

@@ -1,4 +1,4 @@
-"""What a summary says about the traffic of a run without faults, or of a plain application."""
+"""What a summary says about the traffic of a run without faults."""
 
 from __future__ import annotations
 
@@ -19,15 +19,6 @@ def rates(run: ObservedRun) -> Clauses:
         if load.messages is not None:
             amount = f"{_rounded(load.messages)} packets and {amount}"
         yield Topic.TRAFFIC, f"each node sent {amount} of gossip per second"
-
-
-def application(run: ObservedRun) -> Clauses:
-    """Describe an application that has no membership to report on."""
-    if run.result.app_bytes is None:
-        yield Topic.TRAFFIC, "no program exited by itself; nothing else was observed"
-        return
-    sent = f"its nodes sent each other {run.result.app_bytes:,} bytes"
-    yield Topic.TRAFFIC, f"the application raised no exception, and {sent}"
 
 
 def notes(run: ObservedRun) -> Iterator[str]:

@@ -7,7 +7,12 @@ from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import AppError, CheckResult
 from swimnomad.scenario.spec.units import show_seconds
 
-APP_PASSED = CheckResult("app", True, "no exception", "the application raised no exception")
+APP_PASSED = CheckResult(
+    "app",
+    True,
+    "no failed assertion or uncaught exception",
+    "the application had no failed assertion or uncaught exception",
+)
 NO_MEMBER_LIST = CheckResult(
     "members",
     False,
@@ -32,6 +37,16 @@ def app_checks(scenario: Scenario, facts: Facts, seed: int) -> list[CheckResult]
     for error in facts.app_errors:
         return [app_check(error, seed)]
     checks = [APP_PASSED] if facts.has_app else []
-    if scenario.expect and lacks_member_lists(scenario, facts):
+    needs_lists = any(check.args.NEEDS_LISTS for check in scenario.expect)
+    if needs_lists and lacks_member_lists(scenario, facts):
         checks.append(NO_MEMBER_LIST)  # A check such as `flaps: 0` would pass without evidence.
     return checks
+
+
+def crashed_task_checks(facts: Facts, seed: int) -> list[CheckResult]:
+    """Return the check that would fail if the run ended while a crashed task is not awaited."""
+    first = next(iter(facts.caught.crashed_tasks.values()), None)
+    if first is None or facts.app_errors:
+        return []
+    measured = f"{app_check(first, seed).measured}; nothing has awaited this task yet"
+    return [CheckResult("tasks", False, "each task that raises is awaited", measured)]

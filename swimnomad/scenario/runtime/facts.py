@@ -42,6 +42,7 @@ from swimnomad.clusters.events import (
 from swimnomad.clusters.views import Seen
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.runtime.agent_warnings import AgentWarnings
+from swimnomad.scenario.runtime.caught import CaughtErrors
 from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
 from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, PAUSE, Fault, FaultKind, FaultLog
 from swimnomad.scenario.runtime.flaps import FlapLog, FlapTracker
@@ -130,7 +131,15 @@ class Facts:
         """The arrival times of the replies to each query, by replying node."""
         self.errors: list[tuple[float, str, str]] = []
         self.error_count = 0
-        self.app_errors: dict[AppError, BaseException] = {}
+        self.app_errors: dict[AppError, BaseException | None] = {}
+        """The exceptions that fail the run, each with the original if that still exists."""
+        self.caught = CaughtErrors()
+        self.on_app_effect: Callable[[float, str, Value], None] | None = None
+        """Called with the time, the node and each effect of the user's code."""
+        self.tests: Container[str] = ()
+        """The nodes that run test programs. Globs and random picks do not stop them."""
+        self.finished: dict[str, float] = {}
+        """When the latest process of each node ended by itself, without an error."""
         self.app_traffic = Traffic()
         """What the application's own sockets have sent to other nodes."""
         self.app_notes: dict[str, None] = {}
@@ -285,6 +294,7 @@ class Facts:
                 self.outages.end(name, "kill", "pause")
             if life == "running" and before != "paused":
                 self.views[name] = {}
+                self.finished.pop(name, None)
             if life == "running" and before == "killed":
                 self.close_calls.restarted(name, now + self._grace)
             if life == "paused" or (life == "running" and before in ("killed", "left")):

@@ -202,6 +202,10 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     NEEDS_MEMBER: ClassVar[bool] = False
     """Whether it has no meaning for an application with its own gossip protocol."""
     NEEDS_SERF: ClassVar[bool] = False
+    NEEDS_LISTS: ClassVar[bool] = True
+    """Whether the check proves nothing unless the nodes have member lists."""
+    FOLLOWS_FAULTS: ClassVar[bool] = False
+    """Whether `within` counts from the end of all steps and faults, or of the step in `of`."""
     HAS_BOUND: ClassVar[bool] = False
     """Whether the check supports `within: bound`."""
     RECOVERS: ClassVar[bool] = False

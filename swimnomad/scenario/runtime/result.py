@@ -138,7 +138,7 @@ class SkippedTime(Value, frozen=True):
 
 
 class AppError(Value, frozen=True):
-    """An exception in the cluster's `app`.
+    """An exception in the user's code.
 
     Attributes:
         error: Its type, and the first line of its message.
@@ -185,7 +185,9 @@ class Result(Value, frozen=True):
         clients_down: Nomad clients that were marked down at least once; null without clients.
         running_clients_down: Those among them that were running or paused at that time.
         client_down_periods: Every such period, in order of its start.
-        app_errors: The exceptions in the cluster's `app`, in order.
+        app_errors: The exceptions in the user's code that fail the run, in order.
+        logged_errors: The number of other exceptions that it logged; null unless it was simulated.
+        first_logged_error: The first of those, if any.
         app_messages: UDP packets and TCP connections from the sockets of the `app` to other nodes,
             which `messages` does not include; null without an `app`, as is `app_bytes`.
         headline: One sentence with the worst thing that happened.
@@ -236,6 +238,8 @@ class Result(Value, frozen=True):
     fault_costs: tuple[FaultCost, ...] = ()
     app_messages: int | None = None
     app_bytes: int | None = None
+    logged_errors: int | None = None
+    first_logged_error: AppError | None = None
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

@@ -80,6 +80,8 @@ class StepContext:
         facts, lives = self.facts, lives or ANY_LIFE
         known = facts.processes if has_clients else facts.lives
         eligible = [one for one in known if one not in facts.successors and known[one] in lives]
+        if facts.tests:
+            eligible = [name for name in eligible if name not in facts.tests]
         if among is not None:
             eligible = [name for name in eligible if name in among]
         names = resolve(targets, list(known), eligible, self.rng, facts.places)

@@ -294,7 +294,14 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         """Whether the scenario says how to read the member lists of the user's code."""
         if not self.runs_commands:
             return bool(self.app_members)
-        return all(one.members != MemberSource() for one in self.node_programs.values())
+        services = [one for one in self.node_programs.values() if not one.test]
+        return bool(services) and all(one.members != MemberSource() for one in services)
+
+    @property
+    def test_nodes(self) -> tuple[str, ...]:
+        """The initial nodes that run test programs."""
+        programs = self.node_programs if self.runs_commands else {}
+        return tuple(name for name, program in programs.items() if program.test)
 
     @property
     def node_programs(self) -> dict[str, Program]:

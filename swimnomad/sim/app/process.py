@@ -12,10 +12,13 @@ from random import Random
 from typing import ClassVar, NoReturn
 from weakref import WeakKeyDictionary
 
+from msgspec.structs import replace
+
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.sim.app import scheduler as scheduling
 from swimnomad.sim.app.clock import Clocks
+from swimnomad.sim.app.exceptions import CaughtExceptions
 from swimnomad.sim.app.net.table import SocketTable
 from swimnomad.sim.app.scheduler import Scheduler
 from swimnomad.sim.app.signals import Signals
@@ -71,6 +74,7 @@ class Process(ABC):
         self.clocks = Clocks(scheduler, clock_origin)
         self.sockets = SocketTable(name, self.emit, lambda: scheduler.now)
         self.signals = Signals(scheduler, self.sockets, self.terminate)
+        self.exceptions = CaughtExceptions(scheduler, self.fail)
         self.numbers = count(1)
         self.observations = 0
         self.pools = WeakKeyDictionary[ThreadPoolExecutor, ThreadPoolExecutor]()
@@ -99,7 +103,8 @@ class Process(ABC):
         self._inside(self._advance, wakeup)
         turn.end, turn.resets = self.scheduler.now, tuple(self.sockets.resets)
         if self._failure is not None:
-            turn.effects.append(self._failure)
+            is_new = not self.exceptions.has_reported(self._failure.error)
+            turn.effects.append(replace(self._failure, is_new=is_new))
             if self._has_hung:  # How far its clock got depends on the speed of this machine.
                 turn.has_hung, turn.end = True, turn.time
         return turn
@@ -117,6 +122,11 @@ class Process(ABC):
         self._turn.deadline = self._run_threads(wakeup)
         if self._abandoned_descriptors:
             self._close_abandoned()
+        if self.exceptions.has_work:
+            fatal = self._failure.error if self._failure else None
+            effects, deadline = self.exceptions.end_turn(fatal)
+            self._turn.effects[:0] = effects  # An exit must be the last effect.
+            self._turn.deadline = min(self._turn.deadline, deadline)
 
     def _inside(self, function: Callable[[Wakeup], None], wakeup: Wakeup) -> None:
         """Call a function as the process that the hooks find."""

@@ -10,6 +10,10 @@ from typing import Protocol
 from swimnomad.base.names import Stream, Value
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.sim.app.net.messages import SocketInput
+from swimnomad.sim.app.tracebacks import ErrorText
+
+AWAIT_SECONDS = 30.0
+"""Time within which a task that has raised an exception must be awaited."""
 
 
 class Wakeup(Value, frozen=True):
@@ -45,6 +49,27 @@ class Fail(Value, frozen=True):
     error: BaseException
     ago: float = 0.0
     is_fatal: bool = True
+    is_new: bool = True
+    """False if the exception has already failed the run, before it ended the process."""
+
+
+class ExceptionLogged(Value, frozen=True):
+    """The effect of logging an exception. Only the first one of a process is described."""
+
+    text: ErrorText | None
+
+
+class TaskCrashed(Value, frozen=True):
+    """The effect of an exception that has ended a task, which nothing has awaited yet."""
+
+    number: int
+    text: ErrorText
+
+
+class TaskAwaited(Value, frozen=True):
+    """The effect that undoes `TaskCrashed`."""
+
+    number: int
 
 
 class Exit(Value, frozen=True):

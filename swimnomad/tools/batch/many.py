@@ -39,6 +39,7 @@ class Job(Value, frozen=True):
     record_path: Path | None = None
     recorder: Callable[[Path], RunObserver] | None = None
     on: str = "sim"
+    checks_repeatable: bool = False
 
 
 def run_jobs(
@@ -102,6 +103,7 @@ def run_job(job: Job) -> Answer:
         watched_by=watched_by,
         on_unwritten=unwritten.append,
         allow_commands=True,
+        checks_repeatable=job.checks_repeatable,
     )
     return Answer(result, tuple(unwritten))
 

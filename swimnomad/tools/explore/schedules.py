@@ -1,4 +1,4 @@
-"""Generate random fault schedules on top of a base scenario.
+"""Generate random fault schedules for a membership protocol, on top of a base scenario.
 
 Each run first samples a *subset* of the fault types and a severity, and then its steps (swarm
 testing: Groce et al., ISSTA 2012). Sampling every step from all types would make the runs alike,
@@ -23,9 +23,8 @@ from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.runtime.kinds import Expectation, NodeStep, Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster, Targets
-from swimnomad.scenario.steps import STEPS, boots, links, machines, nodes, requests
-from swimnomad.scenario.steps.links import CorruptStep
-from swimnomad.scenario.steps.requests import FloodStep
+from swimnomad.scenario.steps import boots, links, machines, nodes, requests
+from swimnomad.tools.explore.repertoire import EMPTY_DATA, NEW_ADDRESS, Repertoire, repertoire_of
 
 STEPS_MAX = 10
 """Maximum number of faults per schedule; more would mask each other and slow down shrinking."""
@@ -52,9 +51,10 @@ Lives = dict[str, Life]
 class ScheduleDraft:
     """The state of a schedule being generated: each node's status and the fault severity."""
 
-    def __init__(self, rng: random.Random, lives: Lives, cluster: ScenarioCluster) -> None:
-        self.rng = rng
-        self.lives = lives
+    def __init__(self, rng: random.Random, base: Scenario, repertoire: Repertoire) -> None:
+        self.rng, self.faults, cluster = rng, repertoire.faults, base.cluster
+        self.lives: Lives = dict.fromkeys(cluster.node_regions, "running")
+        _live_through(self.lives, base.steps)
         self.scale = cluster.scale
         self.packets = cluster.definition.packets
         self.region = next(iter(cluster.groups))
@@ -104,6 +104,15 @@ class ScheduleDraft:
         """Pick the transport that a fault affects."""
         return self.rng.choice(("both", "udp", "tcp"))
 
+    def restart_of(self, target: Targets) -> StepKind:
+        """Return a restart that may lose the data or the address, if those are faults to inject."""
+        is_empty, has_moved = self.rng.random() >= 0.5, self.rng.random() < 0.5
+        return boots.RestartStep(
+            target,
+            data="empty" if is_empty and EMPTY_DATA in self.faults else "same",
+            address="new" if has_moved and NEW_ADDRESS in self.faults else "same",
+        )
+
 
 Draw = Callable[[ScheduleDraft], StepKind | None]
 """A generator of random step arguments; it returns None if the step is currently impossible."""
@@ -145,12 +154,8 @@ def _loss(draft: ScheduleDraft) -> StepKind:
 def _restart(draft: ScheduleDraft) -> StepKind | None:
     target = draft.pick(draft.names("dead"))
     draft.lives.update(dict.fromkeys(target, "running"))
-    has_data, has_moved = draft.rng.random() < 0.5, draft.rng.random() < 0.5
-    if not target:
-        return None
-    return boots.RestartStep(
-        target, data="same" if has_data else "empty", address="new" if has_moved else "same"
-    )
+    step = draft.restart_of(target)
+    return step if target else None
 
 
 def _start(draft: ScheduleDraft) -> boots.StartStep | None:
@@ -291,7 +296,9 @@ NEEDS: Mapping[str, str] = MappingProxyType({"restart": "kill", "resume": "pause
 """Dependencies between step types: enabling one also enables its counterpart."""
 
 
-def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenario:
+def random_scenario(
+    base: Scenario, rng: random.Random, settle: float, repertoire: Repertoire | None = None
+) -> Scenario:
     """Return the base scenario with random faults appended to its steps.
 
     The base's expectations are replaced, because they only apply to its own steps.
@@ -300,36 +307,21 @@ def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenar
         base: The cluster, network and initial steps.
         rng: The source of all randomness.
         settle: Minimum number of seconds to keep running after the last step.
+        repertoire: The faults to pick from; the default is all that the cluster can take.
     """
-    cluster = base.cluster
+    cluster, repertoire = base.cluster, repertoire or repertoire_of(base)
     if cluster.raft:
         protocol: Literal["2", "3"] = rng.choice(("2", "3"))
         cluster = msgspec.structs.replace(cluster, raft_protocol=protocol)
-    lives: Lives = dict.fromkeys(cluster.node_regions, "running")
-    _live_through(lives, base.steps)
-    draft = ScheduleDraft(rng, lives, cluster)
-    trouble = RAFT_TROUBLE if cluster.raft else TROUBLE
-    if not cluster.definition.serf:
-        serf_only = {word for word, kind in STEPS.items() if kind.NEEDS_SERF}
-        trouble = {word: draw for word, draw in trouble.items() if word not in serf_only}
-    if cluster.runs_own_code:
-        # These test the decoder. A real kernel drops a corrupt packet by its checksum.
-        junk = {word for word, kind in STEPS.items() if kind in (CorruptStep, FloodStep)}
-        trouble = {word: draw for word, draw in trouble.items() if word not in junk}
-    if cluster.has_own_protocol:
-        ours = {word for word, kind in STEPS.items() if kind.NEEDS_MEMBER}
-        trouble = {word: draw for word, draw in trouble.items() if word not in ours}
-    if cluster.kind:  # A new node would have no role.
-        trouble = {
-            word: draw for word, draw in trouble.items() if STEPS[word] is not boots.StartStep
-        }
-    words, weights = _vocabulary(rng, trouble)
+    draft = ScheduleDraft(rng, base, repertoire)
+    usable = [word for word in RAFT_TROUBLE if word in (*repertoire.faults, "resume", "heal")]
+    words, weights = sample_vocabulary(rng, usable)
     count = rng.randint(1, STEPS_MAX)
     pause_mean = rng.uniform(*WINDOW) * cluster.scale / count
     steps = list(base.steps)
     for _ in range(count):
         for word in rng.choices(words, weights, k=DRAWS_MAX):
-            if (args := trouble[word](draft)) is not None:
+            if (args := RAFT_TROUBLE[word](draft)) is not None:
                 break
         if args is not None:
             after = round(min(rng.expovariate(1.0 / pause_mean), 3 * pause_mean), 1)
@@ -356,14 +348,16 @@ def _expected(cluster: ScenarioCluster) -> tuple[Expectation, ...]:
     return () if cluster.runs_commands else EXPECTED
 
 
-def _vocabulary(rng: random.Random, trouble: Mapping[str, Draw]) -> tuple[list[str], list[float]]:
+def sample_vocabulary(rng: random.Random, usable: list[str]) -> tuple[list[str], list[float]]:
     """Sample the step types for one run, and their weights."""
     share = rng.uniform(0.1, 0.6)
-    words = [word for word in trouble if rng.random() < share] or [rng.choice(("kill", "leave"))]
+    fallback = [word for word in ("kill", "leave") if word in usable] or usable
+    words = [word for word in usable if rng.random() < share] or [rng.choice(fallback)]
     words += [need for word, need in NEEDS.items() if word in words and need not in words]
     # Let stopped nodes return: half of all membership bugs occur when they do.
     if ("kill" in words or "leave" in words) and "restart" not in words and rng.random() < 0.5:
         words.append("restart")
+    words = [word for word in words if word in usable]
     return words, [rng.uniform(0.1, 1.0) for _ in words]
 
 
@@ -389,7 +383,7 @@ def _live_through(lives: Lives, steps: tuple[TimedStep, ...]) -> None:
     """Update the states of the nodes named in the base scenario's steps.
 
     Globs and random targets are ignored. If a generated step turns out to be impossible as a
-    result, its run ends early and is counted as cut short.
+    result, the search runs its schedule again without it.
     """
     becomes: Mapping[type[StepKind], Life] = {
         nodes.KillStep: "dead",

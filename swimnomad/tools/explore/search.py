@@ -1,7 +1,9 @@
-"""Run random fault schedules in parallel and shrink the ones that fail.
+"""Run random fault schedules in parallel, and confirm and shrink the ones that fail.
 
-Run n of a search with seed S generates its schedule from `S/n` and is simulated with seed n.
-Results are processed in run order, so the outcome does not depend on the number of workers.
+Run n of a search with seed S generates its schedule from `S/n` and is simulated with seed n,
+unless it is aimed (`service_schedules.py`). Results are processed in run order, so the outcome does
+not depend on the number of workers. The user's code first gets run 0, without random faults, which
+shows what faults apply to it.
 
 One bug usually violates the same invariant in many runs, so only the first of them is shrunk and
 the rest are counted. Safety violations are listed before failures to converge.
@@ -10,23 +12,44 @@ the rest are counted. Safety violations are listed before failures to converge.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Collection
 from contextlib import closing
+from dataclasses import dataclass, field
 from functools import partial
 
+from msgspec.structs import replace
+
 from swimnomad.base.names import Value
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.repeatability import SENT_TCP, SENT_UDP
+from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.sim.invariants import INVARIANTS
 from swimnomad.tools.engines import Engine, in_order
-from swimnomad.tools.explore.schedules import random_scenario
-from swimnomad.tools.explore.shrink import Shrinker, Shrunk
-from swimnomad.tools.explore.trial import TrialOutcome, run_trial
+from swimnomad.tools.explore.repertoire import (
+    EMPTY_DATA,
+    NEW_ADDRESS,
+    Baseline,
+    Repertoire,
+    finished_checks,
+    repertoire_of,
+)
+from swimnomad.tools.explore.schedules import length_of, random_scenario
+from swimnomad.tools.explore.service_schedules import random_service_scenario
+from swimnomad.tools.explore.shrink import PLAIN_SEED, Shrinker, Shrunk, without_step
+from swimnomad.tools.explore.trial import BrokenInvariant, TrialOutcome, run_traced, run_trial
 
 OnProgress = Callable[[int], None]
 """A callback that receives the number of completed runs."""
 OnShrink = Callable[[str, int], None]
 """A callback that receives the failure being shrunk and the number of runs spent on it."""
+REPLAYS_MAX = 3
+"""Number of failing runs that are replayed before a violation counts as unconfirmed."""
+AIMED_EVERY = 2
+"""Every run of a service whose number is a multiple of this one is aimed at a message."""
+SENDS_MAX = 1000
+"""Number of messages of the baseline run at which faults can be aimed."""
 
 
 class Found(Value, frozen=True):
@@ -35,29 +58,66 @@ class Found(Value, frozen=True):
     invariant: str
     runs: tuple[int, ...]
     shrunk: Shrunk
+    is_confirmed: bool = True
+    """False if the search was interrupted before it could replay the violation."""
 
 
-class SearchReport(Value, frozen=True):
+class Trial(Value, frozen=True):
+    """One run of a search. Its scenario lacks the `dropped` steps, which could not be applied."""
+
+    number: int
+    scenario: Scenario
+    seed: int
+    outcome: TrialOutcome
+    dropped: int = 0
+
+
+@dataclass
+class SearchReport:
     """The findings of a search.
 
     Attributes:
-        runs: Number of completed runs; fewer than requested only if `was_interrupted`.
-        cut_short: The runs that ended early because a step failed.
+        runs: Number of completed runs with random faults.
+        cut_short: The runs that ended early because one of the scenario's own steps failed.
+        first_cut_short: That step in the first of them, with the reason.
+        unconfirmed: The violations that did not happen again in a replay.
+        injected: How often each fault was injected; with tests, only before they had finished.
+        dropped_steps: The generated steps that were left out because they could not be applied.
+        difference: Where two runs with one seed first differed; empty if they did not.
     """
 
-    runs: int
-    cut_short: int
-    cluster_seconds: float
-    found: tuple[Found, ...]
+    runs: int = 0
+    cut_short: int = 0
+    cluster_seconds: float = 0.0
+    found: tuple[Found, ...] = ()
     was_interrupted: bool = False
+    first_cut_short: str = ""
+    unconfirmed: tuple[BrokenInvariant, ...] = ()
+    repertoire: Repertoire | None = None
+    injected: Counter[str] = field(default_factory=Counter)
+    dropped_steps: int = 0
+    logged_errors: int = 0
+    difference: str = ""
 
 
-def schedule_of(base: Scenario, seed: int, number: int) -> Scenario:
+def schedule_of(
+    base: Scenario, seed: int, number: int, repertoire: Repertoire | None = None
+) -> Scenario:
     """Return the scenario for run `number` of the search with this seed."""
-    rng = random.Random(f"{seed}/{number}")
+    rng, repertoire = random.Random(f"{seed}/{number}"), repertoire or repertoire_of(base)
+    if repertoire.is_service:
+        is_aimed = _is_aimed(number, repertoire)
+        return random_service_scenario(base, rng, repertoire, _watch_time(base), is_aimed=is_aimed)
+    return random_scenario(base, rng, _watch_time(base), repertoire)
+
+
+def _is_aimed(number: int, repertoire: Repertoire) -> bool:
+    return repertoire.is_service and bool(repertoire.baseline.sends) and number % AIMED_EVERY == 0
+
+
+def _watch_time(base: Scenario) -> float:
     # An application may take much longer than gossip to notice that something is wrong.
-    watched = base.duration if base.cluster.runs_own_code else 0.0
-    return random_scenario(base, rng, max(settle_time(base.cluster), watched))
+    return max(settle_time(base.cluster), base.duration if base.cluster.runs_own_code else 0.0)
 
 
 def settle_time(cluster: ScenarioCluster) -> float:
@@ -75,6 +135,10 @@ def search(
     engine: Engine,
     on_progress: OnProgress = lambda done: None,
     on_shrink: OnShrink = lambda invariant, runs: None,
+    *,
+    include: Collection[str] = (),
+    exclude: Collection[str] = (),
+    stops_at_first: bool = False,
 ) -> SearchReport:
     """Run random fault schedules on the base scenario's cluster.
 
@@ -84,55 +148,147 @@ def search(
         base: The cluster, network and initial steps.
         runs: Number of runs, which are numbered from 1.
         seed: Random seed.
-        engine: Executes the runs. Shrinking always happens in the current process.
+        engine: Executes the runs. Replays and shrinking always happen in the current process.
         on_progress: Called after each search run.
         on_shrink: Called after each shrinking run.
+        include: Faults to inject besides the usual ones.
+        exclude: Faults not to inject.
+        stops_at_first: Whether the first violation ends the search.
 
     Raises:
+        UsageError: If `include` or `exclude` is invalid.
         OperationError: If a cluster could not be started.
     """
-    failing: dict[str, list[int]] = {}
-    firsts: dict[str, TrialOutcome] = {}
-    done = cut_short = 0
-    seconds = 0.0
-    was_interrupted = False
+    report = SearchReport()
+    failing: dict[str, _Failing] = {}
     try:
-        answers = engine.run(partial(_outcome, base, seed), range(1, runs + 1))
-        with closing(in_order(answers)) as outcomes:
-            for outcome in outcomes:
-                done += 1
-                seconds += outcome.cluster_seconds
-                cut_short += bool(outcome.cut_short)
-                if outcome.failure is not None:
-                    failing.setdefault(outcome.failure.invariant, []).append(done)
-                    firsts.setdefault(outcome.failure.invariant, outcome)
-                on_progress(done)
+        baseline = _run_baseline(base, failing) if base.cluster.runs_own_code else None
+        report.repertoire = repertoire = repertoire_of(base, baseline, include, exclude)
+        report.difference = _repeat(schedule_of(base, seed, 1, repertoire), 1)
+        numbers = range(1, 1 if failing and stops_at_first else runs + 1)
+        answers = engine.run(partial(_run_schedule, base, seed, repertoire), numbers)
+        with closing(in_order(answers)) as trials:
+            for trial in trials:
+                _count(report, trial, len(base.steps))
+                _note_failure(failing, trial)
+                on_progress(report.runs)
+                if failing and stops_at_first:
+                    break
     except KeyboardInterrupt:
-        was_interrupted = True
-    found: list[Found] = []
+        report.was_interrupted = True
     for invariant in sorted(failing, key=_weight):
-        numbers, first = failing[invariant], firsts[invariant]
-        assert first.failure is not None
-        shrinker = Shrinker(
-            schedule_of(base, seed, numbers[0]),
-            numbers[0],
-            first.failure,
-            first.cluster_seconds,
-            partial(on_shrink, invariant),
-        )
-        try:
-            if not was_interrupted:
-                shrinker.shrink()
-        except KeyboardInterrupt:
-            was_interrupted = True
-        found.append(Found(invariant, tuple(numbers), shrinker.shrunk))
-    return SearchReport(done, cut_short, seconds, tuple(found), was_interrupted)
+        _examine(report, failing[invariant], partial(on_shrink, invariant))
+    return report
+
+
+@dataclass
+class _Failing:
+    """The runs that violated one invariant. Only the first few are kept whole."""
+
+    numbers: list[int] = field(default_factory=list)
+    trials: list[Trial] = field(default_factory=list)
+
+
+def _note_failure(failing: dict[str, _Failing], trial: Trial) -> None:
+    if trial.outcome.failure is not None:
+        its = failing.setdefault(trial.outcome.failure.invariant, _Failing())
+        its.numbers.append(trial.number)
+        if len(its.trials) < REPLAYS_MAX:
+            its.trials.append(trial)
+
+
+def _run_baseline(base: Scenario, failing: dict[str, _Failing]) -> Baseline:
+    """Run the user's code without random faults, and return what it did."""
+    tests = finished_checks(base)
+    duration = base.duration if tests else round(length_of(base.steps) + _watch_time(base), 1)
+    scenario = Scenario(base.name, "", base.cluster, base.network, base.steps, tests, duration)
+    outcome, trace = run_traced(scenario, PLAIN_SEED)
+    _note_failure(failing, Trial(0, scenario, PLAIN_SEED, outcome))
+    sent = [action for action in trace.actions if action.verb in (SENT_TCP, SENT_UDP)]
+    start, end = max(outcome.step_ends, default=0.0), outcome.tests_end or outcome.cluster_seconds
+    sends = [(one.time, one.node) for one in sent if start < one.time <= end]
+    return Baseline(
+        has_membership=outcome.has_membership,
+        sends_udp=any(action.verb == SENT_UDP for action in sent),
+        start=start,
+        tests_end=outcome.tests_end,
+        sends=tuple(random.Random(0).sample(sends, min(len(sends), SENDS_MAX))),
+    )
+
+
+def _repeat(scenario: Scenario, seed: int) -> str:
+    """Run a schedule twice, and describe the first difference, if there is one."""
+    (outcome, trace), (again, other_trace) = (run_traced(scenario, seed) for _ in range(2))
+    has_same_end = replace(outcome, failure=None) == replace(again, failure=None)
+    return trace.first_difference(other_trace) or ("" if has_same_end else "they ended differently")
+
+
+def _run_schedule(base: Scenario, seed: int, repertoire: Repertoire, number: int) -> Trial:
+    """Run a schedule. If a generated step cannot be applied, run it again without that step."""
+    scenario, dropped = schedule_of(base, seed, number, repertoire), 0
+    run_seed = PLAIN_SEED if _is_aimed(number, repertoire) else number
+    while True:
+        outcome = run_trial(scenario, run_seed)
+        steps_done = len(outcome.step_ends)
+        is_generated = len(base.steps) <= steps_done < len(scenario.steps)
+        if outcome.failure or not (outcome.cut_short and is_generated):
+            return Trial(number, scenario, run_seed, outcome, dropped)
+        scenario, dropped = without_step(scenario, steps_done), dropped + 1
+
+
+def _count(report: SearchReport, trial: Trial, own_steps: int) -> None:
+    outcome = trial.outcome
+    report.runs += 1
+    report.cluster_seconds += outcome.cluster_seconds
+    report.cut_short += bool(outcome.cut_short)
+    report.first_cut_short = report.first_cut_short or outcome.cut_short
+    report.dropped_steps += trial.dropped
+    report.logged_errors += outcome.logged_errors
+    done = zip(trial.scenario.steps[own_steps:], outcome.step_ends[own_steps:], strict=False)
+    for step, time in done:
+        if outcome.tests_end is None or time <= outcome.tests_end:
+            report.injected.update(_faults_in(step))
+
+
+def _faults_in(step: TimedStep) -> list[str]:
+    """Return the names under which a step is counted. Some, such as `heal`, are no faults."""
+    args, names = step.args, [step.word]
+    if isinstance(args, RestartStep):
+        names += [EMPTY_DATA] if args.data == "empty" else []
+        names += [NEW_ADDRESS] if args.address == "new" else []
+    return ["copy"] if isinstance(args, StartStep) and args.copy_of else names
+
+
+def _examine(report: SearchReport, failing: _Failing, on_run: Callable[[int], None]) -> None:
+    """Replay a violation and shrink it, and add it to the report unless it does not repeat."""
+    trial, is_confirmed = failing.trials[0], False
+    assert trial.outcome.failure is not None
+    shrinker = _shrinker(trial, on_run)
+    try:
+        if not report.was_interrupted:
+            repeated = next(filter(_repeats, failing.trials), None)
+            if repeated is None:
+                report.unconfirmed += (trial.outcome.failure,)
+                return
+            shrinker, is_confirmed = _shrinker(repeated, on_run), True
+            shrinker.shrink()
+    except KeyboardInterrupt:
+        report.was_interrupted = True
+    invariant = trial.outcome.failure.invariant
+    report.found += (Found(invariant, tuple(failing.numbers), shrinker.shrunk, is_confirmed),)
+
+
+def _shrinker(trial: Trial, on_run: Callable[[int], None]) -> Shrinker:
+    failure, seconds = trial.outcome.failure, trial.outcome.cluster_seconds
+    assert failure is not None
+    return Shrinker(trial.scenario, trial.seed, failure, seconds, on_run)
+
+
+def _repeats(trial: Trial) -> bool:
+    first, again = trial.outcome.failure, run_trial(trial.scenario, trial.seed).failure
+    return first is not None and again is not None and again.invariant == first.invariant
 
 
 def _weight(invariant: str) -> int:
     """Return a sort key: internal errors first, then safety violations, then liveness."""
     return INVARIANTS.index(invariant) if invariant in INVARIANTS else -1
-
-
-def _outcome(base: Scenario, seed: int, number: int) -> TrialOutcome:
-    return run_trial(schedule_of(base, seed, number), number)

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator
+from itertools import pairwise
 from typing import Any
 
 import msgspec
@@ -20,14 +21,17 @@ from swimnomad.base.faults import Latency
 from swimnomad.base.names import Value
 from swimnomad.errors import SwimnomadError
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
+from swimnomad.scenario.runtime.kinds import Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.requests import EventStep
+from swimnomad.tools.explore.repertoire import finished_checks
 from swimnomad.tools.explore.schedules import CONVERGES, INVARIANTS_HOLD
 from swimnomad.tools.explore.trial import DIVERGED, BrokenInvariant, run_trial
 
 RUNS_MAX = 400
 """Maximum number of runs spent on shrinking one failure."""
+PROGRAM_RUNS_MAX = 40
+"""The same with programs, whose runs take many times longer."""
 SHARES = (1.0, 0.5, 0.1)
 _FIXED_FIELDS = (
     *("nodes", "regions", "app_dir", "app_loop", "app_members"),
@@ -36,6 +40,8 @@ _FIXED_FIELDS = (
 """The fields of a cluster that say what is being tested."""
 TIMES = (1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 90.0, 120.0, 180.0, 300.0)
 """Round durations in seconds, which the shrinker prefers."""
+AT_DIGITS = 2
+"""Number of ways to round the time of a step: to seconds, and to tenths."""
 PLAIN_SEED = 1
 """The default seed of `run`."""
 
@@ -70,11 +76,15 @@ class Shrinker:
         seconds: float,
         on_run: Callable[[int], None] | None = None,
     ) -> None:
-        # Fix the duration: nothing else ends a run that only checks invariants.
-        expect: tuple[Expectation, ...] = () if scenario.cluster.runs_own_code else INVARIANTS_HOLD
-        if failure.invariant == DIVERGED:
-            expect = (replace(CONVERGES, within=None),)
-        self._best = replace(scenario, expect=expect, duration=float(math.ceil(seconds)))
+        self._tests = expect = finished_checks(scenario)
+        if not scenario.cluster.runs_own_code:
+            expect = INVARIANTS_HOLD
+        elif failure.invariant == DIVERGED:
+            expect = (*expect, replace(CONVERGES, within=None))
+        self._best = replace(scenario, expect=expect)
+        if not self._tests or failure.invariant == DIVERGED:  # Nothing else would end the run.
+            self._best = replace(self._best, duration=float(math.ceil(seconds)))
+        self._runs_max = runs_max(scenario.cluster)
         self._seed = seed
         self._failure = failure
         self._on_run = on_run
@@ -83,9 +93,10 @@ class Shrinker:
 
     def shrink(self) -> Shrunk:
         """Run all passes and return the smallest failing scenario found."""
-        while self._runs < RUNS_MAX:
+        while self._runs < self._runs_max:
             before = self._best
             self._drop_steps()
+            self._descend(_closed_gaps)
             for candidates in (_fewer_nodes, _plainer_steps, _rounder_times, _plainer_cluster):
                 self._descend(candidates)
             if self._best == before:
@@ -102,11 +113,14 @@ class Shrinker:
     def _attempt(self, candidate: Scenario, seed: int | None = None) -> bool:
         """Run a candidate unless it was already tried, and keep it if it fails in the same way."""
         key = msgspec.json.encode((candidate, seed or self._seed))
-        if key in self._tried or self._runs >= RUNS_MAX:
+        if key in self._tried or self._runs >= self._runs_max:
             return False
         # Skip candidates that the loader would reject, such as healing a removed step. They might
         # fail in the same way here, but the saved file could not reproduce the failure.
         if any(problems(candidate, "sim")):
+            return False
+        # A test may rightly fail under a fault that never ends.
+        if self._tests and _endless_faults(candidate) > _endless_faults(self._best):
             return False
         self._tried[key] = None
         self._runs += 1
@@ -139,6 +153,32 @@ class Shrinker:
             pass
 
 
+def runs_max(cluster: ScenarioCluster) -> int:
+    """Return the number of runs that shrinking one failure may take."""
+    return PROGRAM_RUNS_MAX if cluster.runs_commands else RUNS_MAX
+
+
+def _endless_faults(scenario: Scenario) -> int:
+    """Return the number of faults that neither expire nor have a later step that ends them."""
+
+    def ends(later: StepKind, fault: StepKind) -> bool:
+        has_same_nodes = getattr(later, "target", None) in (None, getattr(fault, "target", None))
+        return fault.is_ended_by(type(later)) and has_same_nodes
+
+    steps = [step.args for step in scenario.steps]
+    return sum(
+        bool(step.ENDED_BY)
+        and not step.length
+        and not any(ends(later, step) for later in steps[place + 1 :])
+        for place, step in enumerate(steps)
+    )
+
+
+def without_step(scenario: Scenario, place: int) -> Scenario:
+    """Remove one step while preserving the times of the others."""
+    return _without_steps(scenario, place, place + 1)
+
+
 def _without_steps(scenario: Scenario, start: int, end: int) -> Scenario:
     """Remove a range of steps while preserving the times of the others."""
     steps = list(scenario.steps)
@@ -148,6 +188,22 @@ def _without_steps(scenario: Scenario, start: int, end: int) -> Scenario:
         if following.at is None and (following.after is None or isinstance(following.after, float)):
             steps[end] = replace(following, after=round((following.after or 0.0) + gone, 3))
     return replace(scenario, steps=(*steps[:start], *steps[end:]))
+
+
+def _closed_gaps(scenario: Scenario) -> Iterator[Scenario]:
+    """Yield the scenario without each timed step in turn, with the later steps in its place.
+
+    This removes a step that only delays the application until the next fault strikes.
+    """
+    steps = scenario.steps
+    for place, (step, following) in enumerate(pairwise(steps)):
+        if step.at is not None and following.at is not None:
+            gap = following.at - step.at
+            later = [
+                one if one.at is None else replace(one, at=round(one.at - gap, 6))
+                for one in steps[place + 1 :]
+            ]
+            yield replace(scenario, steps=(*steps[:place], *later))
 
 
 # --- nodes ----------------------------------------------------------------------------------------
@@ -222,6 +278,8 @@ def _plainer_args(args: Value) -> Iterator[Value]:
             for share in SHARES:
                 if value not in SHARES[: SHARES.index(share) + 1]:
                     yield replace(args, share=share)
+        elif field.name == "lasting" and value and value != math.ceil(value):
+            yield replace(args, lasting=float(math.ceil(value)))
         elif field.name == "delay":
             for delay in _plainer_delays(value):
                 yield replace(args, delay=delay)
@@ -254,7 +312,11 @@ def _rounder_times(scenario: Scenario) -> Iterator[Scenario]:
             yield _with_step(scenario, place, replace(step, after=None))
             for seconds in _rounder(step.after):
                 yield _with_step(scenario, place, replace(step, after=seconds))
-    for seconds in _rounder(scenario.duration):
+        elif step.at is not None:
+            for digits in range(AT_DIGITS):
+                if round(step.at, digits) != step.at:
+                    yield _with_step(scenario, place, replace(step, at=round(step.at, digits)))
+    for seconds in _rounder(scenario.duration) if scenario.duration else ():
         yield replace(scenario, duration=seconds)
 
 

@@ -3,26 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 
 import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.errors import ConfigError, OperationError
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.files.validate import minimum_length
+from swimnomad.scenario.isolation import isolated
+from swimnomad.scenario.repeatability import Trace
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.check_context import wrong_views
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario, word_of
 from swimnomad.scenario.runtime.linearizability import KeyAccess, judge_registers
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.sim.collector import collected_rarely
 
 LINEARIZABLE = "linearizable"
 """Failure name for a non-linearizable history of client operations."""
 DIVERGED = "convergence"
 """The invariant that an application's own protocol converges once the faults have ended."""
+UNFINISHED = word_of(FinishedCheck)
+"""The invariant that the tests finish once the faults have ended."""
 BUG = "stopped by a bug"
 """Failure name for an unhandled exception outside the protocol cores."""
 
@@ -32,6 +40,8 @@ class BrokenInvariant(Value, frozen=True):
 
     invariant: str
     text: str
+    is_exception: bool = False
+    """Whether the name is the origin of an exception in the user's code."""
 
 
 class TrialOutcome(Value, frozen=True):
@@ -41,6 +51,22 @@ class TrialOutcome(Value, frozen=True):
     cut_short: str
     """The step that failed and ended the run, with the reason; empty if none did."""
     cluster_seconds: float
+    step_ends: tuple[float, ...] = ()
+    """The time at which each step returned that ran before the run ended, in seconds."""
+    has_membership: bool = True
+    tests_end: float | None = None
+    """When the last test finished, in seconds; None without tests, or if one did not."""
+    logged_errors: int = 0
+
+
+def run_traced(scenario: Scenario, seed: int) -> tuple[TrialOutcome, Trace]:
+    """Run a schedule once, as `run` would in a new interpreter, and return what its code did."""
+
+    def run() -> tuple[TrialOutcome, Trace]:
+        trace = Trace()
+        return _run(scenario, seed, trace)[0], trace
+
+    return isolated(scenario.cluster, run)
 
 
 def run_trial(scenario: Scenario, seed: int) -> TrialOutcome:
@@ -50,44 +76,78 @@ def run_trial(scenario: Scenario, seed: int) -> TrialOutcome:
     until the `agreement` invariant can be evaluated, because it accounts for nodes that cannot
     reconnect.
     """
-    outcome, rest = _run(scenario, seed)
+    run = partial(isolated, scenario.cluster, preloads=True)
+    outcome, rest = run(partial(_run, scenario, seed))
     if outcome.failure is None and not outcome.cut_short and rest:
         duration = round(outcome.cluster_seconds + rest, 1)
-        outcome, _ = _run(msgspec.structs.replace(scenario, duration=duration), seed)
+        outcome, _ = run(partial(_run, msgspec.structs.replace(scenario, duration=duration), seed))
     return outcome
 
 
-def _run(scenario: Scenario, seed: int) -> tuple[TrialOutcome, float]:
+def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[TrialOutcome, float]:
     """Return the outcome, and the run duration needed to evaluate the `agreement` invariant."""
     facts = Facts(0.0)  # No generated check uses the grace period.
+    facts.on_app_effect = None if trace is None else trace.add
     is_own_code = scenario.cluster.runs_own_code
-    backend = SimBackend(facts, seed, has_journal=False, has_invariants=not is_own_code)
+    backend = SimBackend(
+        facts,
+        seed,
+        has_journal=False,
+        has_invariants=not is_own_code,
+        is_driven=any(step.background for step in scenario.steps),
+    )
+    runner = Runner(scenario, backend, facts, seed)
     try:
         with collected_rarely():
-            result = run_to_end(Runner(scenario, backend, facts, seed).run())
+            run = runner.run()
+            result = run_to_end(run) if backend.tasks is None else backend.tasks.run(run)
     except (OperationError, ConfigError):
         raise
     except Exception as error:
         text = f"{type(error).__name__}: {error}"
         return TrialOutcome(BrokenInvariant(BUG, text), "", backend.now), 0.0
-    for raised in result.app_errors:
-        broken = BrokenInvariant(raised.origin, result.checks[0].measured)
-        return TrialOutcome(broken, "", result.cluster_seconds), 0.0
-    violations = backend.invariants.violations if backend.invariants else []
-    failure = BrokenInvariant(violations[0].invariant, str(violations[0])) if violations else None
-    if failure is None:
-        failure = unexplained(facts.history.registers)
-    failed = [check for check in result.checks if not check.passed and check.name[:5] == "step "]
+    failed = runner.failed_steps
     cut_short = f"{failed[0].name}: {failed[0].measured}" if failed else ""
+    failure: BrokenInvariant | None
+    if result.app_errors:  # It may have stopped the node that a step needed.
+        failure = BrokenInvariant(result.app_errors[0].origin, result.checks[0].measured, True)
+        cut_short = ""
+    else:
+        failure = _violation(backend, facts) or (None if cut_short else _unfinished(result))
     converged = word_of(ConvergedCheck)
     has_agreed = all(check.passed for check in result.checks if check.name == converged)
     rest = 0.0 if has_agreed or is_own_code else backend.patience(result.nodes)
-    if scenario.cluster.declares_members and result.convergence_s is None and not cut_short:
+    has_diverged = scenario.cluster.declares_members and result.convergence_s is None
+    if has_diverged and not (failure or cut_short):
         rest = scenario.cluster.bound(result.nodes).total
         if (calm := _calm_seconds(scenario, backend, facts)) >= rest:
             wrong = wrong_views(facts.converged, facts)
             failure = BrokenInvariant(DIVERGED, f"{calm:.0f} s after the last fault, {wrong}")
-    return TrialOutcome(failure, cut_short, result.cluster_seconds), rest
+    tests = [check.passed for check in result.checks if check.name == UNFINISHED]
+    outcome = TrialOutcome(
+        failure,
+        cut_short,
+        result.cluster_seconds,
+        step_ends=tuple(runner.step_ends),
+        has_membership=facts.has_membership,
+        tests_end=max(facts.finished.values()) if tests and all(tests) else None,
+        logged_errors=facts.caught.logged,
+    )
+    return outcome, rest
+
+
+def _violation(backend: SimBackend, facts: Facts) -> BrokenInvariant | None:
+    for violation in backend.invariants.violations if backend.invariants else ():
+        return BrokenInvariant(violation.invariant, str(violation))
+    return unexplained(facts.history.registers)
+
+
+def _unfinished(result: Result) -> BrokenInvariant | None:
+    for check in result.checks:
+        if check.name == UNFINISHED and not check.passed:
+            waited = show_seconds(check.limit_s or 0.0)
+            return BrokenInvariant(UNFINISHED, f"{waited} after the last fault, {check.measured}")
+    return None
 
 
 def _calm_seconds(scenario: Scenario, backend: SimBackend, facts: Facts) -> float:

@@ -157,6 +157,7 @@ class Stage:
             else:
                 await carry_out()
         while True:
+            await runner.wait_for_timed_faults()
             await runner.wait_until(math.inf)
 
     async def _run_planned(self, action: Action, label: str) -> None:

@@ -101,6 +101,10 @@ class Playback:
         """Advance to a time, or until the application fails."""
         self._run(self._runner.wait_for_app_error(time))
 
+    def wait_for_crashed_tasks(self) -> None:
+        """Advance until each task that has raised an exception is awaited, or fails the run."""
+        self._run(self._runner.wait_for_crashed_tasks())
+
     def wait_for(self, condition: Condition, timeout: float) -> CheckResult | None:
         """Advance until a condition holds; return the failure if it does not in time."""
         waiting = TimedStep(HealStep(), after=condition, timeout=timeout)  # The step never runs.

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from copy import copy
 from pathlib import Path
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
-from typing import Literal, NamedTuple, Self, Unpack, get_args
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self, Unpack, get_args
 
 import msgspec
 from msgspec.structs import replace
@@ -64,6 +64,11 @@ from swimnomad.tools.scripting.generated.options import ClusterOptions, cluster_
 from swimnomad.tools.scripting.generated.steps import StepMethods
 from swimnomad.tools.scripting.playback import Playback
 from swimnomad.tools.scripting.script import PLACES, Script, is_endless
+
+if TYPE_CHECKING:
+    import httpx
+
+    from swimnomad.tools.scripting.outside import Outside
 
 MOMENT = 0.001
 """Seconds between a step and a check that follows it immediately."""
@@ -170,6 +175,7 @@ class Simulation(StepMethods[StepResult]):
         self._reported = self._app_reported = 0
         """Numbers of the playback's failures and application errors that have been raised."""
         self._app: Application | None = None
+        self._outside: Outside | None = None
         if app:
             from swimnomad.scenario.backends.sim.app_function import FunctionApp
 
@@ -279,7 +285,8 @@ class Simulation(StepMethods[StepResult]):
         before = script.scenario()
         scenario = replace(before, expect=(*before.expect, expectation), duration=end)
         validate(scenario, f"expect[{len(before.expect)}]")
-        if within is not None and expectation.args.KIND == "state":
+        kind = expectation.args
+        if within is not None and (kind.KIND == "state" or kind.FOLLOWS_FAULTS):
             for step in all_steps(scenario.steps):
                 if step.id == of and is_endless(step):
                     text = f"{step.word} recurs without end, and `within` counts from its end"
@@ -288,7 +295,7 @@ class Simulation(StepMethods[StepResult]):
             playback = self._replay(scenario, has_new_limit=within is not None)
             script.add_check(expectation, playback.now)
         self._raise_app_failure()
-        lacks_lists = lacks_member_lists(scenario, playback.facts)
+        lacks_lists = expectation.args.NEEDS_LISTS and lacks_member_lists(scenario, playback.facts)
         result = NO_MEMBER_LIST if lacks_lists else playback.result().checks[-1]
         if not result.passed:
             self._reported = len(playback.failures)
@@ -318,6 +325,38 @@ class Simulation(StepMethods[StepResult]):
         check()
         self._app.conditions.append(check)
 
+    def http(self, node: str, port: int | None = None, **options: Any) -> httpx.Client:  # noqa: ANN401
+        """Return an HTTP client for a node that runs your code. Time passes during its requests.
+
+        The client is outside the cluster: it notices the faults of the node, but is on neither side
+        of a partition. Its requests are not part of the saved scenario.
+
+        Args:
+            node: The host of its base URL.
+            port: The port. The default is the only one on which the node listens.
+            options: Arguments of `httpx.Client`, such as `timeout`. With `verify`, it uses HTTPS.
+
+        Raises:
+            UsageError: If the node does not exist, or has no such default port.
+        """
+        from swimnomad.tools.scripting.http import SimulatedClient
+        from swimnomad.tools.scripting.outside import Outside
+
+        if self._app is None:
+            raise UsageError("http() requires an app or a program")
+        if node not in self.nodes:
+            raise UsageError(f"unknown node {node!r}{did_you_mean(node, self.nodes)}")
+        if self._outside is None:
+            self._outside = Outside(
+                lambda: self._current().backend.cluster,
+                lambda seconds: self._wait_until(round(self._script.now + seconds, PLACES)),
+            )
+        scheme = "https" if "verify" in options else "http"
+        url = f"{scheme}://{node}:{port or self._outside.only_port(node)}"
+        client = SimulatedClient(self._outside.call, lambda: self.now, base_url=url, **options)
+        self._outside.process.resources.callback(client.connections.close)
+        return client
+
     def close(self) -> None:
         """Unwind the application's tasks, as leaving a `with` block or garbage collection does."""
         if self._app is not None:
@@ -326,8 +365,21 @@ class Simulation(StepMethods[StepResult]):
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def __exit__(self, raised: type[BaseException] | None, *_: object) -> None:
+        __tracebackhide__ = True
+        try:
+            if raised is None and self._app is not None and not self._app.is_closed:
+                self._finish_app()
+        finally:
+            self.close()
+
+    def _finish_app(self) -> None:
+        """Raise the application's last failure, which may be a task that is never awaited."""
+        __tracebackhide__ = True
+        with self._advancing() as playback:
+            playback.wait_for_crashed_tasks()
+            self._script.waited(playback.now)
+        self._raise_app_failure()
 
     def members(self, node: str) -> list[MemberView]:
         """Return a node's member list, including the node itself, in order of first start.
@@ -418,6 +470,7 @@ class Simulation(StepMethods[StepResult]):
             )
         comment = f"Saved from Python. To replay: swimnomad run FILE --seed {self._seed}"
         comment += " --allow-commands" if self._app else ""
+        comment += "\nThe requests of `http` are missing." if self._outside else ""
         return to_yaml(self._script.finished(), comment)
 
     def save(self, path: str | os.PathLike[str]) -> None:

@@ -50,7 +50,7 @@ def test_search_without_violations_writes_no_files(
 def test_ctrl_c_reports_the_number_of_completed_runs(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def interrupted(*_: object) -> SearchReport:
+    def interrupted(*_: object, **options: object) -> SearchReport:
         return SearchReport(7, 0, 400.0, (), was_interrupted=True)
 
     monkeypatch.chdir(tmp_path)

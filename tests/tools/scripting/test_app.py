@@ -105,7 +105,8 @@ def test_lone_member_joins_its_seed_again(simulate):
 def test_guide_example_runs():
     page = (Path(__file__).parents[3] / "docs/how-to/app.md").read_text(encoding="utf-8")
     names = {}
-    exec(page.split("```python")[1].partition("```")[0], names)
+    section = page.partition("## Run a function inside a test")[2]
+    exec(section.split("```python")[1].partition("```")[0], names)
     assert names["sim"].result().passed
 
 

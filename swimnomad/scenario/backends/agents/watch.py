@@ -108,7 +108,7 @@ class AgentsWatch:
 
     async def follow(self, name: str) -> None:
         """Record the state of a node's new process and follow it, or raise `OperationError`."""
-        if name in self._facts.clients.lives:
+        if name in self._facts.clients.lives or name in self._facts.tests:
             return
         node = self._roster.members[name]
         await (self._subscribe(node) if node.is_own else self._start_polling(node))

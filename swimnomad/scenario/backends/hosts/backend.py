@@ -19,7 +19,10 @@ from pathlib import Path
 import httpx
 import trio  # noqa: TID251 - real agents run in real time
 
+from swimnomad.base.redaction import redact
+from swimnomad.base.texts import printable
 from swimnomad.clusters.events import RunEvent, RunObserver, ignore
+from swimnomad.clusters.program_node import TAIL_WIDTH, ProgramFailed
 from swimnomad.errors import OperationError, SwimnomadError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.hosts.cpu_groups import group_folder
@@ -35,8 +38,8 @@ from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.links import needs_carrier
 from swimnomad.scenario.runtime.observer import OnProgress
-from swimnomad.scenario.runtime.result import Result
-from swimnomad.scenario.spec.cluster import DiskCrash, NodeSettings
+from swimnomad.scenario.runtime.result import AppError, Result
+from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps.links import is_carried
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.machines import StarveStep
@@ -56,6 +59,26 @@ class HostsBackend(AgentsBackend):
         """The nodes that have a CPU limit."""
         self._disks: dict[str, tuple[bool, float]] = {}
         """The latest `full` and `slow` of each node's disk."""
+        for name, node in fleet.nodes.items():
+            node.on_finished = partial(self._on_finished, name)
+            node.on_error = partial(self._on_error, name)
+
+    async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
+        """Start all nodes. Test programs start last, when the scenario's time does."""
+        await super().open(cluster, network)
+        await self._fleet.start_tests()
+
+    def _on_finished(self, name: str) -> None:
+        self._facts.finished[name] = self.now
+        self._facts.set_lives(self.now, {name: "left"})
+        self._watch.stopped(name)
+
+    def _on_error(self, name: str, headline: str, details: ProgramFailed) -> None:
+        if not self._facts.app_errors:  # The run ends at the first.
+            headline = printable(redact(headline))[:TAIL_WIDTH]
+            origin = headline.partition(":")[0]
+            error = AppError(name, round(self.now, 6), headline, origin, str(details))
+            self._facts.app_errors[error] = None
 
     async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
         """Replace the faults of a node's disk. A program may exit because its disk is full."""

@@ -39,9 +39,10 @@ START_TIME, START_TIME_EACH = 60.0, 3.0
 
 def _needs_default_lists(scenario: Scenario) -> bool:
     """Return whether the scenario looks at member lists, and no command says how to read one."""
-    waits = any(isinstance(step.after, Condition) for step in all_steps(scenario.steps))
+    waits = [one.after for one in all_steps(scenario.steps) if isinstance(one.after, Condition)]
     has_source = any(program.members != MemberSource() for program in programs_of(scenario))
-    return bool(scenario.expect or waits) and not has_source
+    checks = [one.args for one in scenario.expect] + [one.args for one in waits]
+    return any(check.NEEDS_LISTS for check in checks) and not has_source
 
 
 class HostsFleet(Fleet):
@@ -91,12 +92,12 @@ class HostsFleet(Fleet):
         self.faults = self
 
     async def up(self, cluster: ScenarioCluster) -> None:
-        """Create the network, start all nodes, and wait until they see each other."""
+        """Create the network, start all nodes but the tests, and wait until they see each other."""
         names = list(self.nodes) if self._has_commands else []
         self._network = await trio.to_thread.run_sync(HostNetwork, len(self.nodes), names)
         # A program that cannot be told to join starts alone, when its seeds are already up.
         starting: list[HostNode] = []
-        for node in self.nodes.values():
+        for node in self._services:
             if self._may_fill:
                 await node.disk.mount()
             await self._spawn(node)
@@ -105,8 +106,19 @@ class HostsFleet(Fleet):
                 await self._wait_ready(starting)
                 starting = []
         await self._wait_ready(starting)
-        if all(node.has_member_list for node in self.nodes.values()):
+        if self._services and all(node.has_member_list for node in self._services):
             await self._wait_complete()
+
+    @property
+    def _services(self) -> list[HostNode]:
+        """The nodes that do not run test programs."""
+        return [node for node in self.nodes.values() if not node.program.test]
+
+    async def start_tests(self) -> None:
+        """Start the test programs, without waiting for them."""
+        for node in self.nodes.values():
+            if node.program.test:
+                await self._spawn(node)
 
     async def _wait_ready(self, nodes: Iterable[HostNode]) -> None:
         for node in nodes:
@@ -128,14 +140,14 @@ class HostsFleet(Fleet):
             return len({name, *self.roster.alive_in(listed[name])})
 
         timeout = max(map(self._timeout, self.nodes.values()))
-        labels = {name: settings.label for name, settings in self._settings.items()}
+        labels = {node.name: self._settings[node.name].label for node in self._services}
         try:
             await wait_until_complete(labels, count_alive, self.roster.introduce, timeout)
         except ProgramFailed:
             raise
         except OperationError:
-            for name, node in self.nodes.items():
-                members = listed.get(name, [])
+            for node in self._services:
+                members = listed.get(node.name, [])
                 alive = self.roster.alive_in(members)
                 if missing := [one.name for one in self._peers(node) if one.name not in alive]:
                     problem = f"did not list {some_names(missing)} as alive within {timeout:g} s"
@@ -148,7 +160,7 @@ class HostsFleet(Fleet):
     def _peers(self, node: HostNode) -> list[HostNode]:
         """Return the other nodes with the same label."""
         label = self._settings[node.name].label
-        others = (one for one in self.nodes.values() if one is not node)
+        others = (one for one in self._services if one is not node)
         return [one for one in others if self._settings[one.name].label == label]
 
     async def _spawn(self, node: HostNode) -> None:
@@ -207,7 +219,7 @@ class HostsFleet(Fleet):
                 keyring.unlink()
         self._settings[name], node.program = settings, settings.program
         await self._spawn(node)
-        await self._wait_ready([node])
+        await self._wait_ready([] if node.program.test else [node])
 
     async def leave(self, name: str) -> None:
         await self.nodes[name].leave()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -16,7 +17,13 @@ import trio  # noqa: TID251 - real programs run in real time
 
 from swimnomad.base.children import exit_text, module_command
 from swimnomad.clusters.api import read_all
-from swimnomad.clusters.program_node import TAIL_LINES, TAIL_WIDTH, ProgramNode, last_line
+from swimnomad.clusters.program_node import (
+    TAIL_LINES,
+    TAIL_WIDTH,
+    ProgramFailed,
+    ProgramNode,
+    last_line,
+)
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import STOP_TIME
@@ -32,12 +39,15 @@ from swimnomad.live.hosts.network import (
 from swimnomad.live.logs.log_tail import last_lines
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.products.launch import NodeSetup, expand
+from swimnomad.products.logs.lines import without_colours
 from swimnomad.products.program import Program, node_values
 
 LEAVE_TIME = 30.0
 IDLE_TIME, SETTLE_TIME = 0.5, 2.0
 """Seconds after which a program has started: of being idle, or of having a socket."""
 _DRAIN_TIME = 2.0
+_ASSERTION = re.compile(r"[ |]*(AssertionError(?:: .*)?)\s*")
+"""The last line of Python's traceback for a failed assertion, also in an exception group."""
 _ENVIRONMENT = {
     "CHECKPOINT_DISABLE": "1",  # HashiCorp's update checks
     "PYTHONUNBUFFERED": "1",  # Log lines are timed on arrival.
@@ -97,6 +107,11 @@ class HostNode(ProgramNode):
         self.disk = HostDisk(directory / "data")
         self.on_exit: Callable[[], None] | None = None
         """Called if the program exits by itself; if None, that is a `failure`."""
+        self.on_finished: Callable[[], None] = lambda: None
+        """Called if a test program exits with 0."""
+        self.on_error: Callable[[str, ProgramFailed], None] = lambda *_: None
+        """Called with a headline if a test program fails, or any command logs an assertion."""
+        self.has_member_list = not program.test
         self._log = CappedLog(directory / "log")
         self._process: trio.Process | None = None
         self._is_stopping = False
@@ -130,7 +145,7 @@ class HostNode(ProgramNode):
                 path.write_text(text, encoding="utf-8")
             start += launch.arguments
         start += expand(program.command[1:] or program.args, self._values)
-        self.logged, self._unparsable_since, self.has_member_list = {}, {}, True
+        self.logged, self._unparsable_since, self.has_member_list = {}, {}, not program.test
         self._is_stopping, self._ended = False, trio.Event()
         self._process = await self._spawn(start, subprocess.STDOUT)
         nursery.start_soon(self._follow, self._process, self._ended)
@@ -163,16 +178,26 @@ class HostNode(ProgramNode):
                 status = await process.wait()
                 signal_host(self.number, signal.SIGKILL)  # Its children keep the pipe open.
                 nursery.cancel_scope.deadline = trio.current_time() + _DRAIN_TIME
-            if not self._is_stopping and self.on_exit:
-                self.on_exit()
-            elif not self._is_stopping:
-                self.failure = self.error(exit_text(status))
+            if not self._is_stopping:
+                self._report_exit(status)
         finally:
             ended.set()
+
+    def _report_exit(self, status: int) -> None:
+        if self.program.test and status == 0:
+            self.on_finished()
+        elif self.program.test:
+            self.on_error(f"Exit: the program {exit_text(status)}", self.error(exit_text(status)))
+        elif self.on_exit:
+            self.on_exit()
+        else:
+            self.failure = self.error(exit_text(status))
 
     async def _read_log(self, output: AsyncIterable[bytes | bytearray]) -> None:
         async for line in self._log.follow(output):
             self.note_line(line)
+            if self.program.command and (found := _ASSERTION.fullmatch(without_colours(line))):
+                self.on_error(found[1], self.error("logged a failed assertion"))
 
     async def check_running(self) -> None:
         """Raise `ProgramFailed` if the program has exited by itself."""

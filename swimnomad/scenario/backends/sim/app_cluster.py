@@ -8,7 +8,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import Value
+from swimnomad.base.names import Address, Value
 from swimnomad.base.redaction import redact
 from swimnomad.clusters.events import Life, ViewChanged
 from swimnomad.clusters.views import MemberEntry
@@ -24,6 +24,7 @@ from swimnomad.scenario.backends.sim.application import Application, NodeStart
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.backends.sim.program_members import MemberReader
 from swimnomad.scenario.runtime.app_failures import app_check
+from swimnomad.scenario.runtime.caught import never_awaited
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import AppLogged, CheckDecided
 from swimnomad.scenario.runtime.result import AppError
@@ -31,10 +32,11 @@ from swimnomad.sim.app.function.session import Bind
 from swimnomad.sim.app.member_list import MembersListed
 from swimnomad.sim.app.net.messages import SocketEffect
 from swimnomad.sim.app.net.ports import Interface
-from swimnomad.sim.app.tracebacks import describe
-from swimnomad.sim.app.turns import Exit, Fail, Log, Note
+from swimnomad.sim.app.tracebacks import ErrorText, describe
+from swimnomad.sim.app.turns import ExceptionLogged, Exit, Fail, Log, Note, TaskAwaited, TaskCrashed
 from swimnomad.sim.cluster import CoreFactory, NodeSpec, SimCluster
 from swimnomad.sim.host import Host, core_seed
+from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
 
 
@@ -69,6 +71,19 @@ class AppCluster(SimCluster):
         self._views = AppViews(facts)
         self.app_lists = self._views.lists
         facts.has_app, facts.has_membership = True, app.has_members
+        self.connect_client()
+
+    def connect_client(self) -> None:
+        """Put the application's outside client on the network, if it has one."""
+        if self.app.client is not None:
+            from swimnomad.scenario.backends.sim.app_client import ClientHost
+
+            ClientHost(self, self.app.client, partial(self._attach, traffic=Traffic()))
+
+    def tcp_addresses(self, name: str) -> list[Address]:
+        """Return the addresses on which a node accepts connections."""
+        listeners = self._interface_of(self.host(name)).listeners
+        return [binding.address for binding in listeners if binding.transport == "tcp"]
 
     def add_hosts(self, regions: Iterable[tuple[str, str]]) -> None:
         """Create the hosts of nodes, so that their names resolve before they start."""
@@ -97,6 +112,8 @@ class AppCluster(SimCluster):
         if (node := self._nodes.pop(name, None)) is None:
             return
         node.kill()
+        for crashed in self._facts.caught.take_crashed(name):  # They might have been awaited.
+            self._facts.caught.add_logged(crashed)
         self._views.lists.pop(name, None)
         if self._cores.pop(name, None):
             node.host.kill()
@@ -140,7 +157,7 @@ class AppCluster(SimCluster):
         if self.app.has_members or program.command:
             self._facts.wrong_addresses.pop(name, None)  # Its lists need not have addresses.
         self._nodes[name] = node = TurnScheduler(self, interface, self.app.process(start))
-        if program.command:
+        if program.command and not program.test:
             self._readers[name] = MemberReader(
                 self.world.schedule,
                 node,
@@ -152,12 +169,16 @@ class AppCluster(SimCluster):
         node.take_turn()
 
     def _interface_of(self, host: Host) -> Interface:
-        address, traffic = host.address.host, self._facts.app_traffic
-        if address not in self._interfaces:
-            self._interfaces[address] = Interface(self.world, host, self._interfaces, traffic)
+        if (address := host.address.host) not in self._interfaces:
+            self._attach(host, self._facts.app_traffic)
             self._views.nodes |= {address: host.name, host.name: host.name}
             self.addresses = {**self.addresses, host.name: address}
         return self._interfaces[address]
+
+    def _attach(self, host: Host, traffic: Traffic) -> Interface:
+        interface = Interface(self.world, host, self._interfaces, traffic)
+        self._interfaces[host.address.host] = interface
+        return interface
 
     def _on_list(self, name: str, entries: Iterable[MemberEntry]) -> None:
         self._facts.has_membership = True
@@ -174,6 +195,8 @@ class AppCluster(SimCluster):
     def execute(self, name: str, effect: Value) -> None:
         """Execute an effect of a node's process."""
         facts, now = self._facts, self.world.now
+        if facts.on_app_effect is not None:
+            facts.on_app_effect(now, name, effect)
         match effect:
             case SocketEffect():
                 self._nodes[name].interface.execute(effect)
@@ -202,21 +225,34 @@ class AppCluster(SimCluster):
                     facts.observer(AppLogged(now, name, level, f"{logger}: {line}"))
                     if self._logs is not None:
                         self._logs.note_app(name, level, f"{logger}: {line}")
-            case Fail(error, ago, is_fatal):
-                described = describe(error)
-                at = round(max(now - ago, 0.0), 6)
-                failure = AppError(
-                    name, at, described.headline, described.origin, described.traceback
-                )
-                facts.app_errors[failure] = error
-                self.execute(name, Log("ERROR", "app", failure.traceback))
-                facts.observer(CheckDecided(now, app_check(failure, self.world.seed)))
+            case Fail(error, ago, is_fatal, is_new):
+                if is_new:
+                    self._fail(self._error_at(name, describe(error), ago), error)
                 if is_fatal:
                     self._exit(name, "killed")
+            case ExceptionLogged(text):
+                facts.caught.add_logged(self._error_at(name, text) if text else None)
+            case TaskCrashed(number, text):
+                facts.caught.crashed_tasks[name, number] = self._error_at(name, text)
+            case TaskAwaited(number):
+                facts.caught.crashed_tasks.pop((name, number), None)
             case Exit():
+                if facts.lives[name] == "running":  # No step has cut its work short.
+                    facts.finished[name] = now
+                    for crashed in facts.caught.take_crashed(name):
+                        self._fail(never_awaited(crashed), None)
                 self._exit(name, "left")
             case _:
                 self.host(name).give(effect)
+
+    def _error_at(self, name: str, text: ErrorText, ago: float = 0.0) -> AppError:
+        time = round(max(self.world.now - ago, 0.0), 6)
+        return AppError(name, time, text.headline, text.origin, text.traceback)
+
+    def _fail(self, failure: AppError, cause: BaseException | None) -> None:
+        self._facts.app_errors[failure] = cause
+        self.execute(failure.node, Log("ERROR", "app", failure.traceback))
+        self._facts.observer(CheckDecided(self.world.now, app_check(failure, self.world.seed)))
 
     def _bind(self, name: str, session: MemberSession) -> None:
         spec = replace(self.specs[name], serf=session.options.config, keys=session.options.keys)

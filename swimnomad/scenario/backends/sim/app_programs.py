@@ -50,6 +50,7 @@ class Programs(Application):
                     variable for variable, text in program.env.items() if placeholders_in(text)
                 ),
                 leave_signal=signal.Signals[f"SIG{program.leave_signal}"],
+                is_test=program.test,
                 output=str(data.parent / "output"),
             )
         )

@@ -27,7 +27,9 @@ class Cluster(Protocol):
 
     world: World
     app: Application
-    addresses: Mapping[str, str]
+
+    @property
+    def addresses(self) -> Mapping[str, str]: ...
 
     def execute(self, name: str, effect: Value) -> None: ...
 
@@ -96,6 +98,13 @@ class TurnScheduler:
             self._inputs.append(incoming)
         if len(self._inputs) == 1:
             self._schedule_now()
+
+    def start_later(self) -> None:
+        """Take the first turn when the process is woken, or at the recorded time of that."""
+        self._inputs.clear()
+        if self._recorded:
+            self._last.deadline = self._recorded[0].time
+            self.schedule()
 
     def _wake(self) -> None:
         self._last.deadline = min(self._last.deadline, self.host.clock_time + WAKE_DELAY)

@@ -35,9 +35,11 @@ class NodeStart(Value, frozen=True, kw_only=True):
         """Return the values for the node's command, as on `hosts`."""
         name, port = self.name, self.program_of(self.name).port
         gossip = {
-            node: f"{host}:{self.program_of(node).port}" for node, host in self.addresses.items()
+            node: f"{host}:{self.program_of(node).port}"
+            for node, host in self.addresses.items()
+            if not self.program_of(node).test
         }
-        seeds = [gossip[node] for node in self.running][:SEEDS_MAX]
+        seeds = [gossip[node] for node in self.running if node in gossip][:SEEDS_MAX]
         peers = [address for node, address in gossip.items() if node != name]
         return node_values(name, self.index, self.addresses[name], port, data, seeds, peers)
 
@@ -57,12 +59,14 @@ class Application(ABC):
         is_recorded: Whether the turns of the processes are kept.
         has_members: Whether a function reads the member lists, in place of `swimnomad.join`.
         conditions: Functions that are called after every turn, until they raise an exception.
+        client: The process that sends a test's requests from outside, once there has been one.
     """
 
     def __init__(self, *, is_recorded: bool) -> None:
         self.is_recorded = is_recorded
         self.is_closed = self.has_hung = self.has_members = False
         self.conditions: list[Callable[[], None]] = []
+        self.client: RecordedProcess | None = None
         self._processes: dict[str, RecordedProcess] = {}
 
     @abstractmethod
@@ -89,6 +93,6 @@ class Application(ABC):
         """Discard the processes."""
         if not self.is_closed:
             self.is_closed = True
-            for recorded in self._processes.values():
+            for recorded in filter(None, (*self._processes.values(), self.client)):
                 recorded.process.close()
             collect_backlog()

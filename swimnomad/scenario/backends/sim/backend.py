@@ -180,8 +180,9 @@ class SimBackend(Backend):
             self._facts.all_see_all(0.0)
             return
         firsts: dict[str, str] = {}
-        for name, region in cluster.node_regions.items():
-            spec = self._cores.initial_spec(name, region)
+        regions = cluster.node_regions
+        for name in sorted(regions, key=self._facts.tests.__contains__):
+            spec = self._cores.initial_spec(name, regions[name])
             first = firsts.setdefault(cluster.label_of(name), name)
             self.cluster.start(spec, join=(first,) if name != first else ())
             await self._run_until(self.world.now + BOOT_SPACING)

@@ -1,4 +1,4 @@
-"""Runs a function on asyncio's own selector loop, and reports the exceptions of its tasks."""
+"""Runs a function on asyncio's own selector loop."""
 
 # mypy: disable-error-code="attr-defined, override"
 # ruff: noqa: ANN401 - overrides methods of any signature
@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import selectors
-import weakref
 from collections.abc import Callable, Coroutine
 from typing import Any
 
@@ -15,8 +14,6 @@ from swimnomad.sim.app.hooks.polling import Epoll
 from swimnomad.sim.app.net.state import READABLE, WRITABLE
 from swimnomad.sim.app.process import Process, running
 
-RETRIEVAL_SECONDS = 30.0
-"""Time for which a task's exception may stay unretrieved while the task is referenced."""
 _MASKS = {
     selectors.EVENT_READ: READABLE,
     selectors.EVENT_WRITE: WRITABLE,
@@ -84,7 +81,7 @@ class _Loop(asyncio.SelectorEventLoop):
         return self.watch(super().create_task(coro, **options))
 
     def watch(self, task: asyncio.Task[Any]) -> asyncio.Task[Any]:
-        """Keep a task until it ends, and then check that its exception is retrieved."""
+        """Keep a task until it ends, and then look at its exception."""
         if task.done():  # It was eager.
             self._on_done(task)
         elif task not in self.tasks:
@@ -94,28 +91,12 @@ class _Loop(asyncio.SelectorEventLoop):
 
     def _on_done(self, task: asyncio.Task[Any]) -> None:
         self.tasks.pop(task, None)
-        if task._log_traceback:
-            self.call_soon(self._check_later, weakref.ref(task))
-
-    def _check_later(self, reference: Callable[[], asyncio.Task[Any] | None]) -> None:
-        # Without another reference, the task has reported its exception by now.
-        if (task := reference()) and task._log_traceback:
-            self.call_later(RETRIEVAL_SECONDS, self._check_retrieved, reference)
-
-    def _check_retrieved(self, reference: Callable[[], asyncio.Task[Any] | None]) -> None:
-        if (task := reference()) and task._log_traceback and (error := task.exception()):
-            error.add_note(f"Nothing awaited this task within {RETRIEVAL_SECONDS:g} s.")
-            self._process.fail(error, RETRIEVAL_SECONDS)
+        self._process.exceptions.note_task_end(task)
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
-        error = context.get("exception")
-        # A transport leaves its error in a plain future, for a `wait_closed` that may never come.
-        if isinstance(error, OSError) and type(context.get("future")) is asyncio.Future:
-            return
-        if error is None or isinstance(error, asyncio.CancelledError):
-            return
-        self._process.fail(error)
-        if running.process is not self._process:  # The garbage collector has found the task.
+        has_failed = self._process.exceptions.note_loop_error(context)
+        # The garbage collector may find a task between two turns.
+        if has_failed and running.process is not self._process:
             self._process.wake()
 
 

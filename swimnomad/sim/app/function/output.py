@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from swimnomad.base.names import Value
+from swimnomad.sim.app.hooks.exceptions import note_output
 from swimnomad.sim.app.process import running
 from swimnomad.sim.app.turns import Log
 from swimnomad.sim.app.watchdog import DEBUGGERS
@@ -30,6 +31,7 @@ class CapturedStream:
             self.outer.write(data)
         else:
             text = data if isinstance(data, str) else bytes(data).decode(errors="replace")
+            note_output()
             capture.write(self._name, text)
         return len(data)
 

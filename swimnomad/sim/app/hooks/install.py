@@ -9,6 +9,7 @@ from functools import cache
 from swimnomad.sim.app.hooks import (
     clocks,
     descriptors,
+    exceptions,
     identity,
     locks,
     network,
@@ -36,10 +37,10 @@ def install_hooks() -> None:
 
 @cache
 def _install_once() -> FunctionHooks:
-    for module in (network, ordering, randomness, refusals, threads):
+    for module in (exceptions, network, ordering, randomness, refusals, threads):
         for owner, name, simulated in module.METHODS:
             redirect_method(owner, name, simulated)
-    for module in (locks, ordering, refusals, sockets, sqlite, threads):
+    for module in (exceptions, locks, ordering, refusals, sockets, sqlite, threads):
         module.install()
     functions: dict[str, Simulated] = {}
     for module in (

@@ -57,6 +57,15 @@ class _Task(asyncio.Task[Any]):
 def _create_task(
     process: Process, loop: asyncio.BaseEventLoop, coro: Coroutine[Any, Any, Any], **options: Any
 ) -> Any:
+    task = _numbered_task(process, loop, coro, **options)
+    if not hasattr(loop, "watch"):  # The loop of a function does this in its own callback.
+        task.add_done_callback(process.exceptions.note_task_end)
+    return task
+
+
+def _numbered_task(
+    process: Process, loop: asyncio.BaseEventLoop, coro: Coroutine[Any, Any, Any], **options: Any
+) -> Any:
     """Create a task whose hash and default name are its number in the process."""
     factory = loop.get_task_factory()
     if loop.is_closed() or factory not in (None, _EAGER_FACTORY):

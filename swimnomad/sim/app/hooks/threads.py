@@ -9,7 +9,7 @@ import math
 import queue
 import threading
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial, wraps
 from typing import Any
@@ -103,11 +103,23 @@ def _on_own_pool(
     return original(getattr(ThreadPoolExecutor, method))(pool, *arguments, **options)
 
 
+def _submit(process: Process, pool: Any, /, *arguments: Any, **options: Any) -> Any:
+    """Submit a job. Its future would keep a failed assertion to itself."""
+
+    def on_done(job: Future[object]) -> None:
+        process.exceptions.note_assertion(None if job.cancelled() else job.exception())
+
+    future = _on_own_pool("submit", process, pool, *arguments, **options)
+    future.add_done_callback(on_done)
+    return future
+
+
 FUNCTIONS: dict[str, Simulated] = {
     "_thread:start_new_thread": _start_new_thread,
     "trio.lowlevel:start_thread_soon": _start_thread_soon,
 }
 METHODS: list[tuple[type, str, Simulated]] = [
     (threading.Thread, "start", _start),
-    *((ThreadPoolExecutor, name, partial(_on_own_pool, name)) for name in ("submit", "shutdown")),
+    (ThreadPoolExecutor, "submit", _submit),
+    (ThreadPoolExecutor, "shutdown", partial(_on_own_pool, "shutdown")),
 ]

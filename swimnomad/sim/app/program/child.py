@@ -18,6 +18,9 @@ from itertools import count
 from pathlib import Path
 from types import ModuleType
 
+from msgspec.structs import replace
+
+from swimnomad.sim.app.hooks.exceptions import watch_stream
 from swimnomad.sim.app.hooks.sqlite import forget_randomness
 from swimnomad.sim.app.process import Process
 from swimnomad.sim.app.program.channel import Channel
@@ -117,6 +120,8 @@ def serve_turns(start: Start, channel: Channel) -> None:
     for descriptor in (1, 2):
         os.dup2(output, descriptor)
     os.close(output)
+    watch_stream(sys.stdout)
+    watch_stream(sys.stderr)
     os.chdir(start.directory)
     os.environ.clear()
     os.environ.update(start.environment)
@@ -128,7 +133,9 @@ def serve_turns(start: Start, channel: Channel) -> None:
         while not process.scheduler.is_stopped:
             turn = process.take_turn(channel.receive_wakeup())
             turn.effects = [
-                Fail(ProgramError(describe(one.error))) if isinstance(one, Fail) else one
+                replace(one, error=ProgramError(describe(one.error)))
+                if isinstance(one, Fail)
+                else one
                 for one in turn.effects
             ]
             if preload := tracker.take_shareable():

@@ -20,6 +20,8 @@ class Start(Value, frozen=True, kw_only=True):
     own_variables: frozenset[str]
     """The environment variables that differ between nodes."""
     leave_signal: int
+    is_test: bool
+    """Whether it may exit with 0."""
     output: str
     """The file for standard output and standard error."""
 

@@ -60,7 +60,7 @@ class ChildProcess:
         turn = self._exchange(wakeup)
         effects, turn.effects = turn.effects, [*self._notes]
         self._notes = []
-        endings = [one for one in effects if isinstance(one, Exit | Fail)]
+        endings = [one for one in effects if _is_ending(one)]
         if endings and not turn.has_hung:
             self._replies.poll(SILENCE_MAX * 1000)  # Its interpreter flushes and closes its files.
         turn.effects += self._read_output(is_last=bool(endings))
@@ -96,6 +96,8 @@ class ChildProcess:
         return Turn(wakeup.now, wakeup.now, [failure], has_hung=True)
 
     def _is_unexpected(self, status: int) -> bool:
+        if self._start.is_test and status == 0:
+            return False
         return not self._is_leaving or status == -signal.SIGSYS
 
     def _read_output(self, *, is_last: bool) -> list[Log]:
@@ -119,6 +121,10 @@ class ChildProcess:
         ending = f"The end of its output:{lines}" if lines else "It printed nothing."
         text = printable(redact(f"{headline}\n{ending}"), keep="\n")
         return Fail(ProgramError(ErrorText(headline, headline, text)))
+
+
+def _is_ending(effect: object) -> bool:
+    return isinstance(effect, Exit) or (isinstance(effect, Fail) and effect.is_fatal)
 
 
 def _exit_text(status: int) -> str:

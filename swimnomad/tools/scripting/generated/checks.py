@@ -143,3 +143,10 @@ class CheckBuilder:
     def no_lost_writes(self) -> CheckSpec:
         """Every acknowledged write is stored exactly once, and no failed write is stored."""
         return CheckSpec("no-lost-writes", {})
+
+    def finished(self, of: Targets = "*") -> CheckSpec:
+        """The test programs among the nodes `of` have exited with 0, or their `app` has returned.
+
+        `within` counts from the end of the last step or timed fault.
+        """
+        return CheckSpec("finished", {"of": of})

@@ -1,0 +1,77 @@
+"""Says what a search has shown: what it checked, what it injected, and what remains unknown."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from swimnomad.base.prose import listed, plural
+from swimnomad.scenario.isolation import CAN_ISOLATE
+from swimnomad.scenario.repeatability import USUAL_CAUSES
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.explore.repertoire import Repertoire
+from swimnomad.tools.explore.search import SearchReport
+
+CUT_SHORT_MAX = 0.1
+"""The fraction of runs that may end early before the outcome is unknown."""
+
+
+def doubts(report: SearchReport) -> list[str]:
+    """Return the reasons why finding no violation would prove nothing."""
+    reasons = ["the search was interrupted"] if report.was_interrupted else []
+    if report.cut_short > CUT_SHORT_MAX * report.runs:
+        reasons.append(f"{report.cut_short} of {plural(report.runs, 'run')} ended early")
+    elif report.repertoire and not any(map(report.injected.get, report.repertoire.faults)):
+        reasons.append("no fault was injected")
+    if report.unconfirmed:
+        reasons.append("a violation did not happen again in a replay")
+    if report.difference:
+        reasons.append("two runs with the same seed differed")
+    return reasons
+
+
+def closing_lines(report: SearchReport, cluster: ScenarioCluster) -> Iterator[str]:
+    """Yield the lines that follow the violations. Without any, the last one is the outcome."""
+    for failure in report.unconfirmed:
+        yield f"not confirmed by a replay: {failure.text}"
+    if report.difference:
+        yield f"not repeatable: {report.difference}"
+    if report.difference or report.unconfirmed:
+        yield f"  {USUAL_CAUSES}"
+    if report.cut_short:
+        yield f"ended early, first at {report.first_cut_short}"
+    if report.repertoire and report.runs:
+        if cluster.runs_own_code and not report.found:
+            yield from _coverage(report, report.repertoire, cluster)
+        yield from _faults(report, report.repertoire)
+    if not report.found:
+        reasons = doubts(report)
+        yield f"outcome unknown: {'; '.join(reasons)}" if reasons else "no violations found"
+
+
+def _coverage(
+    report: SearchReport, repertoire: Repertoire, cluster: ScenarioCluster
+) -> Iterator[str]:
+    checked = ["no assertion fails", "no exception is uncaught"]
+    for test in repertoire.tests:
+        assert isinstance(test.within, float)
+        checked.append(f"the tests finish within {show_seconds(test.within)} of the last fault")
+    if cluster.declares_members:
+        checked.append("member lists converge")
+    yield f"checked: {listed(list(dict.fromkeys(checked)))}"
+    if not repertoire.tests:
+        remedy = "a `finished` check" if cluster.app else "a program with `test: true`"
+        yield f"not checked: that the application still works after a fault; add {remedy}"
+    if cluster.app and not CAN_ISOLATE:
+        yield "not isolated: on this platform, runs share the modules that the app imports"
+    if report.logged_errors:
+        yield f"logged: {plural(report.logged_errors, 'exception')}, which faults may cause"
+
+
+def _faults(report: SearchReport, repertoire: Repertoire) -> Iterator[str]:
+    counts = sorted(repertoire.faults, key=lambda name: -report.injected[name])
+    yield "injected: " + ", ".join(f"{name} {report.injected[name]}" for name in counts)
+    if repertoire.left_out:
+        yield f"not injected, unless you --include them: {', '.join(repertoire.left_out)}"
+    if report.dropped_steps:
+        yield f"left out: {plural(report.dropped_steps, 'step')} that could not be applied"

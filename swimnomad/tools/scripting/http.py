@@ -1,0 +1,75 @@
+"""The client of `Simulation.http`: httpx's own transport, run by a simulated process."""
+
+# ruff: noqa: ANN401 - passes on httpx's options
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from datetime import timedelta
+from functools import partial
+from typing import Any, Protocol, TypeVar
+
+import httpx
+
+from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
+
+T = TypeVar("T")
+_TRANSPORT_OPTIONS = ("verify", "cert", "http1", "http2", "limits")
+
+
+class Call(Protocol):
+    """Runs a function in the client's process, while simulated time passes."""
+
+    def __call__(self, function: Callable[[], T], /) -> T: ...
+
+
+class SimulatedClient(httpx.Client):
+    """An `httpx.Client` whose requests, timeouts and `elapsed` are in simulated time.
+
+    Attributes:
+        connections: The transport that the client's process must close.
+    """
+
+    def __init__(self, call: Call, now: Callable[[], float], **options: Any) -> None:
+        own = {name: options.pop(name) for name in _TRANSPORT_OPTIONS if name in options}
+        self.connections = httpx.HTTPTransport(trust_env=False, **own)
+        self._now = now
+        super().__init__(transport=_Transport(self.connections, call), trust_env=False, **options)
+
+    def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
+        start = self._now()
+        response = super().send(request, **options)
+        response.elapsed = timedelta(seconds=self._now() - start)
+        return response
+
+
+class _Transport(httpx.BaseTransport):
+    def __init__(self, connections: httpx.HTTPTransport, call: Call) -> None:
+        self._connections, self._call = connections, call
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        # Without a timeout, a request to a silent node would simulate for ever.
+        request.extensions["timeout"] = {
+            phase: STEP_TIMEOUT if seconds is None else seconds
+            for phase, seconds in request.extensions["timeout"].items()
+        }
+        response = self._call(partial(self._connections.handle_request, request))
+        assert isinstance(response.stream, httpx.SyncByteStream)
+        response.stream = _Body(response.stream, self._call)
+        return response
+
+    def close(self) -> None:
+        self._connections.close()
+
+
+class _Body(httpx.SyncByteStream):
+    def __init__(self, stream: httpx.SyncByteStream, call: Call) -> None:
+        self._stream, self._call = stream, call
+
+    def __iter__(self) -> Iterator[bytes]:
+        chunks = iter(self._stream)
+        while (chunk := self._call(partial(next, chunks, None))) is not None:
+            yield chunk
+
+    def close(self) -> None:
+        self._call(self._stream.close)

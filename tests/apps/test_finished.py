@@ -1,6 +1,7 @@
 """Test programs, and the check that they finish."""
 
 import asyncio
+import re
 import sys
 
 import pytest
@@ -91,6 +92,12 @@ def test_time_limit_counts_from_the_end_of_the_last_fault():
 
 def test_test_program_that_hangs_fails_without_a_check():
     assert not run_with(WAITS_FOR_EVER).passed
+
+
+def test_premature_check_suggests_a_working_fix():
+    check = finished_check(run_with("import time; time.sleep(10)", expect=["finished"]))
+    (duration,) = re.findall(r"too soon; add `duration: (\w+)`", check.measured)
+    assert run_with("import time; time.sleep(10)", expect=["finished"], duration=duration).passed
 
 
 def test_killed_test_program_has_not_finished():

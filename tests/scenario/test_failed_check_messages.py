@@ -54,9 +54,9 @@ expect: [{TOO_SOON[word]}]
 
 
 def test_too_soon_cases_cover_every_settling_check() -> None:
-    """The exempt checks need no extra time: they often pass at once, or await replies."""
+    """The exempt checks often pass at once, await replies, or need an application."""
     settling = {word for word, kind in CHECKS.items() if kind.KIND not in ("count", "")}
-    assert settling == {*TOO_SOON, "agree", "query-answered", "health-score"}
+    assert settling == {*TOO_SOON, "agree", "query-answered", "health-score", "finished"}
 
 
 def test_run_without_steps_is_timed_from_its_start() -> None:

@@ -18,10 +18,10 @@ from swimnomad.cli.common.failures import STDOUT, write_json, writing
 from swimnomad.cli.common.progress import run_progress
 from swimnomad.cli.simulate.report_directory import INDEX
 from swimnomad.errors import UsageError
+from swimnomad.tools.batch.measures import MEASURES, display_order, show_interval, show_number
 from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.engines import open_engine
 from swimnomad.tools.sweep.conclusion import conclusion
-from swimnomad.tools.sweep.measures import MEASURES, display_order, show_interval, show_number
 from swimnomad.tools.sweep.outcomes import (
     CellValue,
     Combination,

@@ -1,5 +1,5 @@
 """`swimnomad sweep`: simulate a scenario over a grid of settings and compare the results.
 
-Start with `sweep.py`. `grid.py` builds the combinations, `measures.py` defines the measures,
-`store.py` caches results, and `page.py` renders the report.
+Start with `sweep.py`. `grid.py` builds the combinations, `store.py` caches results, and `page.py`
+renders the report. The measures are in `tools/batch`.
 """

@@ -9,11 +9,11 @@ from functools import cached_property
 from itertools import islice, product
 from xml.etree.ElementTree import Element
 
+from swimnomad.tools.batch.measures import MEASURES, show_interval, show_number, show_round
 from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.report.distributions import nice_step
 from swimnomad.tools.report.markup import tag
 from swimnomad.tools.sweep.grid import Setting
-from swimnomad.tools.sweep.measures import MEASURES, show_interval, show_number, show_round
 from swimnomad.tools.sweep.outcomes import Combination
 
 MAPS_MAX = 12

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from swimnomad.base.prose import listed
 from swimnomad.scenario.spec.units import duration_seconds
-from swimnomad.tools.sweep.measures import (
+from swimnomad.tools.batch.measures import (
     CLIENTS_DOWN,
     DETECTION,
     FAILED_MEMBERS,

@@ -10,10 +10,7 @@ import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.scenario.runtime.result import Result, SkippedTime
-from swimnomad.tools.batch.runs_summary import describe_skipping
-from swimnomad.tools.batch.statistics import Estimate, is_changed, wilson_interval
-from swimnomad.tools.sweep.grid import Grid, Setting
-from swimnomad.tools.sweep.measures import (
+from swimnomad.tools.batch.measures import (
     DETECTION,
     FLAPS,
     LEADERLESS,
@@ -23,6 +20,9 @@ from swimnomad.tools.sweep.measures import (
     Quantity,
     estimate,
 )
+from swimnomad.tools.batch.runs_summary import describe_skipping
+from swimnomad.tools.batch.statistics import Estimate, is_changed, wilson_interval
+from swimnomad.tools.sweep.grid import Grid, Setting
 
 if TYPE_CHECKING:
     import numpy as np

@@ -10,11 +10,11 @@ from collections.abc import Mapping, Sequence
 from math import prod
 from xml.etree.ElementTree import Element
 
+from swimnomad.tools.batch.measures import MEASURES, display_order, show_interval, show_number
 from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.sweep.charts import MAPS_MAX, Picture, draw
 from swimnomad.tools.sweep.conclusion import conclusion
 from swimnomad.tools.sweep.grid import Setting
-from swimnomad.tools.sweep.measures import MEASURES, display_order, show_interval, show_number
 from swimnomad.tools.sweep.outcomes import Combination, SweepTable
 from swimnomad.tools.sweep.tradeoff import sweep_style, tradeoff_chart
 

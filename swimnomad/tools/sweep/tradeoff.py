@@ -8,11 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
-from swimnomad.tools.report.distributions import nice_step
-from swimnomad.tools.report.markup import tag
-from swimnomad.tools.report.overview import overview_style
-from swimnomad.tools.sweep.charts import LETTER, TICKS_MAX
-from swimnomad.tools.sweep.measures import (
+from swimnomad.tools.batch.measures import (
     DETECTION,
     FLAPS,
     LEADER_CHANGES,
@@ -23,6 +19,10 @@ from swimnomad.tools.sweep.measures import (
     show_number,
     show_round,
 )
+from swimnomad.tools.report.distributions import nice_step
+from swimnomad.tools.report.markup import tag
+from swimnomad.tools.report.overview import overview_style
+from swimnomad.tools.sweep.charts import LETTER, TICKS_MAX
 from swimnomad.tools.sweep.outcomes import SweepTable
 
 AXES = (

@@ -6,8 +6,8 @@ import random
 
 import pytest
 
+from swimnomad.tools.batch.measures import NEVER, Quantity, estimate, show_interval, show_number
 from swimnomad.tools.batch.statistics import Estimate, is_changed, mean_count
-from swimnomad.tools.sweep.measures import NEVER, Quantity, estimate, show_interval, show_number
 
 
 def test_counts_have_poisson_confidence_intervals() -> None:

@@ -451,6 +451,9 @@ class FaultTable:
                 continue
             if rule.fault.blocked:
                 return ()
+            if rule.is_only_loss and transport == "udp":  # Fast path, equivalent to `_apply`.
+                deliveries = [one for one in deliveries if rng.random() >= rule.fault.loss]
+                continue
             line = rule.line(inbound, remote)
             if transport == "tcp":
                 deliveries = [
@@ -503,10 +506,13 @@ def _normalized(hosts: tuple[str, ...]) -> frozenset[str]:
 class _Rule:
     """A fault prepared for matching, with its normalized host set and its link states."""
 
-    __slots__ = ("_hosts", "_lines", "fault")
+    __slots__ = ("_hosts", "_lines", "fault", "is_only_loss")
 
     def __init__(self, fault: LinkFault) -> None:
         self.fault = fault
+        only_loss = LinkFault(fault.hosts, fault.direction, fault.transport, loss=fault.loss)
+        self.is_only_loss = fault.loss > 0 and fault == only_loss
+        """Whether the fault only drops packets independently, which needs no link state."""
         self._hosts = _normalized(tuple(fault.hosts))
         self._lines: dict[tuple[bool, str], Line] = {}
 

@@ -235,21 +235,24 @@ class Prober:
             lambda e: e.state is NodeState.ALIVE and e is not own and e is not target,
             context.rng,
         )
+        requests: dict[bool, bytes] = {}
         for helper in helpers:
             # Older helpers never nack, and their silence must not count against our health.
             wants_nack = helper.protocol_max >= PROTOCOL_NACK
             probe.expected_nacks += wants_nack
-            request = IndirectPing(
-                probe.sequence,
-                target.name,
-                target.ip,
-                probe.address.port,
-                wants_nack,
-                own.ip,
-                own.port,
-                own.name,
-            )
-            self._sender.send_piggybacked(helper.address, encode(request))
+            if wants_nack not in requests:
+                request = IndirectPing(
+                    probe.sequence,
+                    target.name,
+                    target.ip,
+                    probe.address.port,
+                    wants_nack,
+                    own.ip,
+                    own.port,
+                    own.name,
+                )
+                requests[wants_nack] = encode(request)
+            self._sender.send_piggybacked(helper.address, requests[wants_nack])
         if context.config.stream_pings and target.protocol_max >= PROTOCOL_STREAM_PING:
             self._open_stream_ping(probe)
 

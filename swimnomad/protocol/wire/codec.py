@@ -130,6 +130,8 @@ _DECODERS: Final[dict[int, Callable[[bytes], Any]]] = {
 _REPEATED: Final = frozenset(
     map(int, (MessageType.SUSPECT, MessageType.ALIVE, MessageType.DEAD, MessageType.USER))
 )
+_REPEATED_PROBES: Final = (ACK_START, bytes((MessageType.INDIRECT_PING,)))
+"""The prefixes of the probe messages that several nodes receive with the same bytes."""
 _REPEATED_BYTES_MAX: Final = 1024
 _PROBES_KNOWN_MAX: Final = 1024
 
@@ -212,7 +214,7 @@ def decode_untrusted(data: bytes) -> PacketMessage:
     if (message := known.get(data)) is not None:
         return message
     message = _decode(data)
-    if (is_claim or data.startswith(ACK_START)) and len(data) <= _REPEATED_BYTES_MAX:
+    if (is_claim or data.startswith(_REPEATED_PROBES)) and len(data) <= _REPEATED_BYTES_MAX:
         if len(known) >= (MEMBERS_CACHED if is_claim else _PROBES_KNOWN_MAX):
             known.clear()
         known[data] = message

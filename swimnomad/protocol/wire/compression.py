@@ -63,13 +63,17 @@ _REMEMBERED_BYTES_MAX: Final = 16_384
 def wrap(message: bytes) -> bytes:
     """Wrap `message` in a compress message, even if that makes it longer."""
     if len(message) <= _SHORT_BYTES_MAX:  # A TCP ping, which must not evict a state.
-        stream = lzw.compress(message)
+        stream = _compress_repeated(message)
         _short_messages.put(stream, message)
         return _wrapped(stream)
     stream = _streams.get(message) or lzw.compress(message)
     _streams.put(message, stream)
     _messages.put(stream, message)
     return _wrapped(stream)
+
+
+# All nodes use the same sequence numbers, so their TCP acks repeat.
+_compress_repeated = lru_cache(maxsize=_REPEATED_COUNT)(lzw.compress)
 
 
 def wrap_if_shorter(message: bytes) -> bytes:

@@ -23,7 +23,7 @@ from swimnomad.base.names import MEMBERS_CACHED, Value
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.wire import encryption
 from swimnomad.protocol.wire.cache import BYTES_MAX, COUNT_MAX, Cache
-from swimnomad.protocol.wire.codec import ACK, ERROR_REPLY, NODE_RECORD, PING
+from swimnomad.protocol.wire.codec import ACK, ERROR_REPLY, NODE_RECORD, PING, encode_ping
 from swimnomad.protocol.wire.compression import unwrap_untrusted, wrap
 from swimnomad.protocol.wire.dialect import BOOL, I64, Field, Schema, scan_untrusted
 from swimnomad.protocol.wire.keyring import Keyring
@@ -114,7 +114,7 @@ def encode_stream(message: StreamMessage) -> bytes:
     """Encode a message for TCP without any wrapping, starting with the type byte."""
     match message:
         case Ping():
-            return b"\x00" + PING.encode(message)
+            return encode_ping(message)
         case Ack():
             return b"\x02" + ACK.encode(message)
         case ErrorReply():

@@ -131,9 +131,10 @@ class PacketCodec:
             data = wrap_if_shorter(message) if self._compression else message
             if crc:
                 data = add_crc(data)
-            if parts is not None and len(data) + len(message) <= _REMEMBERED_BYTES_MAX:
-                _packets.put(data, Packet(tuple(parts)))
+            if len(data) + len(message) <= _REMEMBERED_BYTES_MAX:
                 _last_packed = message, crc, self._compression, data
+                if parts is not None:
+                    _packets.put(data, Packet(tuple(parts)))
         primary = self._keyring.primary
         if primary is not None and self._settings.verify_outgoing:
             version = self._settings.encryption_version
@@ -181,7 +182,7 @@ _packets: Final[Cache[Packet]] = Cache(1024)
 """Cache of recently unpacked packets, valid for the default limits."""
 _REMEMBERED_BYTES_MAX: Final = 16_384
 _last_packed: tuple[bytes, bool, bool, bytes] = b"", False, False, b""
-"""The latest gossip message, its checksum and compression flags, and its unencrypted packet."""
+"""The latest message, its checksum and compression flags, and its unencrypted packet."""
 
 
 def _limits_of(settings: PacketSettings) -> tuple[int, int, int]:

@@ -15,7 +15,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import msgspec
 
@@ -107,6 +107,9 @@ from swimnomad.protocol.swim.inputs import (
     SendUserMessage,
     Shutdown,
     Start,
+    StreamEnded,
+    StreamOpened,
+    StreamReceived,
     SwimInput,
     TimerSkipped,
     UpdateMeta,
@@ -125,6 +128,7 @@ from swimnomad.protocol.wire.serf_bodies import (
 from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted
 
 _SHUTDOWN: Final = Lifecycle.SHUTDOWN  # The alias avoids a slow enum lookup per input.
+_NETWORK_INPUTS: Final = frozenset((DatagramReceived, StreamOpened, StreamReceived, StreamEnded))
 
 
 class SerfNode:
@@ -324,10 +328,10 @@ class SerfNode:
         context = self._context
         if context.lifecycle is _SHUTDOWN:
             self._refuse(incoming)
-        elif type(incoming) is DatagramReceived or (
+        elif type(incoming) in _NETWORK_INPUTS or (
             type(incoming) is TimerFired and not isinstance(incoming.timer, SerfTimer)
         ):  # By far the most common inputs.
-            self._feed(incoming, now)
+            self._feed(cast("SwimInput", incoming), now)
         else:
             self._on_other(incoming, now)
         if context.orders or context.queues.intents.finished:

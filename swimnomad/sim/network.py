@@ -327,9 +327,12 @@ class Network:
     ) -> float:
         """Return the delay of one TCP segment in seconds, with retransmissions after `timeout`."""
         way = self._way(sender, receiver, "tcp")
-        delay = way.line.delay(way.link.latency, self.rng)
-        if way.link.loss or not way.is_plain:
-            delay = self._add_congestion(delay, way, data, timeout)
+        if way.is_usual:
+            delay = way.start + way.spread * self.rng.random()
+        else:
+            delay = way.line.delay(way.link.latency, self.rng)
+            if way.link.loss or not way.is_plain:
+                delay = self._add_congestion(delay, way, data, timeout)
         if sender.faults.has_effect:
             delay += self._fault_delay(sender, False, to.host, data, timeout)
         if receiver is not None and receiver.faults.has_effect:
@@ -359,9 +362,11 @@ class Network:
 
     def blocks_stream(self, sender: Endpoint, receiver: Endpoint | None, to: Address) -> bool:
         """Return whether segments from `sender` to `receiver` are currently dropped."""
-        return sender.faults.blocks("tcp", False, to.host) or (
-            receiver is not None and receiver.faults.blocks("tcp", True, sender.address.host)
-        )
+        if sender.faults.has_effect and sender.faults.blocks("tcp", False, to.host):
+            return True
+        if receiver is None or not receiver.faults.has_effect:
+            return False
+        return receiver.faults.blocks("tcp", True, sender.address.host)
 
     def _lose_on_the_way(self, sender: Endpoint, to: Address, data: bytes, where: str) -> None:
         if self.log is not None:

@@ -102,17 +102,22 @@ class Schedule:
 
     def run_until(self, time: float) -> None:
         """Execute all actions due up to and including `time`, and advance the clock to it."""
-        while (due := self.next_time()) is not None and due <= time:
+        heap = self._heap
+        while heap and heap[0][0] <= time:
             self._run_first()
         self.now = max(self.now, time)
 
     def _run_first(self) -> None:
-        self.now, _, action, arguments = heappop(self._heap)
-        self.executed += 1
+        """Remove the earliest entry, and execute it unless it is an obsolete timer."""
+        time, _, action, arguments = heappop(self._heap)
         if action is _TIMER:
-            arguments[0].fire(arguments[1])
-        else:
-            action(*arguments)
+            timers, setting, changes = arguments
+            if timers.settings.get(setting.timer) is not setting or changes != timers.changes:
+                return
+            action, arguments = timers.fire, (setting,)
+        self.now = time
+        self.executed += 1
+        action(*arguments)
 
 
 NativeSchedule: Final[type[Schedule] | None] = find_native("sim._schedule", "Schedule")

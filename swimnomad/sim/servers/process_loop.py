@@ -80,8 +80,10 @@ class ProcessLoop:
             return
         if self._host.is_paused:
             self._unread.append(action)
-        else:
+        elif self._host.is_starved:
             self._host.do_in_time(partial(self._do, action))
+        else:
+            action()
 
     def set_timer(self, key: Hashable, at: float, fire: Action) -> None:
         """Call `fire` at local time `at`, replacing any timer with the same key."""

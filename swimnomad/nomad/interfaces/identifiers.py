@@ -9,10 +9,13 @@ import random
 import re
 
 UUID_LENGTH = 36
+_CANONICAL = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
 
 
 def uuid_problem(text: str) -> str:
     """Return Nomad's error message for an invalid UUID, or an empty string if it is valid."""
+    if _CANONICAL.fullmatch(text):  # Fast path: every server checks the IDs of every write.
+        return ""
     if len(text.encode("utf-8", "surrogateescape")) != UUID_LENGTH:
         return "UUID must be 36 characters"
     return _problem(text)

@@ -62,6 +62,11 @@ SCENARIOS = {
         steps: [{at: 10s, partition: {side: c, for: 90s}}]
         duration: 4m
     """,
+    "100 Consul nodes, 10% loss, 10 min": """
+        cluster: {product: consul, nodes: 100, start: converged}
+        steps: [{loss: {rate: 10%, for: 10m}}]
+        duration: 11m
+    """,
     "300 Consul nodes joining, 2 min": """
         cluster: {product: consul, nodes: 300}
         duration: 2m

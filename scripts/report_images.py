@@ -51,7 +51,7 @@ class Report:
 
 MEASURES = {
     "detection": "#detection_p99_s",
-    "flaps": "#flaps",
+    "flaps": "#healthy_flaps",
     "tradeoff": ".tradeoff",
 }
 SWEEP = (

@@ -13,6 +13,8 @@ INTERVAL = 0.5
 """Seconds between two samples after a change."""
 BACKOFF = 0.25
 """Later, that time is this fraction of the time since the change."""
+QUORUM_WAIT = 15.0
+"""Seconds without a leader after which the quorum counts as lost, if that is the cause so far."""
 
 
 class OutageWatch:
@@ -75,8 +77,17 @@ class OutageWatch:
         if now >= self._next_sample_at:
             self._next_sample_at = now + BACKOFF * (now - self._changed_at)
             await self._sample()
+        self._check_quorum()
         self._is_repeating = False
         self.poll(INTERVAL)
+
+    def _check_quorum(self) -> None:
+        facts, now = self._facts, self._backend.now
+        for pool, region in facts.leadership.regions.items():
+            since = region.leaderless_since
+            if since is not None and now - since >= QUORUM_WAIT:
+                cause = facts.election_causes[pool].main_cause(since, now)
+                facts.lost_quorum |= cause is not None and cause.lost_quorum
 
     async def _sample(self) -> None:
         self._is_sample_pending = False

@@ -120,6 +120,7 @@ def run_scenario(
     allow_commands: bool = False,
     running: RunningCluster | None = None,
     checks_repeatable: bool = False,
+    stops_without_quorum: bool = False,
 ) -> Result:
     """Run a scenario that has been validated for this backend.
 
@@ -140,6 +141,7 @@ def run_scenario(
         allow_commands: See `run_file`.
         running: The running cluster that the scenario was loaded for, if `on` is `attach`.
         checks_repeatable: On `sim`, whether to run it twice, and check that the runs are the same.
+        stops_without_quorum: On `sim`, whether to end the run once it has lost its quorum.
 
     Raises:
         UsageError: If the scenario names a command and `allow_commands` is false.
@@ -168,6 +170,7 @@ def run_scenario(
                 has_journal=has_journal or checks_repeatable,
                 on_unwritten=on_unwritten,
                 logs=logs,
+                stops_without_quorum=stops_without_quorum,
             )
             result = _run_twice(run, scenario, facts, seed) if checks_repeatable else run()
         elif on == "model":
@@ -225,6 +228,7 @@ def _run_simulated(
     has_journal: bool = True,
     on_unwritten: Callable[[str], None] | None = None,
     logs: NodeLogs | None = None,
+    stops_without_quorum: bool = False,
 ) -> Result:
     from swimnomad.scenario.backends.sim.backend import SimBackend
 
@@ -248,7 +252,9 @@ def _run_simulated(
             is_driven=any(step.background for step in scenario.steps),
             logs=logs,
         )
-        run = runner_for(scenario, backend, facts, seed).run()
+        runner = runner_for(scenario, backend, facts, seed)
+        runner.stops_without_quorum = stops_without_quorum
+        run = runner.run()
         return run_to_end(run) if backend.tasks is None else backend.tasks.run(run)
     except OSError as error:  # A simulation touches no other file.
         if journal_path is None:

@@ -87,6 +87,8 @@ class Runner:
         self._facts = facts
         self._seed = seed
         self._is_endless = is_endless or scenario.exact_timing  # A script may catch a failure.
+        self.stops_without_quorum = False
+        """Whether the run ends, with its checks undecided, once it has lost its quorum."""
         self._progress = facts.on_progress
         self._observer = facts.observer
         rng = random.Random(f"{seed}/scenario")
@@ -150,7 +152,7 @@ class Runner:
             await self.wait_for_crashed_tasks()
             if app_checks(self._scenario, self._facts, self._seed) == [APP_PASSED]:
                 self._observer(CheckDecided(backend.now, APP_PASSED))
-            if self._is_endless or not self._facts.app_errors:
+            if not self._must_stop():
                 await self._checker.finish(self._calm_since)
             return await self._with_summary(await self._result(), is_over=True)
         finally:
@@ -494,11 +496,16 @@ class Runner:
         else:
             await self.wait_until(min(limit, self._backend.now + seconds))
 
+    def _must_stop(self) -> bool:
+        if self.stops_without_quorum and self._facts.lost_quorum:
+            return True
+        return bool(self._facts.app_errors) and not self._is_endless
+
     def _is_idle(self) -> bool:
         return self._idle is not None and self._idle.is_skipping
 
     async def _poll(self, limit: float) -> None:
-        if self._facts.app_errors and not self._is_endless:
+        if self._must_stop():
             raise StepFailed
         backend = self._backend
         self._outages.poll()
@@ -640,6 +647,10 @@ class Runner:
     def _summarize(
         self, result: Result, causes: dict[str, OutageCause], *, is_over: bool
     ) -> Result:
+        if any(cause.lost_quorum for cause in causes.values()):
+            result = msgspec.structs.replace(result, lost_quorum=True)
+        if self.stops_without_quorum and self._facts.lost_quorum:  # It had no time to recover.
+            result = msgspec.structs.replace(result, recovered=None)
         run = ObservedRun(
             scenario=self._scenario,
             result=result,

@@ -63,6 +63,13 @@ FIELDS = [
     "app_bytes",
     "logged_errors",
     "first_logged_error",
+    "lost_data",
+    "recovered",
+    "lost_quorum",
+    "write_outage_count",
+    "write_outage_total_s",
+    "write_outage_is_lower_bound",
+    "leaderless_is_lower_bound",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}
@@ -228,11 +235,11 @@ def test_seeds_are_summarized_in_order(swimnomad: CommandLine, tmp_path: Path) -
     )
     assert outcome.status == 0
     assert outcome.out.splitlines() == [
-        *(f"seed {seed}: passed, 0 flaps" for seed in (3, 4, 5)),
-        "",
-        "No live node was marked failed in 3 runs.",
+        "No harm was observed in 3 runs.",
         "passed: 3 of 3 seeds (43.9% to 100%)",
         "Ranges in parentheses are 95% confidence intervals.",
+        "",
+        "seeds 3..5: passed",
     ]
     assert f"overview: {folder / 'index.html'}" in outcome.err
     index, *runs = sorted(folder.iterdir())
@@ -274,8 +281,9 @@ def test_repro_command_is_printed_for_lowest_failing_seed(
     path = scenario(tmp_path, FAILS, "with a blank.yaml")
     outcome = swimnomad("run", path, "--seeds", "4..6", "--jobs", "1")
     assert outcome.status == 1
-    *_, rate, _, lowest, repeat = outcome.out.splitlines()
-    assert rate == "passed: 0 of 3 seeds (0% to 56.1%)"
+    *_, lowest, repeat = lines = outcome.out.splitlines()
+    assert "passed: 0 of 3 seeds (0% to 56.1%)" in lines
+    assert outcome.out.split("\n\n")[1].startswith("seeds 4..6: FAILED; in seed 4, ")
     assert lowest == "lowest failing seed: 4"
     words = shlex.split(repeat.removeprefix("  repeat: "))
     assert words == ["swimnomad", "run", path, "--on", "sim", "--seed", "4"]
@@ -375,10 +383,10 @@ duration: 30s
 steps: [pause: node-3, {after: 15s, resume: node-3}]
 """
     outcome = swimnomad("run", scenario(tmp_path, text), "--seeds", "1..2", "--jobs", "1")
-    seeds, summary = outcome.out.split("\n\n")
-    assert seeds == "seed 1: finished, 1 flap\nseed 2: finished, 1 flap"
-    assert summary.startswith("In 2 runs, node-3 was marked failed twice while paused, by all 4")
-    assert "\nEach run had 1 flap.\n" in summary
+    summary, seeds = outcome.out.split("\n\n")
+    assert seeds == "seeds 1..2: finished\n"
+    assert summary.startswith("A live but faulty node was marked failed once per run, and no heal")
+    assert "\nIn 2 runs, node-3 was marked failed twice while paused, by all 4" in summary
     assert max(map(len, summary.splitlines())) <= 80
 
 

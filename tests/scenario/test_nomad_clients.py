@@ -157,6 +157,6 @@ def test_simulator_and_live_agents_agree(text, counts, earliest, latest):
 
 def test_summary_of_several_runs_starts_with_the_clients():
     results = [run(ZONE_CUT_OFF, seed) for seed in (1, 2)]
-    assert (
-        next(iter(summarize_runs(results))) == "Clients marked down per run: 2; while running: 2."
-    )
+    first, *others = summarize_runs(results)
+    assert first == "A running client was marked down twice per run."
+    assert "Clients marked down per run: 2; while running: 2." in others

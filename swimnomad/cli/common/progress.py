@@ -33,6 +33,11 @@ class RunProgress:
         """Columns left for the status text. With longer text, Rich would truncate the counters."""
         self._failed = 0
 
+    @property
+    def is_shown(self) -> bool:
+        """Whether there is a bar."""
+        return self._bar is not None
+
     def set_status(self, text: str) -> None:
         """Show the status of the current run."""
         if self._bar is not None and self._task is not None:

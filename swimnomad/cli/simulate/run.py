@@ -293,7 +293,6 @@ class Runs:
         from msgspec.structs import replace
 
         from swimnomad.scenario.run import check_machine
-        from swimnomad.scenario.skipping import skipping_hint
         from swimnomad.scenario.spec.capabilities import capabilities
 
         found = described(self.running)
@@ -304,11 +303,8 @@ class Runs:
             }
         fix_hash_seed(self.scenarios.values(), self._inputs)
         check_outputs(self._inputs, {"--json": self.json_path, "--journal": self.journal})
-        for file, scenario in self.scenarios.items():
-            if self.skip_idle:
-                self.scenarios[file] = replace(scenario, skip_idle=True)
-            elif self.backend == "sim" and (hint := skipping_hint(scenario)):
-                click.echo(hint, err=True)
+        for file, scenario in self.scenarios.items() if self.skip_idle else ():
+            self.scenarios[file] = replace(scenario, skip_idle=True)
         self._capabilities = capabilities(self.backend)
         if not self._capabilities.is_simulated and self.base is None:  # The demo says so itself.
             for scenario in self.scenarios.values():
@@ -325,8 +321,11 @@ class Runs:
         from swimnomad.cli.common.output import console
         from swimnomad.cli.common.progress import run_progress
         from swimnomad.scenario.results.terminal import print_report
+        from swimnomad.scenario.skipping import skipping_hint
 
         ((file, scenario),) = self.scenarios.items()
+        if self.backend == "sim" and (hint := skipping_hint(scenario)):
+            click.echo(hint, err=True)
         if self.report is not None:
             clear_report(self.report, self._inputs, RUN_FILES)
         directory = self._directory(self.report)
@@ -354,11 +353,14 @@ class Runs:
         import msgspec
 
         from swimnomad.cli.simulate.run_many import Case, ManyRuns
+        from swimnomad.tools.batch.forecast import Forecast, run_cost, speed_hints
         from swimnomad.tools.engines import core_count
 
         echo_notes(max(self.scenarios.values(), key=lambda scenario: len(scenario.notes)))
         if self.backend == "sim":
             echo_model_limits(self.scenarios.values())
+            for hint in speed_hints(list(self.scenarios.values()), len(seeds)):
+                click.echo(hint, err=True)
         cases = [Case(file, scenario, seeds) for file, scenario in self.scenarios.items()]
         if self.report is not None:
             from swimnomad.cli.simulate.run_reports import RunReports
@@ -382,8 +384,10 @@ class Runs:
                     return self._spread(opened, cases)
                 return self._in_turn(cases, on_progress)
 
+            costs = [run_cost(case.scenario, self.backend) for case in cases]
+            forecast = Forecast(costs, [len(seeds)] * len(cases), opened.workers if opened else 1)
             try:
-                status = many.run(start)
+                status = many.run(start, forecast)
             finally:
                 if self.json_path is not None:
                     self._write_json(msgspec.json.encode(many.results()))

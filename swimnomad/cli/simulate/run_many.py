@@ -1,24 +1,27 @@
-"""Console output for a batch of runs: each result as it arrives, then a summary."""
+"""Console output for a batch of runs: progress, then a summary, then the seeds."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING
 
 import click
 
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.common.output import echo_line, echo_wrapped
-from swimnomad.cli.common.progress import run_progress
+from swimnomad.cli.simulate.batch_progress import batch_progress, echo_estimate, is_slow, time_left
 from swimnomad.cli.simulate.run_summary import (
     LEGEND,
     failed_checks,
     outcome,
-    seed_line,
+    seed_lines,
     summary_lines,
 )
+from swimnomad.scenario.steps.rollout import rollout_of
+from swimnomad.tools.batch.forecast import Forecast
 
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.scenario_file import ScenarioFile
@@ -47,6 +50,11 @@ class Case:
         return len(self.results) == len(self.seeds)
 
     @property
+    def is_rollout(self) -> bool:
+        """Whether the scenario has a rollout."""
+        return rollout_of(self.scenario) is not None
+
+    @property
     def failure(self) -> Result | None:
         """The result of the lowest seed that failed."""
         return next((result for result in self.ordered if not result.passed), None)
@@ -65,30 +73,35 @@ class ManyRuns:
         repeat: Returns the command that reproduces a run.
         report: Called with each finished run, to save it.
         is_quiet: Whether standard output is reserved for JSON.
-        shown: The number of seeds printed so far, if there is a single case.
     """
 
     cases: Sequence[Case]
     repeat: Callable[[ScenarioFile, int], str]
     report: Callable[[Case, Result], None]
     is_quiet: bool
-    shown: int = 0
 
-    def run(self, start: Callable[[OnProgress], Results]) -> int:
+    def run(self, start: Callable[[OnProgress], Results], forecast: Forecast) -> int:
         """Collect and print the results that `start` yields, and return the exit status.
 
-        On Ctrl-C, print the results so far and return 1.
+        On Ctrl-C or SIGTERM, print the results so far and return 1.
         """
         total = sum(len(case.seeds) for case in self.cases)
+        prints_results = len(self.cases) > 1 and not self.is_quiet
+        if is_slow(forecast):
+            echo_estimate(forecast)
         try:
-            bar = run_progress(total, prints_results=not self.is_quiet)
-            with bar as progress, closing(start(progress.set_status)) as results:
+            bar = batch_progress(total, partial(time_left, forecast), prints_results=prints_results)
+            with bar as progress, closing(start(progress.bar.set_status)) as results:
                 for number, seed, result in results:
                     case = self.cases[number]
                     case.results[seed] = result
                     self.report(case, result)
-                    self._show(case)
-                    progress.finish(result.passed)
+                    forecast.add(number, result.wall_seconds)
+                    progress.bar.finish(result.passed)
+                    if len(self.cases) == 1:
+                        progress.report(partial(_brief_line, result))
+                    elif prints_results and case.is_complete:
+                        _print_outcome(case)
         except KeyboardInterrupt:
             count = len(self.results())
             click.echo(f"swimnomad run: interrupted after {count} of {total} runs", err=True)
@@ -103,21 +116,6 @@ class ManyRuns:
         """Return all results, ordered by file and then by seed."""
         return [result for case in self.cases for result in case.ordered]
 
-    def _show(self, case: Case) -> None:
-        """Print new results: in seed order for a single file, otherwise once a file is complete."""
-        if self.is_quiet:
-            return
-        if len(self.cases) > 1:
-            if case.is_complete:
-                _print_outcome(case)
-            return
-        while self.shown < len(case.seeds):
-            result = case.results.get(case.seeds[self.shown])
-            if result is None:
-                return
-            self.shown += 1
-            echo_wrapped(seed_line(result))
-
     def _summarize(self) -> None:
         if len(self.cases) > 1:
             self._summarize_files()
@@ -125,13 +123,13 @@ class ManyRuns:
         (case,) = self.cases
         if not case.results:
             return
-        for result in case.ordered[self.shown :]:
-            echo_wrapped(seed_line(result))
-        click.echo()
-        for line in summary_lines(case.ordered):
+        for line in summary_lines(case.ordered, is_rollout=case.is_rollout):
             echo_wrapped(line)
         if any(result.checks or result.detection.count for result in case.ordered):
             echo_wrapped(LEGEND)
+        click.echo()
+        for line in seed_lines(case.ordered):
+            echo_wrapped(line)
         if failure := case.failure:
             click.echo(f"lowest failing seed: {failure.seed}")
             echo_line(f"  repeat: {self.repeat(case.file, failure.seed)}")
@@ -153,6 +151,10 @@ class ManyRuns:
         click.echo(f"\n{len(self.cases)} files: {passed} passed, {len(failures)} failed{rest}")
 
 
+def _brief_line(result: Result) -> str:
+    return f"seed {result.seed}: {outcome(result)}"
+
+
 def _print_outcome(case: Case) -> None:
     """Print the outcome of one file: a single line for one seed, or a summary for several."""
     if len(case.seeds) == 1:
@@ -160,5 +162,5 @@ def _print_outcome(case: Case) -> None:
         echo_wrapped(f"{case.file.word}: {outcome(result)}")
         return
     echo_line(f"{case.file.word}:")
-    for line in summary_lines(case.ordered):
+    for line in summary_lines(case.ordered, is_rollout=case.is_rollout):
         echo_wrapped(line, indent="  ")

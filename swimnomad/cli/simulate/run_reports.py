@@ -95,6 +95,7 @@ class RunReports:
             pages=frozenset(seed for seed in case.results if self._has_page(case.file, seed)),
             address_of=lambda seed: self._address_of(case.file, seed),
             repeat=lambda seed: self.repeat(case.file, seed),
+            is_rollout=case.is_rollout,
         )
 
     def _address_of(self, file: ScenarioFile, seed: int) -> str:

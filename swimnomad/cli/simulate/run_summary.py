@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import groupby
 from typing import TYPE_CHECKING
 
-from swimnomad.base.prose import plural
+from swimnomad.base.prose import abbreviated, plural
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.batch import sample
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import percentile, wilson_interval
 
@@ -23,16 +25,43 @@ def seed_line(result: Result) -> str:
     return line if result.passed else f"{line}; {failed_checks(result)}"
 
 
+def seed_lines(results: Sequence[Result]) -> Iterator[str]:
+    """Yield one line for each group of seeds that failed the same checks, and one for the rest."""
+    groups: dict[tuple[str, ...], list[Result]] = {}
+    for result in results:
+        groups.setdefault(tuple(sample.failed_checks(result)), []).append(result)
+    for _, (first, *others) in sorted(groups.items(), key=lambda item: not item[0]):
+        seeds = _ranges([result.seed for result in (first, *others)])
+        if not others:
+            yield seed_line(first)
+        elif first.passed:
+            yield f"seeds {seeds}: {_status(first)}"
+        else:
+            yield f"seeds {seeds}: FAILED; in seed {first.seed}, {failed_checks(first)}"
+
+
+def _ranges(seeds: Sequence[int]) -> str:
+    """Format ascending seeds, such as `1..4, 7 and 9`."""
+    runs = groupby(enumerate(seeds), key=lambda pair: pair[1] - pair[0])
+    groups = [[seed for _, seed in run] for _, run in runs]
+    return abbreviated([f"{one[0]}..{one[-1]}" if one[1:] else str(one[0]) for one in groups])
+
+
+def _status(result: Result) -> str:
+    return "FAILED" if not result.passed else "passed" if result.checks else "finished"
+
+
 def outcome(result: Result) -> str:
     """Return the status of a run, its flaps and, with Raft, its leader changes and outages."""
-    status = "FAILED" if not result.passed else "passed" if result.checks else "finished"
-    parts = [status, plural(result.flaps, "flap")]
+    parts = [_status(result), plural(result.flaps, "flap")]
     if result.leader_changes is not None:
         parts.append(plural(result.leader_changes, "leader change"))
     if result.leaderless_s:
-        parts.append(f"leaderless {show_seconds(result.leaderless_s)}")
+        bound = "at least " if result.leaderless_is_lower_bound else ""
+        parts.append(f"leaderless {bound}{show_seconds(result.leaderless_s)}")
     if result.write_outage_s is not None:
-        parts.append(f"write outage {show_seconds(result.write_outage_s)}")
+        bound = "at least " if result.write_outage_is_lower_bound else ""
+        parts.append(f"write outage {bound}{show_seconds(result.write_outage_s)}")
     if result.clients_down is not None:
         parts.append(f"{plural(result.clients_down, 'client')} down")
     return ", ".join(parts)
@@ -43,9 +72,9 @@ def failed_checks(result: Result) -> str:
     return "; ".join(f"{one.name}: {one.measured}" for one in result.checks if not one.passed)
 
 
-def summary_lines(results: Sequence[Result]) -> Iterator[str]:
+def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Iterator[str]:
     """Yield a prose summary followed by statistics. `results` must not be empty."""
-    yield from summarize_runs(results)
+    yield from summarize_runs(results, is_rollout=is_rollout)
     if any(result.checks for result in results):
         passed, count = sum(result.passed for result in results), len(results)
         low, high = wilson_interval(passed, count)

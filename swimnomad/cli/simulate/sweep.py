@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 import sys
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -41,8 +42,10 @@ if TYPE_CHECKING:
     from swimnomad.tools.sweep.sweep import Sweep
 
 SEEDS = "1..20"
-ESTIMATE_MIN_RUNS = 100
-"""Minimum number of uncached runs that triggers an up-front time estimate."""
+CONFIRM_MIN_RUNS = 100
+"""Minimum number of uncached runs that triggers a confirmation prompt."""
+FIRST_RESULTS_MAX = 50
+"""Maximum number of combinations whose first result is always printed."""
 CONFIRM_MIN_SECONDS = 600.0
 """Minimum estimated duration, in seconds, that triggers a confirmation prompt."""
 
@@ -108,15 +111,17 @@ def command(
 ) -> int:
     """Run a scenario with every combination of the given settings.
 
-    Each combination runs on the simulator with the same seeds. The table shows medians for times
-    and rates, means for counts, and 95% confidence intervals.
+    Each combination runs on the simulator with the same seeds, and is ranked by its worst harm. The
+    table shows the median and the worst run for times, means for counts, and 95% confidence
+    intervals.
 
-    Results are cached, so a sweep that is resumed or extended runs only what is missing.
+    Ctrl-C and SIGTERM print the results so far. They are cached, so a sweep that is resumed or
+    extended runs only what is missing.
 
     Exit status: 0 if all runs finish, 1 otherwise, 2 for invalid usage or an invalid file.
     """
     from swimnomad.cli.simulate.sweep_output import SweepFiles
-    from swimnomad.scenario.skipping import skipping_hint
+    from swimnomad.tools.batch.forecast import speed_hints
     from swimnomad.tools.sweep.grid import choose_grid
     from swimnomad.tools.sweep.sweep import Sweep
 
@@ -140,7 +145,7 @@ def command(
     echo_model_limits(sweep.scenarios)
     if which:
         click.echo(which, err=True)
-    if grid.on == "sim" and (hint := skipping_hint(sweep.scenarios[0], sweep.total)):
+    for hint in speed_hints(sweep.scenarios, len(seeds)) if grid.on == "sim" else ():
         click.echo(hint, err=True)
     if report is not None:
         make_directory(report, "--report")
@@ -187,31 +192,45 @@ def _report(
 
 def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool) -> bool:
     """Execute the runs that are not cached, and return whether all of them finished."""
-    from swimnomad.cli.common.progress import run_progress
+    from swimnomad.cli.simulate.batch_progress import (
+        batch_progress,
+        echo_estimate,
+        is_slow,
+        time_left,
+    )
     from swimnomad.tools.engines import JobCrashed
 
     kept = sweep.find_kept()
-    missing = sweep.total - kept
     combinations, seeds = plural(len(sweep.grid), "combination"), plural(len(sweep.seeds), "seed")
     text = f"{combinations} × {seeds} = {plural(sweep.total, 'run')}"
     click.echo(f"{text}, {kept:,} of them cached" if kept else text, err=True)
     if store is not None:
         click.echo(f"cache: {store.path.parent}", err=True)
-    done = 0
+    forecast = sweep.forecast(engine.workers)
+    if forecast.runs_left:
+        echo_estimate(forecast)
+    shows_first = is_slow(forecast) and len(sweep.grid) <= FIRST_RESULTS_MAX
+    is_long = (
+        forecast.runs_left >= CONFIRM_MIN_RUNS and forecast.seconds_left >= CONFIRM_MIN_SECONDS
+    )
     try:
-        if missing >= ESTIMATE_MIN_RUNS:
-            seconds = sweep.time_some(engine) * missing / engine.workers
-            click.echo(f"{missing:,} runs left, about {_about(seconds)}", err=True)
-            missing = sum(1 for _ in sweep.missing())
-            is_long = seconds >= CONFIRM_MIN_SECONDS and sys.stdin.isatty() and sys.stderr.isatty()
-            if confirm and is_long and not click.confirm("Continue?", default=True, err=True):
-                return False
-        with run_progress(missing) as progress, closing(sweep.run(engine)) as results:
-            for result in results:
-                done += 1
-                progress.finish(result.passed)
+        asks = confirm and is_long and sys.stdin.isatty() and sys.stderr.isatty()
+        if asks and not click.confirm("Continue?", default=True, err=True):
+            return False
+        with (
+            batch_progress(forecast.runs_left, partial(time_left, forecast)) as progress,
+            closing(sweep.run(engine)) as results,
+        ):
+            for place, result in results:
+                forecast.add(place, result.wall_seconds)
+                progress.bar.finish(result.passed)
+                if shows_first and result.seed == sweep.seeds[0]:
+                    progress.say(_row_so_far(sweep, place))
+                else:
+                    progress.report(partial(_row_so_far, sweep, place))
     except (KeyboardInterrupt, click.Abort):
-        click.echo(f"swimnomad sweep: interrupted with {missing - done:,} runs left", err=True)
+        left = plural(forecast.runs_left, "run")
+        click.echo(f"swimnomad sweep: interrupted with {left} left", err=True)
         return False
     except JobCrashed:
         click.echo(f"swimnomad sweep: internal error while running {sweep.crashed}", err=True)
@@ -219,7 +238,10 @@ def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool)
     return True
 
 
-def _about(seconds: float) -> str:
-    if seconds < 90:
-        return f"{max(round(seconds), 1)} s"
-    return f"{round(seconds / 60)} min" if seconds < 5400 else f"{seconds / 3600:.1f} h"
+def _row_so_far(sweep: Sweep, place: int) -> str:
+    """Describe the worst harm in the finished runs of a combination."""
+    from swimnomad.tools.batch.harm import harms_in
+
+    sample = sweep.outcomes.sample(place)
+    worst = next((harm.describe(sample) for harm in harms_in(sample)), "no harm was observed")
+    return f"{sweep.outcomes.name(place)}, {plural(len(sample.seeds), 'run')}: {worst}"

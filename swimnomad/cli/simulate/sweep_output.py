@@ -18,13 +18,12 @@ from swimnomad.cli.common.failures import STDOUT, write_json, writing
 from swimnomad.cli.common.progress import run_progress
 from swimnomad.cli.simulate.report_directory import INDEX
 from swimnomad.errors import UsageError
-from swimnomad.tools.batch.measures import MEASURES, display_order, show_interval, show_number
+from swimnomad.tools.batch.measures import MEASURES
 from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.engines import open_engine
-from swimnomad.tools.sweep.conclusion import conclusion
 from swimnomad.tools.sweep.outcomes import (
+    LEGEND,
     CellValue,
-    Combination,
     Outcomes,
     SweepTable,
     summary_rows,
@@ -38,14 +37,8 @@ if TYPE_CHECKING:
     from swimnomad.tools.sweep.grid import Grid
     from swimnomad.tools.sweep.sweep import Sweep
 
-ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
 GAP = 2
 """Spaces between two columns."""
-LEGEND = (
-    "Counts are means per run; times and rates are medians.",
-    "Below each value: its 95% confidence interval (– if runs are too few, or all agree).",
-    "↓ ↑: significantly lower or higher than the first row, paired by seed.",
-)
 Row = Mapping[str, CellValue]
 
 
@@ -99,15 +92,16 @@ def _print_table(table: SweepTable, grid: Grid) -> None:
     """
     from swimnomad.cli.common.output import echo_table, echo_wrapped, result_width
 
-    headings = dict(zip((one.key for one in grid.settings), grid.headings, strict=True))
-    for sentence in conclusion(table, headings):
+    for sentence in table.conclusion:
         echo_wrapped(sentence)
     found = table.combinations
     settings = [
         _Column(heading, [[one.settings[setting.key]] for one in found])
         for heading, setting in zip(grid.headings, table.settings, strict=True)
     ]
-    measured = list(_columns(found))
+    if len(found) > 1:
+        settings.append(_Column("rank", [[str(one.rank)] for one in found]))
+    measured = list(_columns(table))
     # A single row has nothing to differ from.
     differing = [column for column in measured if len(set(column.values)) > 1 or len(found) == 1]
     shown = _fitting(differing, result_width() + GAP - sum(column.width for column in settings))
@@ -120,8 +114,7 @@ def _print_table(table: SweepTable, grid: Grid) -> None:
         echo_wrapped(f"In every row: {', '.join(equal)}.")
     if omitted := [column.title for column in differing if column not in shown]:
         echo_wrapped(f"Too wide for the terminal: {', '.join(omitted)}; use --csv or --report.")
-    for line in LEGEND if len(found) > 1 else LEGEND[:-1]:
-        echo_wrapped(line)
+    echo_wrapped(LEGEND)
 
 
 @dataclass(frozen=True)
@@ -130,7 +123,7 @@ class _Column:
     cells: Sequence[Sequence[str]]
     """The lines of each cell."""
     is_significant: bool = True
-    """Whether a row differs significantly from the first."""
+    """Whether it decides a rank, or a row differs significantly from the first."""
 
     @property
     def values(self) -> list[str]:
@@ -153,17 +146,13 @@ def _fitting(columns: Sequence[_Column], width: int) -> list[_Column]:
     return [column for column in columns if column in chosen]
 
 
-def _columns(found: Sequence[Combination]) -> Iterator[_Column]:
+def _columns(table: SweepTable) -> Iterator[_Column]:
+    found = table.combinations
     passed = ([f"{one.runs_passed} of {one.runs}", _percent(one.passed)] for one in found)
     yield _Column("passed", list(passed))
-    for name in display_order(found[0].measures):
-        measure = MEASURES[name]
-        cells = []
-        for one in found:
-            its = one.measures[name]
-            value = show_number(its.value, measure.quantity) + ARROWS[one.changes.get(name, 0)]
-            cells.append([value, show_interval(its, measure.quantity)])
-        yield _Column(measure.title, cells, any(one.changes.get(name) for one in found))
+    for name in table.shown:
+        is_significant = any(one.changes.get(name) or one.worse_in == name for one in found)
+        yield _Column(MEASURES[name].title, [one.cell(name) for one in found], is_significant)
 
 
 def _cell(lines: Sequence[str]) -> Text:

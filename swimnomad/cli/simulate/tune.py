@@ -165,7 +165,7 @@ def command(
     With `--scenario rollout --like TARGET`, it finds the pause between nodes, or the graceful
     leave, with which a rolling restart of your cluster keeps its quorum.
 
-    Ctrl-C stops the search and prints the best result so far.
+    Ctrl-C or SIGTERM stops the search and prints the best result so far.
 
     Exit status: 0 if all targets are met, 1 if one is missed or real agents disagree with the
     simulator, 2 for invalid usage or impossible targets.
@@ -173,15 +173,16 @@ def command(
     from msgspec.structs import replace
 
     from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.cli.common.interrupts import endings_as_interrupts
     from swimnomad.cli.simulate.tune_files import (
         check_real,
         compare_settings,
         save_scenarios,
         saved_path,
     )
+    from swimnomad.scenario.steps.rollout import rollout_of
     from swimnomad.tools.tune.limits import check_possible
     from swimnomad.tools.tune.page import advice_page
-    from swimnomad.tools.tune.rollout_search import rollout_of
     from swimnomad.tools.tune.targets import read_targets
     from swimnomad.tools.tune.tuning import find_settings
 
@@ -226,7 +227,11 @@ def command(
     make_directory(save, "--save")
     make_directory(report, "--report")
     store = open_store(cache_dir, "tune")
-    with opened_engine(jobs, cluster) as engine, _progress(targets, limit) as show:
+    with (
+        opened_engine(jobs, cluster) as engine,
+        endings_as_interrupts(),
+        _progress(targets, limit) as show,
+    ):
         advice = find_settings(
             targets, engine, store, seed=seed, on=on, time_limit=limit, on_progress=show
         )

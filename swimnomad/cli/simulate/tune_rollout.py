@@ -9,14 +9,26 @@ import msgspec
 
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json, writing
 from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
-from swimnomad.cli.common.progress import run_progress
+from swimnomad.cli.simulate.batch_progress import batch_progress
 from swimnomad.cli.simulate.tune_files import write_scenarios
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.tools.batch.forecast import run_cost, show_estimate
 from swimnomad.tools.engines import Engine
 from swimnomad.tools.tune.rollout_advice import RolloutAdvice, advise, rollout_page, trial_rows
 from swimnomad.tools.tune.rollout_changes import WorkloadChanges
-from swimnomad.tools.tune.rollout_search import Levers, Procedure, RolloutSearch, with_procedure
+from swimnomad.tools.tune.rollout_search import (
+    RUNS,
+    Levers,
+    Procedure,
+    RolloutChoice,
+    RolloutSearch,
+    Trial,
+    with_procedure,
+)
+
+TYPICAL_TRIALS = 5
+"""The work of a typical search, in procedures that get all their runs."""
 
 
 def tune_rollout(
@@ -34,21 +46,7 @@ def tune_rollout(
     product = scenario.cluster.definition
     changes = WorkloadChanges(rolled, product) if rolled else None
     levers = changes.levers(scenario.cluster) if changes else Levers()
-    with run_progress(1) as progress:
-
-        def show(procedure: Procedure) -> None:
-            leave = " and a graceful leave" if procedure.leaves else ""
-            gate = "" if procedure.ready == "running" else f", ready: {procedure.ready}"
-            progress.set_status(f"trying a pause of {procedure.pause_s:g} s{leave}{gate}")
-
-        choice = RolloutSearch(
-            scenario,
-            engine,
-            seed=seed,
-            time_limit=limit,
-            levers=levers,
-            on_progress=show,
-        ).run()
+    choice = _search(scenario, engine, levers, seed, limit)
     advice = advise(scenario, choice, changes)
     if json_path != STDOUT:
         _print(scenario, advice)
@@ -69,6 +67,52 @@ def tune_rollout(
         ]
         click.echo(f"\nsaved: {' '.join(map(str, write_scenarios(scenarios, save)))}", err=True)
     return 0 if advice.is_safe else OPERATION_FAILED
+
+
+def _search(
+    scenario: Scenario, engine: Engine, levers: Levers, seed: int, limit: float
+) -> RolloutChoice:
+    """Run the search, and show its progress on standard error."""
+    each = run_cost(scenario, "sim") * RUNS / engine.workers
+    typical = show_estimate(min(TYPICAL_TRIALS * each, limit))
+    click.echo(f"estimate: about {typical}; the time limit is {show_estimate(limit)}", err=True)
+    status = "starting"
+
+    def on_start(procedure: Procedure) -> None:
+        nonlocal status
+        status = f"trying {_name(procedure)}"
+        progress.bar.set_status(status)
+
+    def on_trial(trial: Trial) -> None:
+        progress.say(f"{_name(trial.procedure)}: {_outcome(trial)}")
+
+    with batch_progress(1, lambda: status) as progress:
+        return RolloutSearch(
+            scenario,
+            engine,
+            seed=seed,
+            time_limit=limit,
+            levers=levers,
+            on_progress=on_start,
+            on_trial=on_trial,
+        ).run()
+
+
+def _name(procedure: Procedure) -> str:
+    parts = [f"a pause of {procedure.pause_s:g} s"]
+    parts += ["a graceful leave"] if procedure.leaves else []
+    parts += [f"ready: {procedure.ready}"] if procedure.ready != "running" else []
+    return ", ".join([*parts, *procedure.settings])
+
+
+def _outcome(trial: Trial) -> str:
+    if trial.is_safe:
+        return f"safe in all {trial.runs} runs"
+    if trial.cannot_win:
+        return f"dropped after {trial.runs} runs, because its outage is not clearly shorter"
+    if trial.runs < RUNS:
+        return f"dropped, because run {trial.runs} was unsafe"
+    return f"unsafe in {trial.unsafe_runs} of {trial.runs} runs"
 
 
 def _print(scenario: Scenario, advice: RolloutAdvice) -> None:

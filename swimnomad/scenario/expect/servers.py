@@ -295,6 +295,7 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
             self._found = f"{plural(count, 'operation')} on {plural(keys, 'key')} are linearizable"
         elif judgement.counterexamples:
             self._found = str(judgement.counterexamples[0])
+            self.scene.facts.lost_data = True
         else:
             self._found = f"the history of {some(judgement.undecided)} is too complex to check"
         return Judgement(judgement.status is HistoryStatus.LINEARIZABLE, looked=count > 0)
@@ -321,6 +322,7 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
         wrong = {"lost": census.lost, "doubled": census.doubled, "refused": census.ghosts}
         found = [f"{what}: {some([*map(str, them)])}" for what, them in wrong.items() if them]
         self._found = f"{'; '.join(found) or 'no lost writes'} ({_fates(writes)})"
+        self.scene.facts.lost_data |= bool(found)
         return Judgement(not found, looked=looked)
 
     async def _all_tokens(self) -> TokenAnswer:

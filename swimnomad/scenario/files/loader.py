@@ -22,6 +22,7 @@ from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files import validate_form
+from swimnomad.scenario.files.assumed_servers import with_assumed_servers
 from swimnomad.scenario.files.attaching import fitted, with_fault_targets
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.datacenters import with_tested_pool
@@ -236,6 +237,8 @@ def _load(
             reader.report(iter(missing))
         if on:
             scenario = with_fault_targets(scenario)
+            if found is None and like is None and "cluster.raft" not in reader.lines:
+                scenario = with_assumed_servers(scenario, on)
             reader.report(parser.certain(problems(scenario, on)))
     parser.errors.raise_any()
     return scenario

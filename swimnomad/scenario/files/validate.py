@@ -211,7 +211,7 @@ class _Validator(Survey):
         if not self.cluster.raft:
             found = self.scenario.attached
             why = f", which was not found in {found.title}" if found else "; set cluster.raft: true"
-            yield Problem(key, f"{word} requires Raft{why}")
+            yield Problem(key, f"{word} requires Raft{why}", needs_raft=True)
 
     def _restart(self, args: RestartStep, key: str) -> Problems:
         if args.label:

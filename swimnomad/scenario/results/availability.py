@@ -66,6 +66,13 @@ def writes(run: ObservedRun) -> Clauses:
         if notable and (short := [outage for outage in outages if outage not in notable]):
             lengths = listed([_describe_outage(outage, outages) for outage in short])
             yield Topic.WRITES, f"otherwise, the longest write outage was {lengths}"
+    count, total = run.result.write_outage_count or 0, run.result.write_outage_total_s or 0.0
+    if count > 1:
+        least = "at least " if run.result.write_outage_is_lower_bound else ""
+        yield (
+            Topic.WRITES,
+            f"there were {count:,} outages, of {least}{show_seconds(total)} in total",
+        )
     requests = (*run.facts.history.registers, *run.facts.history.kept)
     counts = Counter(
         request.outcome for request in requests if run.is_over or request.returned is not None

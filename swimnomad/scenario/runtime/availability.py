@@ -21,24 +21,23 @@ NOTABLE_OUTAGE = 1.0
 """Seconds without a successful write that are worth a reason, and a place in a headline."""
 IDLE_MAX = 1.5
 """Seconds without a request that even the lowest `rate` does not explain."""
+_ROUNDING = 1e-5
+"""Seconds by which the rounded end of an outage may be off."""
 
 
 def with_availability(result: Result, scenario: Setup, facts: Facts, now: float) -> Result:
     """Return the result with its settings, availability figures and MTU counts."""
     history, leadership = facts.history, facts.leadership
     accesses = (*history.registers, *history.kept)
-    by_step: dict[str, WriteOutage] = {}
+    outages: list[WriteOutage] = []
+    has_stalled = False
     for workload in history.workloads:
-        outage = write_outage(
-            workload, accesses, leadership.first_election, now, history.misdirected
-        )
-        known = by_step.get(workload.step)  # A step in a loop has a workload for each round.
-        if outage is not None and (known is None or outage.outage_s > known.outage_s):
-            by_step[workload.step] = _with_reason(outage, facts)
+        its = write_outages(workload, accesses, leadership.first_election, now, history.misdirected)
+        outages += (_with_reason(outage, facts) for outage in its)
+        has_stalled |= bool(its) and _is_final(its[-1], min(workload.end, now), facts, now)
     result = replace(
-        result,
-        write_outage_s=max((one.outage_s for one in by_step.values()), default=None),
-        write_outages=tuple(by_step.values()),
+        _with_write_outages(result, outages),
+        lost_data=facts.lost_data,
         failed_members=len(facts.failed_members()),
         mtu=_mtu_traffic(scenario.network, facts),
         settings=changed_settings(scenario.cluster) if scenario.cluster.product else None,
@@ -52,9 +51,65 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
         )
     if not scenario.cluster.raft:
         return result
-    gaps = (region.longest_gap(now) for region in leadership.regions.values())
-    longest = round(max(gaps, default=result.cluster_seconds), 6)
-    return replace(result, leader_changes=leadership.changes, leaderless_s=longest)
+    regions = leadership.regions.values()
+    gaps = (region.longest_gap(now) for region in regions)
+    is_leaderless = not regions or any(region.leaderless_since is not None for region in regions)
+    lacked_voters = (one.lost_quorum for one in outages) if outages else _quorum_gaps(facts)
+    return replace(
+        result,
+        leader_changes=leadership.changes,
+        leaderless_s=round(max(gaps, default=result.cluster_seconds), 6),
+        leaderless_is_lower_bound=is_leaderless,
+        recovered=not (is_leaderless or has_stalled),
+        lost_quorum=facts.lost_quorum or any(lacked_voters),
+    )
+
+
+def _with_write_outages(result: Result, outages: Sequence[WriteOutage]) -> Result:
+    """Return the result with the longest outage of each step, and the total of all."""
+    if not outages:
+        return result
+    by_step: dict[str, WriteOutage] = {}
+    for outage in outages:  # A step in a loop has a workload for each round.
+        if outage.step not in by_step or outage.outage_s > by_step[outage.step].outage_s:
+            by_step[outage.step] = outage
+    notable = [outage for outage in outages if outage.outage_s >= NOTABLE_OUTAGE]
+    count, total, covered = 0, 0.0, -math.inf
+    for start, end in sorted((one.start_s, one.start_s + one.outage_s) for one in notable):
+        count += start > covered - _ROUNDING
+        total += max(end - max(start, covered), 0.0)
+        covered = max(covered, end)
+    return replace(
+        result,
+        write_outage_s=max(outage.outage_s for outage in outages),
+        write_outages=tuple(by_step.values()),
+        write_outage_count=count,
+        write_outage_total_s=round(total, 6),
+        write_outage_is_lower_bound=any(outage.is_lower_bound for outage in notable),
+    )
+
+
+def _is_final(outage: WriteOutage, writes_end: float, facts: Facts, now: float) -> bool:
+    """Return whether an outage lasted until the last write, and nothing has changed since."""
+    if (
+        outage.outage_s < NOTABLE_OUTAGE
+        or outage.start_s + outage.outage_s < writes_end - _ROUNDING
+    ):
+        return False
+    changes = [
+        *(time for fault in facts.faults.all for time in (fault.start, fault.end)),
+        *(region.elected_at[-1] for region in facts.leadership.regions.values()),
+    ]
+    # A change in the last moment cannot have had its effect either.
+    return not any(writes_end - NOTABLE_OUTAGE < time <= now for time in changes)
+
+
+def _quorum_gaps(facts: Facts) -> Iterator[bool]:
+    """Yield for each period without a leader whether too few voters were its cause."""
+    for name, region in facts.leadership.regions.items():
+        for start, length in zip(region.gap_starts, region.gaps, strict=True):
+            cause = facts.election_causes[name].main_cause(start, start + length)
+            yield cause is not None and cause.lost_quorum and length >= NOTABLE_OUTAGE
 
 
 def _with_reason(outage: WriteOutage, facts: Facts) -> WriteOutage:
@@ -65,14 +120,16 @@ def _with_reason(outage: WriteOutage, facts: Facts) -> WriteOutage:
     return replace(outage, reason=cause.text, lost_quorum=cause.lost_quorum)
 
 
-def write_outage(
+def write_outages(
     workload: Workload,
     accesses: Sequence[KeyAccess],
     first_election: float | None,
     now: float,
     misdirected: Container[tuple[str, float]] = (),
-) -> WriteOutage | None:
-    """Return a workload's longest time without a successful write; None if it tried no write.
+) -> list[WriteOutage]:
+    """Return a workload's notable times without a successful write, or else the longest one.
+
+    The list is in order of time, and empty if the workload tried no write.
 
     The time between two acknowledged writes counts in full if a request sent in it did not succeed.
     Otherwise the clients were idle for part of it, and only the wait of the oldest write counts.
@@ -89,7 +146,7 @@ def write_outage(
     ]
     writes = [one for one in its if one.action is AccessKind.WRITE]
     if not writes:
-        return None
+        return []
     acks = [
         (one.returned, one.invoked)
         for one in writes
@@ -102,17 +159,20 @@ def write_outage(
         for one in its
         if one.outcome is not AccessOutcome.DONE and (one.client, one.invoked) not in misdirected
     )
-    longest = 0.0, start, bool(pauses)
+    gaps = [(0.0, start, bool(pauses))]
     ends = [*sorted(acks + pauses), (end, end)]
     # After an outage, the first write to be acknowledged need not be the one that waited longest.
     oldest = list(accumulate((invoked for _, invoked in reversed(ends)), min))[::-1]
     for number, ((returned, _), invoked) in enumerate(zip(ends, oldest, strict=True)):
         has_failure = bisect_left(failures, start) < bisect_left(failures, returned)
         since = start if has_failure else max(start, invoked)
-        longest = max(longest, (returned - since, since, bool(pauses) or number == len(acks)))
+        gaps.append((returned - since, since, bool(pauses) or number == len(acks)))
         start = max(start, returned)
-    length, since, is_bound = longest
-    return WriteOutage(workload.step, workload.source, round(length, 6), round(since, 6), is_bound)
+    notable = [gap for gap in gaps if gap[0] >= NOTABLE_OUTAGE]
+    return [
+        WriteOutage(workload.step, workload.source, round(length, 6), round(since, 6), is_bound)
+        for length, since, is_bound in notable or [max(gaps)]
+    ]
 
 
 def _pauses(accesses: Sequence[KeyAccess]) -> Iterator[tuple[float, float]]:

@@ -140,6 +140,10 @@ class Facts:
         """The nodes that run test programs. Globs and random picks do not stop them."""
         self.finished: dict[str, float] = {}
         """When the latest process of each node ended by itself, without an error."""
+        self.lost_data = False
+        """Whether a check has found a lost or duplicated write, or a stale read."""
+        self.lost_quorum = False
+        """Whether a region has long had no leader because too few voters were available."""
         self.app_traffic = Traffic()
         """What the application's own sockets have sent to other nodes."""
         self.app_notes: dict[str, None] = {}

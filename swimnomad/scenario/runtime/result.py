@@ -194,6 +194,15 @@ class Result(Value, frozen=True):
         facts: Further findings, by label.
         notes: Sentences on what was run and assumed.
         fault_costs: In a drill, what each fault cost.
+        lost_data: Whether a check found a lost or duplicated write, or a stale read.
+        recovered: Whether the run ended with a leader in each region, and with writes succeeding.
+            Null without Raft.
+        lost_quorum: Whether too few voters were the cause of an outage; null without Raft.
+        write_outage_count: The number of write outages of at least a second; null if no client
+            wrote, as is `write_outage_total_s`. Overlapping ones count once.
+        write_outage_total_s: The sum of their lengths.
+        write_outage_is_lower_bound: Whether the end of one of them was not observed.
+        leaderless_is_lower_bound: Whether a region had no leader when the run ended.
     """
 
     scenario: str
@@ -240,6 +249,13 @@ class Result(Value, frozen=True):
     app_bytes: int | None = None
     logged_errors: int | None = None
     first_logged_error: AppError | None = None
+    lost_data: bool = False
+    recovered: bool | None = None
+    lost_quorum: bool | None = None
+    write_outage_count: int | None = None
+    write_outage_total_s: float | None = None
+    write_outage_is_lower_bound: bool = False
+    leaderless_is_lower_bound: bool = False
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

@@ -21,11 +21,13 @@ class Problem(Value, frozen=True):
         key: Dotted name of the value, such as `steps[2].kill.target`.
         text: What is wrong, and how to fix it.
         is_local: Whether the error is certain even if another step could not be read.
+        needs_raft: Whether servers would resolve it.
     """
 
     key: str
     text: str
     is_local: bool = False
+    needs_raft: bool = False
 
 
 Problems = Iterator[Problem]

@@ -6,10 +6,11 @@ from collections.abc import Mapping
 from typing import ClassVar, Literal
 
 from swimnomad.scenario.runtime.backend import Growth
-from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, StepKind, Survey
+from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Scenario, StepKind, Survey
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
+from swimnomad.scenario.steps.loops import all_steps
 
 Readiness = Literal["running", "leader", "voter"]
 
@@ -66,3 +67,9 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
             yield Problem(key, "not supported with Raft in several regions or labelled clusters")
         if not self.timeout > 0:
             yield Problem(f"{key}.timeout", "must be greater than 0 s")
+
+
+def rollout_of(scenario: Scenario) -> RolloutStep | None:
+    """Return the first rollout of a scenario, if it has one."""
+    steps = (step.args for step in all_steps(scenario.steps))
+    return next((args for args in steps if isinstance(args, RolloutStep)), None)

@@ -40,6 +40,7 @@ class Job(Value, frozen=True):
     recorder: Callable[[Path], RunObserver] | None = None
     on: str = "sim"
     checks_repeatable: bool = False
+    stops_without_quorum: bool = False
 
 
 def run_jobs(
@@ -104,6 +105,7 @@ def run_job(job: Job) -> Answer:
         on_unwritten=unwritten.append,
         allow_commands=True,
         checks_repeatable=job.checks_repeatable,
+        stops_without_quorum=job.stops_without_quorum,
     )
     return Answer(result, tuple(unwritten))
 

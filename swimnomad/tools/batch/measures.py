@@ -1,10 +1,10 @@
-"""The measures that a sweep takes from each run, and how they are formatted.
+"""The measures that are taken from each of many runs, and how they are formatted.
 
 Each run contributes one value per measure, because events within a run are correlated: all failure
 events for a crash depend on the same suspicion, and a stall misleads several nodes at once.
 
-Times and rates use the median over runs, and counts of rare events the mean. The methods are in
-`tools/batch/statistics.py`.
+Times and rates use the median over runs. Counts and sums of rare events use the mean, since their
+median is often 0. The methods are in `statistics.py`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.tools.batch.statistics import Estimate, mean_count, percentile
+from swimnomad.tools.batch.statistics import Estimate, mean_count, percentile, wilson_interval
 
 NEVER = math.inf
 """The time recorded for an event that never occurred."""
@@ -24,7 +24,11 @@ FLAPS, DETECTION, TRAFFIC = "flaps", "detection_p99_s", "bytes_per_node_second"
 CLIENTS_DOWN = "running_clients_down"
 LEADER_CHANGES, LEADERLESS, WRITE_OUTAGE = "leader_changes", "leaderless_s", "write_outage_s"
 FAILED_MEMBERS, SKIPPED = "failed_members", "skipped_s"
-"""Names of the measures that the conclusion and the trade-off chart use."""
+LOST_DATA, UNRECOVERED, UNCONVERGED = "lost_data", "not_recovered", "not_converged"
+LOST_QUORUM, OUTAGES, OUTAGE_TOTAL = "lost_quorum", "write_outages", "write_outage_total_s"
+HEALTHY_FLAPS, FAULTY_FLAPS = "healthy_flaps", "faulty_flaps"
+_WRITES_UNENDED, _LEADERLESS_UNENDED = "write_outage_unended", "leaderless_unended"
+"""Names of the measures that summaries and charts use."""
 
 
 class Quantity(Enum):
@@ -33,7 +37,9 @@ class Quantity(Enum):
     SECONDS = "s"
     PERIOD = "s, if observed"
     """Seconds too, but a missing value means that it was not observed, rather than "never"."""
+    TOTAL = "s in a run"
     COUNT = "in a run"
+    FRACTION = "of the runs"
     RATE = "1/s"
     BYTES = "B/s"
 
@@ -47,17 +53,32 @@ class Measure:
         quantity: The kind of value.
         about: A one-sentence description, without the final period.
         read: Extracts the value from a result.
+        unended: The measure that says whether the value is only a lower bound, if it can be.
+        is_shown: Whether it appears in tables and charts, and not only in files.
     """
 
     title: str
     quantity: Quantity
     about: str
     read: Callable[[Result], float | None]
+    unended: str = ""
+    is_shown: bool = True
+
+    def value(self, result: Result) -> float:
+        """Return the value in a run, or `NEVER` if it has none."""
+        found = self.read(result)
+        return NEVER if found is None else float(found)
+
+    @property
+    def is_time(self) -> bool:
+        """Whether it is a duration whose median and worst run are given."""
+        return self.quantity in (Quantity.SECONDS, Quantity.PERIOD)
 
     @property
     def label(self) -> str:
         """The axis label: the title followed by "per run" or "per node" where that applies."""
-        per = {Quantity.COUNT: " per run", Quantity.RATE: " per node", Quantity.BYTES: " per node"}
+        per = dict.fromkeys((Quantity.COUNT, Quantity.TOTAL), " per run")
+        per |= dict.fromkeys((Quantity.RATE, Quantity.BYTES), " per node")
         return self.title + per.get(self.quantity, "")
 
 
@@ -71,15 +92,19 @@ def _per_node_second(total: float | None, result: Result) -> float | None:
     return total / seconds if total is not None and seconds else None
 
 
+def _faulty_flaps(result: Result) -> int:
+    return sum(one.fault_node == one.node for one in result.flap_episodes)
+
+
 MEASURES: Mapping[str, Measure] = {
     "detection_p50_s": Measure(
-        "detection p50",
+        "detection by half",
         Quantity.SECONDS,
         "time from a crash until half of the peers have marked the node failed",
         lambda result: result.detection.p50_s,
     ),
     "detection_p99_s": Measure(
-        "detection p99",
+        "detection",
         Quantity.SECONDS,
         "time from a crash until 99% of the peers have marked the node failed",
         lambda result: result.detection.p99_s,
@@ -113,6 +138,7 @@ MEASURES: Mapping[str, Measure] = {
         Quantity.COUNT,
         "episodes in which at least one peer marked a live node failed, except across a partition",
         lambda result: result.flaps,
+        is_shown=False,
     ),
     LEADER_CHANGES: Measure(
         "leader changes",
@@ -125,12 +151,14 @@ MEASURES: Mapping[str, Measure] = {
         Quantity.PERIOD,
         "the longest time without a leader",
         lambda result: result.leaderless_s,
+        unended=_LEADERLESS_UNENDED,
     ),
     WRITE_OUTAGE: Measure(
         "write outage",
         Quantity.PERIOD,
         "the longest time without a successful write",
         lambda result: result.write_outage_s,
+        unended=_WRITES_UNENDED,
     ),
     FAILED_MEMBERS: Measure(
         "failed members",
@@ -150,20 +178,94 @@ MEASURES: Mapping[str, Measure] = {
         "Nomad clients that were marked down while they were running",
         lambda result: result.running_clients_down,
     ),
+    LOST_DATA: Measure(
+        "lost data",
+        Quantity.FRACTION,
+        "runs in which a check found a lost or duplicated write, or a stale read",
+        lambda result: None if result.write_outage_s is None else result.lost_data,
+    ),
+    UNRECOVERED: Measure(
+        "not recovered",
+        Quantity.FRACTION,
+        "runs that ended without a leader, or with writes failing",
+        lambda result: None if result.recovered is None else not result.recovered,
+    ),
+    UNCONVERGED: Measure(
+        "not converged",
+        Quantity.FRACTION,
+        "runs that ended with a wrong member list",
+        lambda result: result.convergence_s is None,
+    ),
+    LOST_QUORUM: Measure(
+        "lost quorum",
+        Quantity.FRACTION,
+        "runs in which too few voters caused an outage",
+        lambda result: result.lost_quorum,
+    ),
+    OUTAGES: Measure(
+        "outages",
+        Quantity.COUNT,
+        "periods of at least a second without a successful write",
+        lambda result: result.write_outage_count,
+    ),
+    OUTAGE_TOTAL: Measure(
+        "outage total",
+        Quantity.TOTAL,
+        "the sum of the periods of at least a second without a successful write",
+        lambda result: result.write_outage_total_s,
+        unended=_WRITES_UNENDED,
+    ),
+    HEALTHY_FLAPS: Measure(
+        "healthy flaps",
+        Quantity.COUNT,
+        "episodes in which a node without a fault of its own was marked failed",
+        lambda result: result.flaps - _faulty_flaps(result),
+    ),
+    FAULTY_FLAPS: Measure(
+        "faulty flaps",
+        Quantity.COUNT,
+        "episodes in which a live node was marked failed because of its own fault, such as a pause",
+        _faulty_flaps,
+    ),
+    _WRITES_UNENDED: Measure(
+        "write outage unended",
+        Quantity.FRACTION,
+        "runs with a write outage whose end was not observed",
+        lambda result: (
+            None if result.write_outage_s is None else result.write_outage_is_lower_bound
+        ),
+        is_shown=False,
+    ),
+    _LEADERLESS_UNENDED: Measure(
+        "leaderless unended",
+        Quantity.FRACTION,
+        "runs that ended without a leader",
+        lambda result: None if result.leaderless_s is None else result.leaderless_is_lower_bound,
+        is_shown=False,
+    ),
 }
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
 
 
+_DISPLAY_FIRST = (
+    *(LOST_DATA, UNRECOVERED, UNCONVERGED, LOST_QUORUM, WRITE_OUTAGE, OUTAGE_TOTAL, OUTAGES),
+    *(LEADERLESS, CLIENTS_DOWN, HEALTHY_FLAPS, DETECTION, FAULTY_FLAPS, LEADER_CHANGES),
+)
+
+
 def display_order(names: Iterable[str]) -> list[str]:
-    """Sort the names of measures for display, with flaps and availability first."""
-    first = CLIENTS_DOWN, FLAPS, LEADER_CHANGES, LEADERLESS, WRITE_OUTAGE
-    return sorted(names, key=lambda name: first.index(name) if name in first else len(first))
+    """Return the measures to display, with the most harmful first."""
+    places = {name: place for place, name in enumerate(_DISPLAY_FIRST)}
+    shown = (name for name in names if MEASURES[name].is_shown)
+    return sorted(shown, key=lambda name: places.get(name, len(places)))
 
 
 def show_number(number: float | None, quantity: Quantity) -> str:
     """Format a number with its unit, or as `–` if it is unknown."""
     if number == NEVER and quantity is not Quantity.SECONDS:
         return "–"
+    if quantity is Quantity.FRACTION and number is not None:
+        return f"{100 * number:.3g}%"
     if quantity is Quantity.COUNT and number is not None and 0 < number < 100:
         return f"{number:.3g}" if number >= 0.001 else f"{number:.6f}"
     scale, unit = _unit(quantity, number)
@@ -189,6 +291,8 @@ def _unit(quantity: Quantity, number: float | None) -> tuple[float, str]:
     """Return the divisor and unit suffix for a number of this magnitude."""
     if number is None or quantity is Quantity.COUNT or math.isinf(number):
         return 1.0, ""
+    if quantity is Quantity.FRACTION:
+        return 0.01, "%"
     if quantity is Quantity.BYTES:
         return (1000.0, " kB/s") if number >= 1000 else (1.0, " B/s")
     return 1.0, "/s" if quantity is Quantity.RATE else " s"
@@ -201,18 +305,23 @@ def _digits(number: float | None, scale: float) -> str:
     if math.isinf(number):
         return "never"
     number /= scale
-    if number >= 100:
+    if number >= 99.95:
         return f"{number:,.0f}"
     return f"{number:#.3g}" if number >= 1 else f"{number:.3f}" if number else "0"
 
 
 def estimate(values: Sequence[float], quantity: Quantity) -> Estimate:
-    """Estimate the median over runs, or the mean if the values are counts.
+    """Estimate the median over runs, or the mean if the values are counts, sums or flags.
 
     Args:
         values: One value per run, possibly `NEVER`. Must not be empty.
         quantity: The kind of value.
     """
+    if quantity in (Quantity.FRACTION, Quantity.TOTAL):
+        mean, count = sum(values) / len(values), len(values)
+        if quantity is Quantity.TOTAL or mean == NEVER:
+            return Estimate(mean, None, None)
+        return Estimate(mean, *wilson_interval(round(sum(values)), count))
     # A count that never varies, such as that of killed nodes, does not come from rare events.
     if quantity is not Quantity.COUNT or 0 < min(values) == max(values) < NEVER:
         return percentile(values, 0.5)

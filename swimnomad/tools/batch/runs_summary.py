@@ -2,38 +2,42 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from swimnomad.base.prose import plural
 from swimnomad.scenario.flap_text import describe_flaps
-from swimnomad.scenario.results.availability import was_unavailable
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.tools.batch.statistics import Estimate, percentile
+from swimnomad.tools.batch.harm import harms_in, is_safe_rollout, runs_text
+from swimnomad.tools.batch.sample import Sample, sample_of
+from swimnomad.tools.batch.statistics import Estimate, nearest_rank
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.runtime.result import Result, SkippedTime
+    from swimnomad.scenario.runtime.result import Result, SkippedTime, WriteOutage
 
 
-def summarize_runs(results: Sequence[Result]) -> Iterator[str]:
-    """Yield sentences on the flaps, availability, detection and convergence of one or more runs."""
-    yield from _clients(results)
-    topics = (_flaps, _leaders, _writes)
-    for topic in reversed(topics) if any(map(was_unavailable, results)) else topics:
-        yield from topic(results)
-    lasts = [run.detection.max_s for run in results if run.detection.max_s is not None]
-    if lasts:
-        yield (
-            f"The slowest peer detected a crash after {show_seconds(percentile(lasts, 0.5).value)} "
-            f"in the median run, and after {show_seconds(max(lasts))} in the worst."
-        )
+def summarize_runs(results: Sequence[Result], *, is_rollout: bool = False) -> Iterator[str]:
+    """Yield sentences on what happened in one or more runs, in the order of `HARMS`."""
+    sample = sample_of(results, cites_seeds=True)
+    if is_rollout:
+        unsafe = sum(not is_safe_rollout(result) for result in results)
+        verdict = "unsafe" if unsafe else "safe"
+        yield f"The rollout was {verdict} in {runs_text(unsafe or len(results), sample)}."
+    yield from harm_sentences(sample) or [f"No harm was observed in {plural(len(results), 'run')}."]
+    for details in (_writes, _leaders, _clients, _flaps):
+        yield from details(results)
     if failed := [run.failed_members for run in results if run.failed_members]:
         most = ("" if min(failed) == max(failed) else "up to ") + plural(max(failed), "member")
         runs = f"{len(failed):,} of {plural(len(results), 'run')}"
         yield f"{runs} ended with {most} listed as failed."
-    yield from _convergence(results)
     if skipping := describe_skipping([run.skipped for run in results if run.skipped]):
         yield skipping
+
+
+def harm_sentences(sample: Sample) -> list[str]:
+    """Return a sentence for each harm that a sample shows."""
+    clauses = (harm.describe(sample) for harm in harms_in(sample))
+    return [f"{clause[0].upper()}{clause[1:]}." for clause in clauses]
 
 
 def describe_skipping(skipped: Collection[SkippedTime]) -> str | None:
@@ -65,65 +69,33 @@ def _clients(results: Sequence[Result]) -> Iterator[str]:
 
 
 def _flaps(results: Sequence[Result]) -> Iterator[str]:
-    runs = plural(len(results), "run")
-    episodes = [flap for result in results for flap in result.flap_episodes]
-    counts = [result.flaps for result in results]
-    if not any(counts):
-        but = ", except across a partition" if episodes else ""
-        yield f"No live node was marked failed in {runs}{but}."
-        return
-    yield f"In {runs}, {describe_flaps([one for one in episodes if not one.across_partition])}."
-    if min(counts) == max(counts):
-        yield f"Each run had {plural(counts[0], 'flap')}."
-        return
-    worst = max(results, key=lambda result: result.flaps)
-    yield (
-        f"{sum(map(bool, counts)):,} of {runs} had flaps: {sum(counts) / len(counts):,.3g} per run "
-        f"on average, at most {worst.flaps:,} (seed {worst.seed})."
-    )
+    if flaps := [one for run in results for one in run.flap_episodes if not one.across_partition]:
+        yield f"In {plural(len(results), 'run')}, {describe_flaps(flaps)}."
 
 
 def _leaders(results: Sequence[Result]) -> Iterator[str]:
-    gaps = {run.seed: run.leaderless_s for run in results if run.leaderless_s is not None}
-    changes = [run.leader_changes for run in results if run.leader_changes]
-    runs = plural(len(gaps), "run")
-    if changes:
-        total = plural(sum(changes), "leader change")
+    if changes := [run.leader_changes for run in results if run.leader_changes]:
+        runs, total = plural(len(results), "run"), plural(sum(changes), "leader change")
         yield f"{len(changes):,} of {runs} had a new election, with {total} in all."
-    elif gaps:
-        yield f"There was no leader change in {runs}."
-    if any(gaps.values()):
-        yield f"The longest time without a leader was {_median_and_worst(gaps)}."
 
 
 def _writes(results: Sequence[Result]) -> Iterator[str]:
-    by_step: dict[tuple[str, str | None], dict[int, float]] = {}
+    """Yield the outages of each `write` step if there are several, and a typical reason."""
+    by_step: dict[tuple[str, str | None], list[WriteOutage]] = {}
     for run in results:
         for one in run.write_outages:
-            by_step.setdefault((one.step, one.source), {})[run.seed] = one.outage_s
-    for (step, source), outages in by_step.items():
-        whose = f" from {source}" if source else ""
-        whose += f" in step {step}" if len(by_step) > 1 else ""
-        yield f"The longest write outage{whose} was {_median_and_worst(outages)}."
+            by_step.setdefault((one.step, one.source), []).append(one)
+    for (step, source), outages in by_step.items() if len(by_step) > 1 else ():
+        seconds = [one.outage_s for one in outages]
+        bound = "at least " if any(one.is_lower_bound for one in outages) else ""
+        median, worst = (bound + show_seconds(nearest_rank(seconds, share)) for share in (0.5, 1))
+        whose = f"from {source} in step {step}" if source else f"in step {step}"
+        yield (
+            f"The longest write outage {whose} was {median} in the median run, and {worst} in the"
+            " worst."
+        )
     reasoned = [(one, run.seed) for run in results for one in run.write_outages if one.reason]
     if reasoned:
         reasoned.sort(key=lambda pair: pair[0].outage_s)
         typical, seed = reasoned[(len(reasoned) - 1) // 2]
         yield f"In a typical outage (seed {seed}), {typical.reason}."
-    if endless := sum(outage.is_lower_bound for outage, _ in reasoned):
-        yield f"In {plural(endless, 'run')}, the outage had not ended when the simulation did."
-
-
-def _median_and_worst(seconds: Mapping[int, float]) -> str:
-    """Describe durations that are keyed by seed."""
-    median = show_seconds(percentile(list(seconds.values()), 0.5).value)
-    seed = max(seconds, key=seconds.__getitem__)
-    return (
-        f"{median} in the median run, and {show_seconds(seconds[seed])} in the worst (seed {seed})"
-    )
-
-
-def _convergence(results: Sequence[Result]) -> Iterator[str]:
-    if diverged := [result.seed for result in results if result.convergence_s is None]:
-        runs = f"{len(diverged):,} of {plural(len(results), 'run')}"
-        yield f"Membership had not converged at the end of {runs} (first: seed {diverged[0]})."

@@ -50,6 +50,7 @@ class RunSet:
         pages: Seeds of the runs that have an HTML report.
         address_of: Returns the URL of a run's HTML or text report.
         repeat: Returns the command that reproduces a run.
+        is_rollout: Whether the scenario has a rollout.
     """
 
     name: str
@@ -61,6 +62,7 @@ class RunSet:
     pages: Container[int]
     address_of: Callable[[int], str]
     repeat: Callable[[int], str]
+    is_rollout: bool = False
 
     @property
     def passed(self) -> int:
@@ -84,7 +86,7 @@ def overview_page(runs: RunSet) -> str:
         overview_style(),
         tag("h1", runs.name),
         tag("p", runs.description, class_="about"),
-        tag("p", " ".join(summarize_runs(runs.results)), id="summary"),
+        tag("p", " ".join(summarize_runs(runs.results, is_rollout=runs.is_rollout)), id="summary"),
         _figures(runs),
         tag("h2", "All runs"),
         _key(),
@@ -161,9 +163,11 @@ def _availability(results: Sequence[Result]) -> Iterator[tuple[str, Element | st
     """Yield the name and value of each availability figure that was observed."""
     if any(run.leader_changes is not None for run in results):
         yield "Leader changes", _total([run.leader_changes or 0 for run in results])
-        yield "Longest without a leader", _longest(run.leaderless_s for run in results)
+        bound = "at least " if any(run.leaderless_is_lower_bound for run in results) else ""
+        yield "Longest without a leader", bound + _longest(run.leaderless_s for run in results)
     if any(run.write_outage_s is not None for run in results):
-        yield "Longest write outage", _longest(run.write_outage_s for run in results)
+        bound = "at least " if any(run.write_outage_is_lower_bound for run in results) else ""
+        yield "Longest write outage", bound + _longest(run.write_outage_s for run in results)
     if any(run.failed_members is not None for run in results):
         yield "Failed members at the end", _total([run.failed_members or 0 for run in results])
 

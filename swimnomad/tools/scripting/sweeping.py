@@ -17,7 +17,6 @@ from swimnomad.scenario.files.shipped import find_scenario, suggest_scenario
 from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.scripting.arguments import flow_text, yaml_node
 from swimnomad.tools.scripting.simulation import Simulation
-from swimnomad.tools.sweep.conclusion import conclusion
 from swimnomad.tools.sweep.grid import checked_setting, choose_grid
 from swimnomad.tools.sweep.outcomes import CellValue, summary_rows
 from swimnomad.tools.sweep.store import RunStore
@@ -96,11 +95,10 @@ def sweep(
     def with_values(rows: Iterable[Mapping[str, CellValue]]) -> list[dict[str, Any]]:
         return [{**row, **{key: varied[key][str(row[key])] for key in varied}} for row in rows]
 
-    headings = dict(zip(varied, grid.headings, strict=True))
     return SweepResult(
         summary=with_values(summary_rows(table)),
         runs=with_values(running.outcomes.rows()),
-        conclusion=conclusion(table, headings),
+        conclusion=list(table.conclusion),
     )
 
 

@@ -9,7 +9,7 @@ from functools import cached_property
 from itertools import islice, product
 from xml.etree.ElementTree import Element
 
-from swimnomad.tools.batch.measures import MEASURES, show_interval, show_number, show_round
+from swimnomad.tools.batch.measures import MEASURES, show_round
 from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.report.distributions import nice_step
 from swimnomad.tools.report.markup import tag
@@ -62,10 +62,9 @@ class Picture:
 
     def text(self, values: tuple[str, ...]) -> str:
         """Return the tooltip for a combination."""
-        one, quantity = self.combinations[values], MEASURES[self.name].quantity
-        found = one.measures[self.name]
+        one = self.combinations[values]
         pairs = ", ".join(f"{self.headings[key]} {value}" for key, value in one.settings.items())
-        number = f"{show_number(found.value, quantity)} ({show_interval(found, quantity)})"
+        number = f"{one.show(self.name)} ({one.cell(self.name)[1]})"
         return f"{pairs}: {number} in {one.runs} runs; slowest: seed {one.slowest_seed}"
 
 
@@ -122,12 +121,13 @@ def _heat_cell(picture: Picture, values: tuple[str, ...]) -> Element:
         return tag("td", "–")
     low, high = picture.span
     share = 1.0 if math.isinf(found.value) else (found.value - low) / (high - low or 1.0)
-    text = show_number(found.value, MEASURES[picture.name].quantity)
+    one = picture.combinations[values]
+    text = one.show(picture.name)
     page = picture.pages.get(values)
     return tag(
         "td",
         tag("a", text, href=page) if page else text,
-        class_="never" if math.isinf(found.value) else None,
+        class_="never" if math.isinf(found.value) or one.has_broken else None,
         style=f"--heat: {share * HEAT_MAX:.0f}%",
         title=picture.text(values),
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
@@ -10,18 +11,26 @@ import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.scenario.runtime.result import Result, SkippedTime
+from swimnomad.tools.batch.harm import Standing, rank
 from swimnomad.tools.batch.measures import (
     DETECTION,
     FLAPS,
     LEADERLESS,
+    LOST_DATA,
     MEASURES,
     NEVER,
+    UNRECOVERED,
     WRITE_OUTAGE,
     Quantity,
+    display_order,
     estimate,
+    show_interval,
+    show_number,
 )
 from swimnomad.tools.batch.runs_summary import describe_skipping
+from swimnomad.tools.batch.sample import FAILED, Sample, failed_checks
 from swimnomad.tools.batch.statistics import Estimate, is_changed, wilson_interval
+from swimnomad.tools.sweep.conclusion import conclusion
 from swimnomad.tools.sweep.grid import Grid, Setting
 
 if TYPE_CHECKING:
@@ -30,6 +39,13 @@ if TYPE_CHECKING:
 
 CellValue = str | int | float | bool | None
 """The type of a cell in machine-readable output."""
+ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
+LEGEND = (
+    "Rank 1 is the least harmful. Times and rates are those of the median run, counts and totals"
+    " are means per run, and ≥ marks an outage that had not ended. Below each value is its 95%"
+    " confidence interval (– if runs are too few, or all agree). ↓ ↑: significantly lower or higher"
+    " than the first row, paired by seed."
+)
 
 
 class Combination(Value, frozen=True):
@@ -43,6 +59,10 @@ class Combination(Value, frozen=True):
         changes: Measures significantly higher (1) or lower (-1) than in the first combination.
         slowest_seed: The run with the longest write outage. Ties go to the longest time without a
             leader, the slowest detection, and the most flaps, false positives and close calls.
+        rank: 1 plus the number of combinations that are less harmful.
+        worse_in: The worst harm in which it is behind those of rank 1: a measure, or `failed`.
+        worst: The highest value of each time in any run; null if a run has none.
+        lower_bounds: The times whose end was not observed in some run.
     """
 
     settings: dict[str, str]
@@ -51,15 +71,41 @@ class Combination(Value, frozen=True):
     measures: dict[str, Estimate]
     changes: dict[str, int]
     slowest_seed: int
+    rank: int
+    worse_in: str | None
+    worst: dict[str, float]
+    lower_bounds: tuple[str, ...]
 
     @property
     def runs_passed(self) -> int:
         """Number of runs in which all checks passed."""
         return round(self.passed.value * self.runs)
 
+    @property
+    def has_broken(self) -> bool:
+        """Whether a run lost data or did not recover, which may make other figures look good."""
+        found = (self.measures.get(name) for name in (LOST_DATA, UNRECOVERED))
+        return any(one is not None and 0 < one.value < NEVER for one in found)
+
     def value(self, name: str) -> float:
         """Return the estimate of a measure without its interval."""
         return self.measures[name].value
+
+    def show(self, name: str) -> str:
+        """Format the estimate of a measure."""
+        return self._bound(name) + show_number(self.value(name), MEASURES[name].quantity)
+
+    def cell(self, name: str) -> list[str]:
+        """Return the lines of a measure in a table: its value, its interval and its worst run."""
+        quantity = MEASURES[name].quantity
+        interval = "–" if self._bound(name) else show_interval(self.measures[name], quantity)
+        lines = [self.show(name) + ARROWS[self.changes.get(name, 0)], interval]
+        if name in self.worst and self.runs > 1:
+            lines.append(f"worst {self._bound(name)}{show_number(self.worst[name], quantity)}")
+        return lines
+
+    def _bound(self, name: str) -> str:
+        return "≥ " if name in self.lower_bounds else ""
 
 
 class SweepTable(Value, frozen=True):
@@ -71,6 +117,7 @@ class SweepTable(Value, frozen=True):
         combinations: The combinations with at least one run, in grid order.
         backend: `sim` or `model`.
         skipping: A sentence on the effect of `skip-idle`; null without it.
+        conclusion: The summary, starting with the worst and the best combinations.
     """
 
     scenario: str
@@ -79,6 +126,16 @@ class SweepTable(Value, frozen=True):
     combinations: tuple[Combination, ...]
     backend: str = "sim"
     skipping: str | None = None
+    conclusion: tuple[str, ...] = ()
+
+    @property
+    def shown(self) -> list[str]:
+        """The measures to display, in order. Those that are 0 in every run are left out."""
+        return [
+            name
+            for name in display_order(self.combinations[0].measures)
+            if self.is_nonzero(name) or any(one.worst.get(name, 0) > 0 for one in self.combinations)
+        ]
 
     def is_nonzero(self, name: str) -> bool:
         """Return whether any combination has a finite value above 0 for a measure."""
@@ -107,14 +164,15 @@ class Outcomes:
         self.scenario_name = ""
         self._skipped: set[SkippedTime] = set()
         """The distinct outcomes of `skip-idle`, without their amounts."""
+        self._failed_checks: defaultdict[int, dict[str, None]] = defaultdict(dict)
         shape = (len(grid), len(seeds), len(MEASURES) + 1)
         self._numbers: NDArray[np.float64] = np.full(shape, np.nan)
         """For each run, a pass flag followed by its measures; NaN if it has not run."""
 
     def add(self, combination: int, result: Result) -> None:
         """Record the result of a run."""
-        found = [measure.read(result) for measure in MEASURES.values()]
-        numbers = [float(result.passed), *(NEVER if one is None else one for one in found)]
+        numbers = [float(result.passed), *(one.value(result) for one in MEASURES.values())]
+        self._failed_checks[combination].update(dict.fromkeys(failed_checks(result)))
         self._numbers[combination, result.seed - self.seeds[0]] = numbers
         self.scenario_name = result.scenario
         if result.skipped:
@@ -137,21 +195,48 @@ class Outcomes:
         import numpy as np
 
         names = self.measured
+        places = np.flatnonzero(~np.isnan(self._numbers[:, :, 0]).all(axis=1)).tolist()
+        samples = [self.sample(place) for place in places]
         found = [
-            self._combination(place, names)
-            for place in np.flatnonzero(~np.isnan(self._numbers[:, :, 0]).all(axis=1)).tolist()
+            self._combination(place, names, sample, standing)
+            for place, sample, standing in zip(places, samples, rank(samples), strict=True)
         ]
-        seeds = self.seeds[0], self.seeds[-1]
+        sentences = conclusion(samples, [self.name(place) for place in places]) if places else []
+        skipping = describe_skipping(self._skipped)
         return SweepTable(
             self.scenario_name,
-            seeds,
+            (self.seeds[0], self.seeds[-1]),
             self.grid.settings,
             tuple(found),
             self.grid.on,
-            describe_skipping(self._skipped),
+            skipping,
+            (*sentences, skipping) if skipping else tuple(sentences),
         )
 
-    def _combination(self, place: int, names: Sequence[str]) -> Combination:
+    def sample(self, place: int) -> Sample:
+        """Return the runs of a combination so far."""
+        import numpy as np
+
+        runs = self._numbers[place]
+        rows = np.flatnonzero(~np.isnan(runs[:, 0]))
+
+        def values(name: str) -> list[float]:
+            column = 1 - runs[rows, 0] if name == FAILED else runs[rows, _column(name)]
+            return list(column.tolist())
+
+        return Sample((rows + self.seeds[0]).tolist(), values, sorted(self._failed_checks[place]))
+
+    def name(self, place: int) -> str:
+        """Return a combination's display name, which has the settings that vary."""
+        triples = list(
+            zip(self.grid.settings, self.grid.headings, self.combinations[place], strict=True)
+        )
+        varied = [triple for triple in triples if len(triple[0].values) > 1] or triples
+        return " ".join(f"{heading}={value}" for _, heading, value in varied)
+
+    def _combination(
+        self, place: int, names: Sequence[str], sample: Sample, standing: Standing
+    ) -> Combination:
         import numpy as np
 
         runs = self._numbers[place]
@@ -162,7 +247,7 @@ class Outcomes:
         measures, changes = {}, {}
         for name in names:
             column = _column(name)
-            measures[name] = estimate(runs[is_there, column].tolist(), MEASURES[name].quantity)
+            measures[name] = estimate(sample.values(name), MEASURES[name].quantity)
             before, after = first[is_paired, column], runs[is_paired, column]
             if change := is_changed(before.tolist(), after.tolist()):
                 changes[name] = change
@@ -174,6 +259,10 @@ class Outcomes:
             measures=measures,
             changes=changes,
             slowest_seed=self._slowest(runs),
+            rank=standing.rank,
+            worse_in=standing.worse_in,
+            worst={name: max(sample.values(name)) for name in names if MEASURES[name].is_time},
+            lower_bounds=tuple(filter(sample.is_lower_bound, names)),
         )
 
     def _slowest(self, runs: NDArray[np.float64]) -> int:
@@ -212,7 +301,9 @@ def _column(name: str) -> int:
 
 
 def _plain(name: str, number: float) -> float | None:
-    is_count = MEASURES[name].quantity is Quantity.COUNT and math.isfinite(number)
+    is_count = MEASURES[name].quantity in (Quantity.COUNT, Quantity.FRACTION) and math.isfinite(
+        number
+    )
     return int(number) if is_count else _finite(number)
 
 
@@ -228,4 +319,5 @@ def summary_rows(table: SweepTable) -> Iterator[Mapping[str, CellValue]]:
         for name, found in (("passed", one.passed), *one.measures.items()):
             row[name] = _finite(found.value)
             row[f"{name}_low"], row[f"{name}_high"] = _finite(found.low), _finite(found.high)
-        yield {**row, "slowest_seed": one.slowest_seed}
+        worst = {f"{name}_worst": _finite(value) for name, value in one.worst.items()}
+        yield {**row, "slowest_seed": one.slowest_seed, "rank": one.rank, **worst}

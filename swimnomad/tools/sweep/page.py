@@ -10,22 +10,15 @@ from collections.abc import Mapping, Sequence
 from math import prod
 from xml.etree.ElementTree import Element
 
-from swimnomad.tools.batch.measures import MEASURES, display_order, show_interval, show_number
+from swimnomad.tools.batch.measures import MEASURES
 from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.sweep.charts import MAPS_MAX, Picture, draw
-from swimnomad.tools.sweep.conclusion import conclusion
 from swimnomad.tools.sweep.grid import Setting
-from swimnomad.tools.sweep.outcomes import Combination, SweepTable
+from swimnomad.tools.sweep.outcomes import LEGEND, Combination, SweepTable
 from swimnomad.tools.sweep.tradeoff import sweep_style, tradeoff_chart
 
 ROWS_MAX = 2_000
 """Maximum number of table rows; browsers are slow to lay out more."""
-LEGEND = (
-    "Times and rates are medians over all seeds, and counts are means per run. Below each value is"
-    " its 95% confidence interval (– if runs are too few, or all agree). ↓ ↑: significantly lower"
-    " or higher than the first row (sign test, paired by seed)."
-)
-ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
 
 
 def sweep_page(
@@ -50,8 +43,6 @@ def sweep_page(
     places = [tuple(one.settings[key] for key in keys) for one in table.combinations]
     by_values = dict(zip(places, table.combinations, strict=True))
     addresses = {places[number]: address for number, address in pages.items()}
-    names = display_order(table.combinations[0].measures)
-    zero = [name for name in names if not any(one.value(name) for one in table.combinations)]
     measures = [
         tag(
             "section",
@@ -63,11 +54,10 @@ def sweep_page(
             ),
             id=name,
         )
-        for name in names
-        if varied and name not in zero
+        for name in table.shown
+        if varied and table.is_nonzero(name)
     ]
-    answer, *details = conclusion(table, headings)
-    omitted = ", ".join(MEASURES[name].title for name in zero)
+    answer, *details = table.conclusion
     first, last = table.seeds
     count = len(table.combinations)
     return document(
@@ -88,7 +78,6 @@ def sweep_page(
         tag("p", "Repeat: ", tag("code", command)),
         _left_out(varied),
         tag("div", *measures, class_="measures"),
-        tag("p", f"Not charted (always 0): {omitted}.", class_="quiet") if zero else None,
         tag("h2", "All combinations"),
         _table(table, headings, pages),
         tag("p", LEGEND, class_="quiet"),
@@ -108,8 +97,8 @@ def _left_out(varied: Sequence[Setting]) -> Element | None:
 
 
 def _table(table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, str]) -> Element:
-    names = display_order(table.combinations[0].measures)
-    titles = [*(headings[one.key] for one in table.settings), "passed"]
+    names = table.shown
+    titles = [*(headings[one.key] for one in table.settings), "rank", "passed"]
     titles += [*(MEASURES[name].title for name in names), "slowest run"]
     rows = [
         tag(
@@ -132,15 +121,14 @@ def _table(table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, s
 
 
 def _cells(one: Combination, names: Sequence[str], page: str | None) -> list[Element | str]:
-    cells: list[Element | str] = [*one.settings.values()]
+    cells: list[Element | str] = [*one.settings.values(), str(one.rank)]
     passed = one.runs_passed
     cells.append(
         tag("span", f"{passed} of {one.runs}", class_=None if passed == one.runs else "failed")
     )
     for name in names:
-        found, quantity = one.measures[name], MEASURES[name].quantity
-        value = show_number(found.value, quantity) + ARROWS[one.changes.get(name, 0)]
-        cells.append(tag("div", value, tag("small", show_interval(found, quantity))))
+        value, *below = one.cell(name)
+        cells.append(tag("div", value, *(tag("small", line) for line in below)))
     seed = f"seed {one.slowest_seed}"
     cells.append(tag("a", seed, href=page) if page else seed)
     return cells

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing
 from itertools import chain
@@ -10,6 +10,7 @@ from itertools import chain
 from swimnomad.errors import UsageError
 from swimnomad.scenario.programs import check_commands_allowed
 from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.batch.forecast import Forecast, run_cost
 from swimnomad.tools.batch.many import Job, run_job
 from swimnomad.tools.engines import Engine, JobCrashed, WorkerDied
 from swimnomad.tools.sweep.grid import Grid
@@ -49,6 +50,7 @@ class Sweep:
         self.grid = grid
         self.seeds = seeds
         self.scenarios = [grid.scenario(values) for values in grid]
+        self.costs = [run_cost(scenario, grid.on) for scenario in self.scenarios]
         self.outcomes = Outcomes(grid, seeds)
         self.crashed = ""
         """The combination and seed of the run that hit an internal error, if any."""
@@ -73,38 +75,36 @@ class Sweep:
     def missing(self) -> Iterator[tuple[int, int]]:
         """Yield the combination index and seed of each run that has no result yet.
 
-        Runs are ordered by seed, so an interrupted sweep covers all combinations equally.
+        Runs are ordered by seed, so an interrupted sweep covers all combinations equally. Within a
+        seed, the cheapest come first, so that there is an early answer.
         """
+        cheapest_first = sorted(range(len(self.scenarios)), key=self.costs.__getitem__)
         for seed in self.seeds:
-            for combination in range(len(self.scenarios)):
+            for combination in cheapest_first:
                 if not self.outcomes.has(combination, seed):
                     yield combination, seed
 
-    def time_some(self, engine: Engine) -> float:
-        """Estimate the seconds per run by timing the first and last missing runs."""
-        last = deque(self.missing(), maxlen=1)
-        tried = dict.fromkeys((next(self.missing()), *last))
-        results = list(self._run(engine, iter(tried)))
-        return sum(result.wall_seconds for result in results) / len(results)
+    def forecast(self, workers: int) -> Forecast:
+        """Return an estimate for the missing runs."""
+        runs = Counter(combination for combination, _ in self.missing())
+        return Forecast(self.costs, [runs[place] for place in range(len(self.costs))], workers)
 
-    def run(self, engine: Engine) -> Generator[Result]:
-        """Execute the missing runs, yielding each result after recording it."""
-        yield from self._run(engine, self.missing())
-
-    def _run(self, engine: Engine, places: Iterator[tuple[int, int]]) -> Generator[Result]:
+    def run(self, engine: Engine) -> Generator[tuple[int, Result]]:
+        """Execute the missing runs, yielding each combination index and result once recorded."""
         under_way: dict[int, tuple[int, int]] = {}
         """The combination index and seed of each pending request."""
 
         def requests() -> Iterator[Job]:
-            for number, (combination, seed) in enumerate(places):
+            for number, (combination, seed) in enumerate(self.missing()):
                 under_way[number] = combination, seed
                 yield Job(self.scenarios[combination], seed, on=self.grid.on, has_journal=False)
 
         results = run_all(engine, requests(), self.store)
         try:
             for number, result in results:
-                self.outcomes.add(under_way.pop(number)[0], result)
-                yield result
+                combination, _ = under_way.pop(number)
+                self.outcomes.add(combination, result)
+                yield combination, result
         except JobCrashed as error:
             combination, seed = under_way[error.number]
             values = self.outcomes.combinations[combination]

@@ -8,29 +8,32 @@ from dataclasses import dataclass
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
+from swimnomad.tools.batch.harm import SEVERITY
 from swimnomad.tools.batch.measures import (
     DETECTION,
-    FLAPS,
+    FAULTY_FLAPS,
+    HEALTHY_FLAPS,
     LEADER_CHANGES,
     LEADERLESS,
     MEASURES,
     TRAFFIC,
     Quantity,
-    show_number,
     show_round,
 )
 from swimnomad.tools.report.distributions import nice_step
 from swimnomad.tools.report.markup import tag
 from swimnomad.tools.report.overview import overview_style
 from swimnomad.tools.sweep.charts import LETTER, TICKS_MAX
-from swimnomad.tools.sweep.outcomes import SweepTable
+from swimnomad.tools.sweep.outcomes import Combination, SweepTable
 
 AXES = (
-    (DETECTION, FLAPS),
+    (DETECTION, HEALTHY_FLAPS),
+    (DETECTION, FAULTY_FLAPS),
     (DETECTION, "false_positives"),
     (LEADERLESS, LEADER_CHANGES),
     (DETECTION, TRAFFIC),
-    (TRAFFIC, FLAPS),
+    (TRAFFIC, HEALTHY_FLAPS),
+    (TRAFFIC, FAULTY_FLAPS),
     (TRAFFIC, "false_positives"),
     (TRAFFIC, "close_calls"),
 )
@@ -42,6 +45,8 @@ LINE = 15
 LABELS_MAX = 24
 LABEL_LENGTH_MAX = 30
 POINTS_MAX = 2_000
+HARMFUL = "harmful"
+"""The kind of a point that is worse in something that matters more than the axes."""
 
 
 @dataclass(frozen=True)
@@ -94,8 +99,11 @@ def tradeoff_chart(
         return None
     caption = (
         f"Each point is one combination, labelled with {', '.join(varied.values())}. Lower left is"
-        " better. Filled points are Pareto-optimal."
+        " better. Filled points have rank 1, and the line joins the points that trade one axis for"
+        " the other."
     )
+    if any(point.kind == HARMFUL for point in points):
+        caption += " Red rings are worse in something that matters more than either axis."
     if missing := len(table.combinations) - len(points):
         caption += f" Not shown, because the crash was not detected: {missing:,}."
     x, y = ((MEASURES[name].label, MEASURES[name].quantity) for name in names)
@@ -113,17 +121,17 @@ def scatter_chart(
     """Plot the points and their Pareto front; `x` and `y` are each axis's title and quantity."""
     across = _Axis(x, max(point.x for point in points), LEFT, RIGHT)
     up = _Axis(y, max(point.y for point in points), FLOOR, TOP)
-    front = _pareto_front(points)
-    others = [point for point in points if point not in front][:POINTS_MAX]
+    front = _pareto_front([point for point in points if point.kind != HARMFUL])
+    others = [point for point in points if point not in front]
+    others.sort(key=lambda point: point.kind in ("", HARMFUL))  # Never omit a highlighted point.
+    drawn = [*front, *others[:POINTS_MAX]]
     line = " ".join(f"{across.pixel(one.x):.1f},{up.pixel(one.y):.1f}" for one in front)
     drawing = tag(
         "svg",
         *_grid(across, up),
-        tag("path", class_="front", d=f"M{line}"),
-        *(_mark(point, across, up, "dominated") for point in others if not point.kind),
-        *(_mark(point, across, up, "optimal") for point in front if not point.kind),
-        *(_mark(point, across, up, point.kind) for point in points if point.kind),
-        *_labels([point for point in (*front, *others) if point.label][:LABELS_MAX], across, up),
+        tag("path", class_="front", d=f"M{line}") if front else None,
+        *(_mark(point, across, up) for point in sorted(drawn, key=lambda point: bool(point.kind))),
+        *_labels([point for point in drawn if point.label][:LABELS_MAX], across, up),
         viewBox=f"0 0 {WIDTH} {HEIGHT}",
         role="group",
         aria_label=f"{up.title} against {across.title}",
@@ -141,11 +149,17 @@ def _points(
             if len(label) > LABEL_LENGTH_MAX:
                 label = f"{label[: LABEL_LENGTH_MAX - 1]}…"
             settings = ", ".join(f"{short} {one.settings[key]}" for key, short in varied.items())
-            values = ", ".join(
-                f"{MEASURES[name].title} {show_number(one.value(name), MEASURES[name].quantity)}"
-                for name in names
-            )
-            yield Point(x, y, label, f"{settings}: {values}", pages.get(number))
+            values = ", ".join(f"{MEASURES[name].title} {one.show(name)}" for name in names)
+            title = f"{settings}: rank {one.rank}, {values}"
+            yield Point(x, y, label, title, pages.get(number), _kind(one, names))
+
+
+def _kind(one: Combination, axes: tuple[str, str]) -> str:
+    """Return how to draw a combination, so that the chart agrees with its rank."""
+    worst_axis = min(SEVERITY[name] for name in axes if name in SEVERITY)
+    if one.has_broken or (one.worse_in and SEVERITY[one.worse_in] < worst_axis):
+        return HARMFUL
+    return "optimal" if one.rank == 1 else ""
 
 
 def _pareto_front(points: Sequence[Point]) -> list[Point]:
@@ -169,7 +183,8 @@ def _grid(across: _Axis, up: _Axis) -> Iterator[Element]:
     yield tag("text", up.title, class_="title", transform=turned)
 
 
-def _mark(point: Point, across: _Axis, up: _Axis, kind: str) -> Element:
+def _mark(point: Point, across: _Axis, up: _Axis) -> Element:
+    kind = point.kind or "plain"
     circle = tag("circle", class_=kind, cx=across.pixel(point.x), cy=up.pixel(point.y), r=5)
     return tag("a" if point.page else "g", tag("title", point.title), circle, href=point.page)
 

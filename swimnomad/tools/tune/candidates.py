@@ -16,7 +16,13 @@ from typing import Any
 from msgspec.structs import replace
 
 from swimnomad.tools.tune.estimates import PROMPT_FRACTION, ClosedForms
-from swimnomad.tools.tune.scorecard import CLIENTS_DOWN, INSTABILITY, LEADER_CHANGES, Scorecard
+from swimnomad.tools.tune.scorecard import (
+    CHECKS,
+    CLIENTS_DOWN,
+    INSTABILITY,
+    LEADER_CHANGES,
+    Scorecard,
+)
 from swimnomad.tools.tune.timings import Timings
 
 PROBE_INTERVALS = (
@@ -104,7 +110,8 @@ class Candidates:
                 if self._detection(one) <= self._detection(self._current):
                     rungs.clear()  # The lower rungs are larger changes at the same cost.
                 rungs.append(one)
-            if "detect-within" in missed:
+            # A check that fails without a flap is usually a time limit.
+            if "detect-within" in missed or set(missed) == {CHECKS}:
                 break
         return rungs
 

@@ -10,7 +10,14 @@ from operator import attrgetter
 from swimnomad.base.durations import duration_text
 from swimnomad.base.prose import abbreviated, listed, plural
 from swimnomad.tools.tune.limits import rounded
-from swimnomad.tools.tune.scorecard import CLIENTS_DOWN, FLAPS, LEADER_CHANGES, STEPS, Scorecard
+from swimnomad.tools.tune.scorecard import (
+    CHECKS,
+    CLIENTS_DOWN,
+    FLAPS,
+    LEADER_CHANGES,
+    STEPS,
+    Scorecard,
+)
 from swimnomad.tools.tune.search import OUTAGE_MIN, SettingsSearch
 from swimnomad.tools.tune.targets import MONTH, Targets
 from swimnomad.tools.tune.timings import Timings
@@ -24,6 +31,7 @@ MISSES = {
     LEADER_CHANGES: "the leader changes",
     CLIENTS_DOWN: "running clients are marked down",
     STEPS: "a step of the scenario fails",
+    CHECKS: "a check fails that passes today",
 }
 CAUSES = {"burst": "the loss bursts", "suspicion": "the packet loss or delay"}
 _SERVER_SETTINGS = {"raft_multiplier", "heartbeat_grace"}

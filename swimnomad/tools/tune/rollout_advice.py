@@ -24,6 +24,9 @@ from swimnomad.tools.sweep.tradeoff import sweep_style
 from swimnomad.tools.tune.rollout_changes import WorkloadChanges
 from swimnomad.tools.tune.rollout_search import READINESS, Procedure, RolloutChoice, Trial
 
+HARMS_SHOWN = 4
+"""The number of harms that are described for an unsafe procedure."""
+
 
 class RolloutAdvice(Value, frozen=True):
     """What to change before a rollout."""
@@ -107,16 +110,16 @@ def _conclusion(
         return _difference(product, current.procedure, trial.procedure, changes)
 
     if best is current and best.is_safe:
-        yield f"Keep the rollout as it is: {_outcome(best)}."
+        yield f"Keep the rollout as it is: {_outcome(best)}"
     else:
-        yield f"As it is, {_outcome(current)}."
+        yield f"As it is, {_outcome(current)}"
         if not best.is_safe:
             yield "No procedure was found that is safe in every run."
         if best is not current:
-            yield f"With {difference(best)}, {_outcome(best)}."
+            yield f"With {difference(best)}, {_outcome(best)}"
     for other in choice.alternatives:
         if other is not current:
-            yield f"Alternatively, with {difference(other)}, {_outcome(other)}."
+            yield f"Alternatively, with {difference(other)}, {_outcome(other)}"
         if "raft_multiplier" in other.procedure.settings:
             yield "The price of that setting is that shorter stalls cause an election too."
 
@@ -135,17 +138,11 @@ def _difference(
 
 
 def _outcome(trial: Trial) -> str:
-    runs, failed = plural(trial.runs, "run"), trial.failed_runs
-    failures = f" or fail a check ({failed} of them)" if failed else ""
-    if trial.median_outage_s is None or trial.worst_outage_s is None:
-        if trial.is_safe:
-            return f"no live node is marked failed in {runs}"
-        return f"{trial.unsafe_runs} of {runs} have a flap{failures}"
-    median, worst = show_seconds(trial.median_outage_s), show_seconds(trial.worst_outage_s)
-    outage = f"writes stop for {median} in the median run, and for {worst} in the worst"
+    """Return whether a procedure is safe, followed by sentences on its worst harms."""
     if trial.is_safe:
-        return f"the quorum holds in all {runs}, and {outage}"
-    return f"{trial.unsafe_runs} of {runs} lose the quorum{failures}: {outage}"
+        return " ".join([f"the rollout was safe in all {trial.runs} runs.", *trial.summary[:1]])
+    verdict = f"the rollout was unsafe in {trial.unsafe_runs} of {plural(trial.runs, 'run')}."
+    return " ".join([verdict, *trial.summary[:HARMS_SHOWN]])
 
 
 def _first_rollout(choice: RolloutChoice) -> tuple[Procedure, str]:
@@ -176,6 +173,9 @@ def trial_rows(product: Product, advice: RolloutAdvice) -> list[list[str]]:
         ]
         if procedure.ready != advice.current.procedure.ready:
             remarks.insert(0, f"ready: {procedure.ready}")
+        bound = "≥ " if trial.is_lower_bound else ""
+        outage_cells = [bound + show_seconds(outage) for outage in seconds]
+        remarks += ["no better"] if trial.cannot_win else []
         remarks += ["current"] if trial is advice.current else []
         remarks += ["recommended"] if trial is advice.recommended and advice.is_safe else []
         rows.append(
@@ -183,7 +183,7 @@ def trial_rows(product: Product, advice: RolloutAdvice) -> list[list[str]]:
                 f"{procedure.pause_s:g} s",
                 "leave" if procedure.leaves else "no leave",
                 f"{trial.unsafe_runs} of {trial.runs}",
-                *(map(show_seconds, seconds) if has_raft else [f"{trial.flaps_per_run:.3g}"]),
+                *(outage_cells if has_raft else [f"{trial.flaps_per_run:.3g}"]),
                 show_seconds(trial.duration_s),
                 ", ".join(remarks),
             ]

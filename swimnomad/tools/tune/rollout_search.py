@@ -1,7 +1,8 @@
 """Finds the procedure that makes a rollout safe: what it waits for, a leave, and then settings.
 
 A rollout is safe if every run passes its checks and keeps its quorum or, without Raft, has no flap.
-The outage does not fall steadily with the pause, so every pause is tried in turn.
+The outage does not fall steadily with the pause, so every pause is tried in turn. A candidate is
+dropped at its first unsafe run, or after a few runs if it cannot replace the best one so far.
 """
 
 from __future__ import annotations
@@ -19,16 +20,21 @@ from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.scenario.steps.loops import all_steps, map_steps
-from swimnomad.scenario.steps.rollout import Readiness, RolloutStep
+from swimnomad.scenario.steps.loops import map_steps
+from swimnomad.scenario.steps.rollout import Readiness, RolloutStep, rollout_of
+from swimnomad.tools.batch.harm import is_safe_rollout
 from swimnomad.tools.batch.many import Job, run_jobs
-from swimnomad.tools.engines import Engine
+from swimnomad.tools.batch.runs_summary import harm_sentences
+from swimnomad.tools.batch.sample import sample_of
+from swimnomad.tools.engines import Engine, in_order
 
 PAUSES = (10.0, 20.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 240.0, 300.0)
 READINESS: tuple[Readiness, ...] = get_args(Readiness)
 """The conditions for which a rollout can wait, the weakest first."""
-RUNS, BATCH = 20, 4
-"""The number of runs that show a procedure to be safe, and after how many it may be rejected."""
+RUNS = 20
+"""The number of runs that show a procedure to be safe."""
+FEW_RUNS = 4
+"""The number of first runs that rule out a shorter median outage, if none of them has one."""
 GRACE = 30.0
 """Seconds to allow for a graceful leave, if the current grace period is too short."""
 BETTER_FACTOR, BETTER_SECONDS = 0.7, 2.0
@@ -83,6 +89,12 @@ class Trial(Value, frozen=True):
     worst_outage_s: float | None
     flaps_per_run: float
     duration_s: float
+    is_lower_bound: bool = False
+    """Whether an outage had not ended when its run did. An unsafe candidate's run ends early."""
+    cannot_win: bool = False
+    """Whether it was dropped, though safe so far, because its outage was not clearly shorter."""
+    summary: tuple[str, ...] = ()
+    """What happened, in the order of harm."""
 
     @property
     def is_safe(self) -> bool:
@@ -99,12 +111,6 @@ class RolloutChoice(Value, frozen=True):
     """Other safe procedures that are worth knowing."""
     candidates: tuple[Trial, ...]
     is_complete: bool
-
-
-def rollout_of(scenario: Scenario) -> RolloutStep | None:
-    """Return the first rollout of a scenario, if it has one."""
-    steps = (step.args for step in all_steps(scenario.steps))
-    return next((args for args in steps if isinstance(args, RolloutStep)), None)
 
 
 def with_procedure(scenario: Scenario, procedure: Procedure, levers: Levers) -> Scenario:
@@ -141,6 +147,7 @@ class RolloutSearch:
         time_limit: Seconds of wall-clock time.
         levers: What it may change.
         on_progress: Called with each procedure before it is tried.
+        on_trial: Called with each finished trial.
     """
 
     def __init__(
@@ -152,12 +159,13 @@ class RolloutSearch:
         time_limit: float,
         levers: Levers,
         on_progress: Callable[[Procedure], None] = lambda _: None,
+        on_trial: Callable[[Trial], None] = lambda _: None,
     ) -> None:
         rollout = rollout_of(scenario)
         assert rollout is not None
         self._scenario, self._engine, self._seed = scenario, engine, seed
         self._deadline = monotonic() + time_limit
-        self._levers, self._on_progress = levers, on_progress
+        self._levers, self._on_progress, self._on_trial = levers, on_progress, on_trial
         pause = rollout.ready_after if levers.pause == "readiness" else rollout.pause
         self._current = Procedure(pause, rollout.how == "leave", rollout.grace, ready=rollout.ready)
         self._trials: list[Trial] = []
@@ -184,16 +192,17 @@ class RolloutSearch:
         return RolloutChoice(self._trials[0], best, others, tuple(self._trials), is_complete)
 
     def _search(self) -> None:
-        current = self._try(self._current, is_thorough=True)
-        self._safe += [current] if current.is_safe else self._paced(self._current)
+        current = self._try(self._current)
+        if current.is_safe:
+            self._safe.append(current)
+        else:
+            self._add_paced(self._current)
         leaving = self._with_leave()
         if leaving != self._current:
-            self._safe += self._paced(leaving)
+            self._add_paced(leaving)
         for settings in _SETTINGS:
             if not self._safe and self._can_change(settings):
-                self._safe += self._paced(
-                    replace(leaving, settings={**leaving.settings, **settings})
-                )
+                self._add_paced(replace(leaving, settings={**leaving.settings, **settings}))
 
     def _with_leave(self) -> Procedure:
         """Return the current procedure with a graceful leave, if there can be time for it."""
@@ -206,32 +215,37 @@ class RolloutSearch:
         grace = current.grace_s if has_time else GRACE
         return replace(current, leaves=True, grace_s=grace, settings=settings)
 
-    def _paced(self, procedure: Procedure) -> list[Trial]:
-        """Return the safe ways to pace a procedure, the smallest change first."""
-        gated = [] if self._try(procedure).is_safe else self._weakest_safe_gate(procedure)
-        paused = self._shortest_safe(procedure)
-        return gated + paused if self._levers.prefers_gate else paused + gated
+    def _add_paced(self, procedure: Procedure) -> None:
+        """Find the safe ways to pace a procedure, the smallest change first."""
+        ways = (self._weakest_safe_gate, self._shortest_safe)
+        for find in ways if self._levers.prefers_gate else reversed(ways):
+            self._safe += find(procedure)
 
     def _weakest_safe_gate(self, procedure: Procedure) -> list[Trial]:
         """Return the first safe trial that waits for more than the procedure does, if any."""
-        if not self._scenario.cluster.raft:
+        if not (self._scenario.cluster.raft and self._try(procedure).unsafe_runs):
             return []
         stronger = READINESS[READINESS.index(procedure.ready) + 1 :]
         gates = (ready for ready in self._levers.gates if ready in stronger)
         trials = (self._try(replace(procedure, ready=ready)) for ready in gates)
-        return next(([trial] for trial in trials if trial.is_safe), [])
+        weakest = next((trial for trial in trials if not trial.unsafe_runs), None)
+        return [weakest] if weakest and weakest.is_safe else []
 
     def _shortest_safe(self, procedure: Procedure) -> list[Trial]:
         """Return the shortest safe pause whose successor is safe too, since real timings vary.
 
-        The successor follows it if its outage is much shorter.
+        The successor follows it if its outage is much shorter. If the pause cannot win, there is
+        no result.
         """
         previous = None
         longer = [one for one in PAUSES if one > procedure.pause_s and self._levers.pause != "none"]
         for pause in (procedure.pause_s, *longer):
-            trial = self._try(replace(procedure, pause_s=pause))
+            # A successor only has to be safe, so it gets all its runs.
+            trial = self._try(replace(procedure, pause_s=pause), must_win=previous is None)
             if previous and trial.is_safe:
                 return [previous, trial] if _is_better(trial, previous) else [previous]
+            if trial.cannot_win:
+                return []
             previous = trial if trial.is_safe else None
         return [previous] if previous else []
 
@@ -257,44 +271,70 @@ class RolloutSearch:
         best, *larger_changes = self._safe
         return next((trial for trial in larger_changes if _is_better(trial, best)), best)
 
-    def _try(self, procedure: Procedure, *, is_thorough: bool = False) -> Trial:
+    def _try(self, procedure: Procedure, *, must_win: bool = True) -> Trial:
+        """Return the trial of a procedure. The current one gets all its runs, to their ends."""
         for trial in self._trials:
             if trial.procedure == procedure:
                 return trial
         self._on_progress(procedure)
-        scenario = with_procedure(self._scenario, procedure, self._levers)
+        rival = self._best() if self._safe and must_win else None
         results: list[Result] = []
-        while len(results) < RUNS and (is_thorough or all(map(_is_safe, results))):
-            if monotonic() > self._deadline:
-                raise _TimeLimitReached
-            first = self._seed + len(results)
-            jobs = (Job(scenario, seed, has_journal=False) for seed in range(first, first + BATCH))
-            with closing(run_jobs(self._engine, jobs)) as finished:
-                results += [result for _, result in finished]
+        is_dropped = False
+
+        def jobs() -> Iterator[Job]:
+            scenario = with_procedure(self._scenario, procedure, self._levers)
+            for seed in range(self._seed, self._seed + RUNS):
+                if is_dropped:
+                    return
+                yield Job(
+                    scenario, seed, has_journal=False, stops_without_quorum=bool(self._trials)
+                )
+
+        # In seed order, so that the outcome does not depend on the number of workers.
+        with closing(in_order(run_jobs(self._engine, jobs()))) as finished:
+            for result in finished:
+                if monotonic() > self._deadline:
+                    raise _TimeLimitReached
+                if not is_dropped:  # Stopping a worker would cost more than its last run.
+                    results.append(result)
+                    is_unsafe = bool(self._trials) and not is_safe_rollout(result)
+                    is_dropped = is_unsafe or _cannot_win(results, rival)
         self._trials.append(_trial_of(procedure, results))
+        self._on_trial(self._trials[-1])
         return self._trials[-1]
 
 
-def _is_safe(result: Result) -> bool:
-    if result.write_outage_s is None:
-        return result.passed and not result.flaps
-    return result.passed and not any(one.lost_quorum for one in result.write_outages)
+def _better_outage(rival: Trial) -> float:
+    """Return the longest outage that is clearly shorter than a trial's median, in seconds."""
+    outage = rival.median_outage_s or 0.0
+    return min(BETTER_FACTOR * outage, outage - BETTER_SECONDS)
 
 
 def _is_better(trial: Trial, other: Trial) -> bool:
-    new, old = trial.median_outage_s or 0.0, other.median_outage_s or 0.0
-    return new <= min(BETTER_FACTOR * old, old - BETTER_SECONDS)
+    return (trial.median_outage_s or 0.0) <= _better_outage(other)
+
+
+def _cannot_win(results: Sequence[Result], rival: Trial | None) -> bool:
+    """Return whether the first runs all miss a better outage, or more than half of all do."""
+    if rival is None or len(results) == RUNS:
+        return False
+    misses = sum((run.write_outage_s or 0.0) > _better_outage(rival) for run in results)
+    return misses == len(results) == FEW_RUNS or misses > RUNS / 2
 
 
 def _trial_of(procedure: Procedure, results: Sequence[Result]) -> Trial:
     outages = [run.write_outage_s for run in results if run.write_outage_s is not None]
+    unsafe_runs = sum(not is_safe_rollout(run) for run in results)
     return Trial(
         procedure=procedure,
         runs=len(results),
-        unsafe_runs=sum(not _is_safe(run) for run in results),
+        unsafe_runs=unsafe_runs,
         failed_runs=sum(not run.passed for run in results),
-        median_outage_s=round(statistics.median(outages), 3) if outages else None,
+        median_outage_s=statistics.median_low(outages) if outages else None,
         worst_outage_s=max(outages, default=None),
         flaps_per_run=statistics.fmean(run.flaps for run in results),
         duration_s=round(statistics.median(run.cluster_seconds for run in results), 3),
+        is_lower_bound=any(run.write_outage_is_lower_bound for run in results),
+        cannot_win=len(results) < RUNS and not unsafe_runs,
+        summary=tuple(harm_sentences(sample_of(results))),
     )

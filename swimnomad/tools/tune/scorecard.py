@@ -22,6 +22,8 @@ ERROR = 0.025
 because the search looks at the bound repeatedly and stops when it is low enough."""
 FLAPS, LEADER_CHANGES, CLIENTS_DOWN, STEPS = "flaps", "leader-changes", "clients-down", "steps"
 """The names of a scenario's targets. The last is missed if most runs end early at a failed step."""
+CHECKS = "checks"
+"""The target that is missed if a check fails that always passes with the current settings."""
 INSTABILITY = frozenset({"false-verdicts", FLAPS, LEADER_CHANGES, CLIENTS_DOWN})
 """The targets that are missed because the settings tolerate too little."""
 
@@ -95,6 +97,7 @@ class Scorecard:
         survives: The longest outage of each kind that caused no failure event, in seconds.
         survival_trials: Number of trials behind each entry of `survives`.
         is_complete: Whether the detection time and the bound have all their runs.
+        current: The scorecard of the current settings; None for that one itself.
     """
 
     targets: Targets
@@ -109,6 +112,7 @@ class Scorecard:
     survives: dict[OutageKind, float] = field(default_factory=dict)
     survival_trials: int = 0
     is_complete: bool = False
+    current: Scorecard | None = None
 
     @property
     def is_usable(self) -> bool:
@@ -162,7 +166,13 @@ class Scorecard:
         names += [LEADER_CHANGES] * any(one.elections for one in self.runs)
         names += [CLIENTS_DOWN] * any(one.clients_down for one in self.runs)
         names += [STEPS] * (2 * sum(one.has_failed_step for one in self.runs) > len(self.runs))
+        names += [CHECKS] * bool(self.current and self.failed_checks - self.current.failed_checks)
         return tuple(names)
+
+    @property
+    def failed_checks(self) -> set[str]:
+        """The scenario's checks that failed in a run that had all its steps."""
+        return {name for run in self.runs if not run.has_failed_step for name in run.failed_checks}
 
     @property
     def missed(self) -> set[str]:

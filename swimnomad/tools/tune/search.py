@@ -31,6 +31,7 @@ from swimnomad.tools.tune.causes import (
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.estimates import ClosedForms
 from swimnomad.tools.tune.scorecard import (
+    CHECKS,
     CLIENTS_DOWN,
     FLAPS,
     INSTABILITY,
@@ -58,9 +59,9 @@ The rest is for the longest pause and stall."""
 CLEAR_ROUNDS = 3
 """Margin in probe intervals above which half of the crashes confirm a detection target. With each
 interval, it is e times rarer that no member has probed the crashed one."""
-GOSSIP_TARGETS = frozenset({"detect-within", "bandwidth", "false-verdicts", FLAPS, STEPS})
-RAFT_TARGETS = frozenset({LEADER_CHANGES, STEPS})
-CLIENT_TARGETS = frozenset({CLIENTS_DOWN, STEPS})
+GOSSIP_TARGETS = frozenset({"detect-within", "bandwidth", "false-verdicts", FLAPS, STEPS, CHECKS})
+RAFT_TARGETS = frozenset({LEADER_CHANGES, STEPS, CHECKS})
+CLIENT_TARGETS = frozenset({CLIENTS_DOWN, STEPS, CHECKS})
 STAGES_MAX = 5
 FEW_CRASHES = 6
 """Number of crashes for a candidate's typical detection time."""
@@ -224,7 +225,8 @@ class SettingsSearch:
     def _scorecard(self, timings: Timings) -> Scorecard:
         if timings not in self.tried:
             missed = self._estimates.missed_refutation(timings)
-            self.tried[timings] = Scorecard(self.targets, timings, missed)
+            current = self.tried.get(self.targets.current)
+            self.tried[timings] = Scorecard(self.targets, timings, missed, current=current)
         return self.tried[timings]
 
     def _search(self) -> None:

@@ -9,7 +9,7 @@ import pytest
 from swimnomad.clusters.events import LeadershipChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.availability import write_outage
+from swimnomad.scenario.runtime.availability import write_outages
 from swimnomad.scenario.runtime.leadership import Leadership
 from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.result import Result, WriteOutage
@@ -109,8 +109,8 @@ def test_write_outage(writes, expected):
     accesses = [KeyAccess("a.1", "key", AccessKind.WRITE, "", *write) for write in writes]
     other_side = KeyAccess("b.1", "key", AccessKind.WRITE, "", 5, 5.1)
     workload = Workload("1", "east", "a", 0, 20)
-    found = write_outage(workload, [*accesses, other_side], first_election=0, now=30)
-    assert found == WriteOutage("1", "east", *expected)
+    found = write_outages(workload, [*accesses, other_side], first_election=0, now=30)
+    assert max(found, key=lambda one: one.outage_s) == WriteOutage("1", "east", *expected)
 
 
 @pytest.mark.parametrize("on", ["sim", "model"])

@@ -1,18 +1,22 @@
-"""Flaps in a sweep, its conclusion and its trade-off chart."""
+"""The conclusion of a sweep, its ranking and its trade-off chart."""
 
 import csv
 import json
+import re
 import sqlite3
 from contextlib import closing
 from pathlib import Path
 
-import msgspec
 import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+from msgspec.structs import replace
 
-from swimnomad.tools.sweep.conclusion import conclusion
+from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.tools.sweep.grid import Grid, parse_setting
-from swimnomad.tools.sweep.outcomes import Outcomes
+from swimnomad.tools.sweep.outcomes import Outcomes, summary_rows
 from swimnomad.tools.sweep.page import sweep_page
+from swimnomad.tools.sweep.tradeoff import tradeoff_chart
 from tests.cli.cli_support import CommandLine
 from tests.tools.report.page_reader import PageReader
 from tests.tools.report.results import result
@@ -37,13 +41,20 @@ steps:
   - {after: 2s, disk: {target: leader, slow: 2s}, id: slow}
   - {after: 10s, heal: slow}
 """
+ZONES = """\
+cluster: {product: consul, zones: {a: 2, b: 1}, servers: 3}
+steps:
+  - {after: leader, write: {rate: 10, for: 90s}}
+  - {after: 20s, kill: a}
+"""
 KEY = "cluster.overrides.suspicion_mult"
-HEADINGS = {KEY: "mult"}
+HEADINGS = {KEY: "suspicion_mult"}
 
 
 @pytest.fixture(autouse=True)
 def directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     Path("gc.yaml").write_text(GC_PAUSE)
 
 
@@ -52,38 +63,112 @@ def swimnomad(capsys, monkeypatch):
     return CommandLine(capsys, monkeypatch)
 
 
-def table_of(*rows, seeds=20):
-    """Return a table with one combination per (flaps, detection time), from mult=1 up."""
+def words(text):
+    return " ".join(text.split())
+
+
+def run(*, flaps=0, last=None, passed=True, outage=None, recovered=True, **fields):
+    """Return a made-up run. With an `outage` in seconds, it has Raft and writes."""
+    if outage is not None:
+        fields |= {
+            "recovered": recovered,
+            "lost_quorum": not recovered,
+            "leader_changes": int(recovered and outage > 0),
+            "leaderless_s": outage,
+            "leaderless_is_lower_bound": not recovered,
+            "write_outage_s": outage,
+            "write_outage_count": int(outage > 0),
+            "write_outage_total_s": outage,
+            "write_outage_is_lower_bound": not recovered,
+        }
+    return replace(result(0, last=last, passed=passed), flaps=flaps, **fields)
+
+
+def outcomes_of(*rows):
+    """Return the outcomes of one combination for each list of runs, from suspicion_mult=1 up."""
     values = ",".join(str(number + 1) for number in range(len(rows)))
-    outcomes = Outcomes(Grid(Path("gc.yaml"), [parse_setting(f"{KEY}={values}")]), range(seeds))
-    for place, (flaps, last) in enumerate(rows):
-        for seed in range(seeds):
-            outcomes.add(place, msgspec.structs.replace(result(seed, last=last), flaps=flaps))
-    return outcomes.table()
+    grid = Grid(Path("gc.yaml"), [parse_setting(f"{KEY}={values}")])
+    outcomes = Outcomes(grid, range(max(map(len, rows))))
+    for place, runs in enumerate(rows):
+        for seed, one in enumerate(runs):
+            outcomes.add(place, replace(one, seed=seed))
+    return outcomes
+
+
+def table_of(*runs, seeds=20):
+    return outcomes_of(*([one] * seeds for one in runs)).table()
+
+
+def conclusion_of(table):
+    return [sentence.replace("suspicion_mult=", "#") for sentence in table.conclusion]
+
+
+def chart_points(table):
+    """Return the class of each combination's point, by its value."""
+    chart = tradeoff_chart(table, HEADINGS, {})
+    marks = [] if chart is None else chart.findall(".//g[circle]")
+    return {
+        re.match(r"suspicion_mult (\d+)", mark.findtext("title"))[1]: mark.find("circle").get(
+            "class"
+        )
+        for mark in marks
+    }
+
+
+def test_clusters_that_lose_a_zone_and_die_are_the_worst(swimnomad):
+    Path("zones.yaml").write_text(ZONES)
+    layouts = "{a: 2, b: 1},{a: 1, b: 1, c: 1},{a: 2, b: 2},{a: 2, b: 2, c: 1}"
+    options = "--seeds", "1..4", "--jobs", "1", "--json", "out.json"
+    text = words(
+        swimnomad("sweep", "zones.yaml", "--set", f"cluster.zones={layouts}", *options).out
+    )
+    assert text.startswith(
+        "The worst are zones={a: 2, b: 1} and zones={a: 2, b: 2}, where the cluster lost its quorum"
+        " and never recovered in all 8 runs; the best are zones={a: 1, b: 1, c: 1} and"
+    )
+    assert re.search(r"in \d of \d runs, writes stopped for [\d.]+ s", text)
+    assert "≥ 70." in text
+    rows = json.loads(Path("out.json").read_text())["combinations"]
+    assert [row["rank"] == 3 for row in rows] == [True, False, True, False]
+    assert ["write_outage_s" in row["lower_bounds"] for row in rows] == [True, False, True, False]
+    assert 5 < rows[1]["worst"]["write_outage_s"] < 15
 
 
 @pytest.mark.needs("time")
-def test_gc_pause_sweep_shows_5_5_and_0_flaps_everywhere(swimnomad):
-    words = f"sweep gc.yaml --set {KEY}=2,4,10 --seeds 1..1 --jobs 1 --keep cache"
-    outcome = swimnomad(*words.split(), "--json", "out.json", "--csv", "out.csv")
-    lines = outcome.out.splitlines()
-    assert lines[0] == "Only suspicion_mult=10 has no flaps; the others have 5 per run."
-    assert max(map(len, lines + outcome.err.splitlines())) <= 80
-    rows = [line.split()[:2] for line in lines if line.startswith(("suspicion", "2", "4", "10"))]
-    assert rows == [["suspicion_mult", "flaps"], ["2", "5"], ["4", "5"], ["10", "0"]]
+def test_flaps_of_a_paused_node_are_counted_apart_in_every_output(swimnomad):
+    command = f"sweep gc.yaml --set {KEY}=2,4,10 --seeds 1..1 --jobs 1".split()
+    outcome = swimnomad(*command, "--json", "out.json", "--csv", "out.csv")
+    assert words(outcome.out).startswith(
+        "The worst are suspicion_mult=2 and suspicion_mult=4, where a live but faulty node was"
+        " marked failed 5 times per run, and no healthy one; the best is suspicion_mult=10"
+    )
+    assert max(map(len, outcome.out.splitlines())) <= 80
     combinations = json.loads(Path("out.json").read_text())["combinations"]
-    assert [one["measures"]["flaps"]["value"] for one in combinations] == [5, 5, 0]
-    table = csv.DictReader(Path("out.csv").read_text().splitlines())
-    assert [float(row["flaps"]) for row in table] == [5, 5, 0]
-    each = swimnomad(*words.split(), "--each-run", "--csv", "-").out
-    assert [row["flaps"] for row in csv.DictReader(each.splitlines())] == ["5", "5", "0"]
+    table = list(csv.DictReader(Path("out.csv").read_text().splitlines()))
+    each = list(csv.DictReader(swimnomad(*command, "--each-run", "--csv", "-").out.splitlines()))
+    for name, counts in {
+        "flaps": [5, 5, 0],
+        "faulty_flaps": [5, 5, 0],
+        "healthy_flaps": [0] * 3,
+    }.items():
+        assert [one["measures"][name]["value"] for one in combinations] == counts
+        assert [float(row[name]) for row in table] == [int(row[name]) for row in each] == counts
+
+
+@pytest.mark.needs("time")
+def test_command_of_the_guide_shows_that_lifeguard_protects_healthy_nodes(swimnomad):
+    guide = (Path(__file__).parents[3] / "docs/how-to/sweeps.md").read_text(encoding="utf-8")
+    command = re.search(r"swimnomad (sweep detached-node .*)", guide)[1].split()
+    without, with_it = swimnomad(*command, "--jobs", "1", "--json", "-").json()["combinations"]
+    flaps = [one["measures"]["healthy_flaps"]["value"] for one in (without, with_it)]
+    assert (with_it["rank"], flaps[0] > 3 * flaps[1]) == (1, True)
 
 
 def test_slow_disk_sweep_shows_the_write_outage(swimnomad):
     Path("disk.yaml").write_text(SLOW_DISK)
-    words = "sweep disk.yaml --set steps[1].disk.slow=100ms,8s --seeds 1..1 --jobs 1 --keep cache"
-    outcome = swimnomad(*words.split(), "--csv", "out.csv")
-    assert "longest write outage ranges from 0.1" in outcome.out
+    command = "sweep disk.yaml --set steps[1].disk.slow=100ms,8s --seeds 1..1 --jobs 1"
+    outcome = swimnomad(*command.split(), "--csv", "out.csv")
+    assert outcome.out.startswith("The worst is slow=8s, where writes stopped for 10.")
     fast, slow = csv.DictReader(Path("out.csv").read_text().splitlines())
     assert (float(fast["leader_changes"]), float(fast["leaderless_s"])) == (0, 0)
     assert float(slow["leader_changes"]) == 0
@@ -92,115 +177,162 @@ def test_slow_disk_sweep_shows_the_write_outage(swimnomad):
 
 def test_sweep_with_skip_idle_reports_the_skipped_time(swimnomad):
     Path("idle.yaml").write_text("cluster: {nodes: 3, start: converged}\nduration: 10m")
-    words = f"sweep idle.yaml --set {KEY}=4 --seeds 1..1 --jobs 1 --keep cache --skip-idle --json -"
-    table = swimnomad(*words.split()).json()
+    command = f"sweep idle.yaml --set {KEY}=4 --seeds 1..1 --jobs 1 --skip-idle --json -"
+    table = swimnomad(*command.split()).json()
     assert table["combinations"][0]["measures"]["skipped_s"]["value"] > 500
     assert "computed" in table["skipping"]
 
 
 def test_old_cached_results_are_not_read_as_zero_flaps(swimnomad, monkeypatch):
     Path("gc.yaml").write_text(GC_PAUSE.replace("times: 5", "times: 1").replace("s: 10", "s: 3"))
-    words = f"sweep gc.yaml --set {KEY}=2 --seeds 1..1 --jobs 1 --keep cache --json -".split()
+    command = f"sweep gc.yaml --set {KEY}=2 --seeds 1..1 --jobs 1 --keep cache --json -".split()
     with monkeypatch.context() as older:
         older.setattr("swimnomad.tools.sweep.store.simulation_version", lambda: b"older")
-        swimnomad(*words)
+        swimnomad(*command)
     with closing(sqlite3.connect("cache/runs.sqlite")) as cache, cache:
         assert cache.execute("update runs set result = json_remove(result, '$.flaps')").rowcount
-    assert swimnomad(*words).json()["combinations"][0]["measures"]["flaps"]["value"] == 1
+    assert swimnomad(*command).json()["combinations"][0]["measures"]["flaps"]["value"] == 1
 
 
-@pytest.mark.parametrize(
-    ("rows", "text"),
-    [
-        (
-            [(0, 3.0), (0, 9.0)],
-            "No live node flapped in any of the 40 runs. "
-            "Detecting a crash (p99) takes from 3.00 s with mult=1 to 9.00 s with mult=2.",
-        ),
-        (
-            [(4, 3.0), (1, 4.0), (0, 6.0), (0, 9.0)],
-            "mult=3 is the smallest value with no flaps; mult=1 has 4 per run. "
-            "Of those without flaps, mult=3 detects a crash fastest, in 6.00 s (p99), "
-            "compared with 3.00 s with mult=1.",
-        ),
-        (
-            [(4, 5.0), (1, 4.0)],
-            "Every combination has flaps. Flaps per run range from 1 with mult=2 to 4 with mult=1. "
-            "mult=2 detects a crash in 4.00 s (p99); no other combination is faster.",
-        ),
-        (
-            [(4, 5.0), (0, None)],
-            "Only mult=2 has no flaps; mult=1 has 4 per run. "
-            "With mult=2, most runs do not detect the crash.",
-        ),
-        (
-            [(50, 5.0), (20, 8.0), (1, 12.0), (1, 20.0), (0, 37.0)],
-            "mult=3 is the smallest value that removes most flaps (98%): 1 per run, down from 50 "
-            "with mult=1. Only mult=5 has none. Detecting a crash (p99) takes 5.00 s with mult=1, "
-            "12.0 s with mult=3 and 37.0 s with mult=5.",
-        ),
-        (
-            [(0, None), (0, None), (9, None)],
-            "mult=2 is the largest value with no flaps; mult=3 has 9 per run. "
-            "No run detected a crash, so the effect on detection time is unknown.",
-        ),
-        ([(1, None), (1, None)], "Every combination has 1 flap per run."),
-    ],
-)
-def test_conclusion(rows, text):
-    assert " ".join(conclusion(table_of(*rows), HEADINGS)) == f"{text} No check failed."
+def test_detection_is_given_for_the_median_and_the_worst_run():
+    fast, slow = ([run(last=first + seed) for seed in range(20)] for first in (1.0, 11.0))
+    table = outcomes_of(fast, slow).table()
+    assert conclusion_of(table) == [
+        "The worst is #2, where a crash was detected after 20 s in the median run, and 30 s in the"
+        " worst; the best is #1, where a crash was detected after 10 s in the median run, and 20 s"
+        " in the worst."
+    ]
+    assert "p99" not in PageReader(sweep_page(table, HEADINGS, {}, "again")).text
 
 
-def raft_outcomes(*rows):
-    """Return one combination per (leader changes, leaderless time), from mult=1 up."""
-    values = ",".join(str(number + 1) for number in range(len(rows)))
-    outcomes = Outcomes(Grid(Path("gc.yaml"), [parse_setting(f"{KEY}={values}")]), range(20))
-    for place, (changes, gap) in enumerate(rows):
-        figures = {"leader_changes": changes, "leaderless_s": gap, "write_outage_s": gap}
-        for seed in range(20):
-            outcomes.add(place, msgspec.structs.replace(result(seed), **figures))
-    return outcomes
-
-
-def test_leader_changes_are_the_headline_if_flaps_do_not_differ():
-    assert conclusion(raft_outcomes((6, 1.5), (1, 12.0)).table(), HEADINGS)[:3] == [
-        "Every combination has leader changes. "
-        "Leader changes per run range from 1 with mult=2 to 6 with mult=1.",
-        "The longest time without a leader ranges from 1.50 s with mult=1 to 12.0 s with mult=2.",
-        "The longest write outage ranges from 1.50 s with mult=1 to 12.0 s with mult=2.",
+def test_milder_harm_decides_among_the_best():
+    table = table_of(run(flaps=4, last=3.0), run(last=9.0), run(last=6.0))
+    first, second = conclusion_of(table)
+    assert first == (
+        "The worst is #1, where a healthy node was marked failed 4 times per run; the best are #2"
+        " and #3, where no healthy node was marked failed."
+    )
+    assert re.fullmatch("Among the best, first place goes to #3, .* last place to #2, .*", second)
+    assert [(one.rank, one.worse_in) for one in table.combinations] == [
+        (3, "healthy_flaps"),
+        (2, "detection_p99_s"),
+        (1, None),
     ]
 
 
-def test_combination_without_raft_has_no_leader_metrics():
-    outcomes = raft_outcomes((None, None), (2, 1.5))
-    rows = [(row["leader_changes"], row["leaderless_s"]) for row in outcomes.rows()]
-    assert (rows[0], rows[-1]) == ((None, None), (2, 1.5))
-    table = outcomes.table()
-    assert "Every combination with Raft has 2 leader changes per run." in conclusion(
-        table, HEADINGS
+def test_flap_of_a_faulty_node_is_less_harmful_than_one_of_a_healthy_node():
+    starved = Flap("node-1", 1.0, 2.0, 1, 4, "node-2", "starve", fault_node="node-1")
+    table = table_of(run(flaps=9, flap_episodes=(starved,) * 9), run(flaps=1))
+    assert [one.rank for one in table.combinations] == [1, 2]
+
+
+def test_shared_failure_leads_the_first_sentence():
+    table = table_of(run(passed=False, last=3.0), run(passed=False, last=9.0))
+    assert table.conclusion[0].startswith(
+        "Whatever the settings, `detected` failed in all 40 runs;"
     )
-    assert "never" not in sweep_page(table, HEADINGS, {}, "again").partition("</style>")[2]
+
+
+def test_dead_clusters_are_not_ranked_or_praised():
+    table = table_of(run(outage=9.0, recovered=False), run(outage=70.0, recovered=False, flaps=1))
+    assert [one.rank for one in table.combinations] == [1, 1]
+    assert table.conclusion[0] == (
+        "Whatever the settings, the cluster lost its quorum and never recovered in all 40 runs."
+    )
+    assert "best" not in " ".join(table.conclusion)
+
+
+def test_outage_that_had_not_ended_stays_a_lower_bound():
+    ended = run(outage=5.0)
+    unended = replace(ended, write_outage_is_lower_bound=True)
+    table = outcomes_of([ended] * 9 + [unended], [run(outage=0.0)] * 10).table()
+    assert "at least 5 s in the median run, and at least 5 s in the worst" in table.conclusion[0]
+    assert table.combinations[0].cell("write_outage_s") == ["≥ 5.00 s", "–", "worst ≥ 5.00 s"]
+    assert next(summary_rows(table))["write_outage_unended"] == 0.1
+
+
+def test_what_did_not_happen_is_left_out():
+    table = table_of(run(), run())
+    assert table.conclusion == ("No harm was observed in 40 runs.",)
+    assert table.shown == []
+
+
+def test_combination_without_raft_has_no_leader_metrics():
+    outcomes = outcomes_of([run()] * 20, [run(outage=1.5)] * 20)
+    rows = [(row["leader_changes"], row["leaderless_s"]) for row in outcomes.rows()]
+    assert (rows[0], rows[-1]) == ((None, None), (1, 1.5))
+    page = sweep_page(outcomes.table(), HEADINGS, {}, "again")
+    assert "never" not in PageReader(page).text.partition("Repeat:")[2]
 
 
 def test_conclusion_warns_of_too_few_seeds():
-    assert "may be due to chance" in conclusion(table_of((1, 3.0), (0, 4.0), seeds=1), HEADINGS)[1]
+    assert "may be due to chance" in table_of(run(flaps=1), run(), seeds=1).conclusion[1]
 
 
 def test_page_starts_with_conclusion_and_tradeoff_and_omits_zero_charts():
-    table = table_of((4, 3.0), (1, 4.0), (2, 5.0), (0, 6.0), (0, 9.0), (0, None))
+    rows = (4, 3.0), (1, 4.0), (0, 6.0), (0, 9.0), (0, None)
+    runs = [run(flaps=flaps, last=last) for flaps, last in rows]
+    table = table_of(*runs, run(last=1.0, passed=False))
     html = sweep_page(table, HEADINGS, {}, "again")
-    marks = ("smallest value with no flaps", 'class="tradeoff"', "Repeat:", 'id="flaps"')
+    marks = ("The worst is", 'class="tradeoff"', "Repeat:", 'id="healthy_flaps"')
     assert sorted(marks, key=html.index) == list(marks)
+    plain = dict.fromkeys("124", "plain")
+    assert chart_points(table) == {**plain, "3": "optimal", "6": "harmful"}
     page = PageReader(html)
-    kinds = [one["class"] for one in page.named("circle") if "class" in one]
-    assert (kinds.count("optimal"), kinds.count("dominated")) == (3, 2)
     assert "Not shown, because the crash was not detected: 1." in page.text
     charted = [one["id"] for one in page.named("section")]
-    assert charted == ["flaps", "detection_p50_s", "detection_p99_s"]
-    assert "(always 0): false positives, close calls" in page.text
+    assert charted == ["healthy_flaps", "detection_p99_s", "detection_p50_s"]
 
 
 def test_curves_are_scaled_to_their_values_without_intervals():
-    page = PageReader(sweep_page(table_of((0, 3.0), (0, 9.0), seeds=2), HEADINGS, {}, "again"))
+    table = table_of(run(last=3.0), run(last=9.0), seeds=2)
+    page = PageReader(sweep_page(table, HEADINGS, {}, "again"))
     low, high = (point.split(",")[1] for point in page.named("polyline")[0]["points"].split())
     assert float(low) > float(high)
+
+
+RUNS = st.builds(
+    run,
+    flaps=st.integers(0, 3),
+    last=st.sampled_from([None, 3.0, 3.2, 9.0]),
+    passed=st.sampled_from([True, True, False]),
+    outage=st.sampled_from([0.0, 2.0, 2.1, 70.0]),
+    recovered=st.sampled_from([True, True, False]),
+    convergence_s=st.sampled_from([0.0, 0.0, 0.0, None]),
+    bytes=st.sampled_from([1000, 9000]),
+).filter(lambda one: one.recovered or one.write_outage_s)
+
+
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=150)
+@given(st.lists(st.lists(RUNS, min_size=1, max_size=3), min_size=2, max_size=5))
+def test_all_outputs_agree_on_the_ranking_and_never_prefer_a_dead_cluster(rows):
+    table = outcomes_of(*rows).table()
+    ranks = {
+        one["settings"][KEY]: one["rank"] for one in json.loads(table.to_json())["combinations"]
+    }
+    assert [row["rank"] for row in summary_rows(table)] == list(ranks.values())
+    cells = re.findall(r'data-name="rank">(\d+)<', sweep_page(table, HEADINGS, {}, "again"))
+    assert list(map(int, cells)) == list(ranks.values())
+
+    first = conclusion_of(table)[0]
+    found = re.search(r"worst (?:is|are) (.*?), where .*; the \D*(#.*?), where", first)
+    assert bool(found) == (len(set(ranks.values())) > 1)
+    if found:
+        worst, best = (
+            [ranks[one] for one in re.findall(r"#(\d)", part)] for part in found.groups()
+        )
+        assert max(best) < min(worst)
+        assert "others" in found[2] or min(best) == 1
+        assert "others" in found[1] or max(worst) == max(ranks.values())
+
+    dead = {
+        str(place): sum(not one.recovered for one in runs) / len(runs)
+        for place, runs in enumerate(rows, 1)
+    }
+    assert all(
+        ranks[one] > ranks[other] for one in dead for other in dead if dead[one] > dead[other]
+    )
+    points = chart_points(table)
+    for value, kind in points.items():
+        assert (kind == "optimal") == (ranks[value] == 1 and not dead[value])
+        assert kind == "harmful" or not dead[value]

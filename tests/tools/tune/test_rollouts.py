@@ -20,10 +20,11 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.steps.rollout import rollout_of
 from swimnomad.tools.batch.many import Answer
 from swimnomad.tools.tune.rollout_advice import advise
 from swimnomad.tools.tune.rollout_changes import WorkloadChanges
-from swimnomad.tools.tune.rollout_search import RolloutSearch, rollout_of
+from swimnomad.tools.tune.rollout_search import FEW_RUNS, RUNS, RolloutSearch
 from tests.cli.cli_support import CommandLine
 
 CLUSTER = "cluster: {nodes: 3, servers: 3, product: consul}\n"
@@ -50,10 +51,8 @@ class OutageEngine:
     def run(self, _work, jobs):
         for number, job in enumerate(jobs):
             seconds = self._formula(rollout_of(job.scenario), job.scenario.cluster.overrides)
-            outage = replace(
-                template().write_outages[0], outage_s=seconds, lost_quorum=seconds > ELECTION_MAX
-            )
-            result = replace(template(), write_outage_s=seconds, write_outages=(outage,))
+            figures = {"write_outage_s": seconds, "write_outage_total_s": seconds}
+            result = replace(template(), lost_quorum=seconds > ELECTION_MAX, **figures)
             yield number, Answer(result, ())
 
 
@@ -134,7 +133,24 @@ def test_weakest_safe_probe_is_preferred_to_a_pause(needed, ending):
     (container,) = patched_spec(advice)["template"]["spec"]["containers"]
     probe = container["readinessProbe"]
     assert (probe["exec"]["command"][-1].endswith(ending), probe["httpGet"]) == (True, None)
-    assert "Alternatively, with a pause of 60 s" in " ".join(advice.conclusion)
+
+
+def test_candidate_is_dropped_once_it_is_unsafe_or_cannot_win():
+    formula = safe_if(lambda step: step.ready == "leader" or step.pause >= 60)
+    advice = tune(formula, workload=SERVERS)
+    paused = [one for one in advice.candidates if one.procedure.pause_s in (45, 60)][:2]
+    assert [(one.runs, one.cannot_win) for one in paused] == [(1, False), (FEW_RUNS, True)]
+    assert (advice.current.runs, advice.recommended.runs) == (RUNS, RUNS)
+    assert advice.conclusion[0].startswith(
+        "As it is, the rollout was unsafe in 20 of 20 runs. The quorum was lost in all 20 runs."
+    )
+
+
+def test_pause_with_a_much_shorter_outage_beats_a_probe():
+    def formula(step, _):
+        return 2 if step.pause >= 60 else 10 if step.ready == "leader" else 60
+
+    assert patched_spec(tune(formula, workload=SERVERS)) == {"minReadySeconds": 60}
 
 
 @pytest.mark.parametrize(

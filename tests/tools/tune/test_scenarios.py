@@ -11,8 +11,9 @@ from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.tune.advice import advice_of
 from swimnomad.tools.tune.saving import demonstration
+from swimnomad.tools.tune.scorecard import Scorecard
 from swimnomad.tools.tune.search import Effort, SettingsSearch
-from swimnomad.tools.tune.simulation import run_trial
+from swimnomad.tools.tune.simulation import TrialResult, run_trial
 from swimnomad.tools.tune.targets import read_targets
 from swimnomad.tools.tune.trials import Trials
 from tests.tools.tune.formula_engine import FormulaEngine
@@ -145,3 +146,13 @@ def test_raft_multiplier_is_not_offered_for_a_disk(tmp_path, fault):
           - {{after: 2s, disk: {{target: leader, {fault}, for: 20s}}}}
     """)
     assert advised(read_targets(None, {}, scenario=tmp_path / "disk.yaml")).changes == {}
+
+
+def test_settings_that_break_a_passing_check_are_not_recommended(targets_of):
+    targets = targets_of(CONSUL, "pause: {target: node-2, for: 3s}")
+    current = Scorecard(targets, targets.current, 0.0, runs=[TrialResult(flaps=("the pause",))])
+    slower = Scorecard(targets, targets.current, 0.0, current=current)
+    slower.runs = [TrialResult(failed_checks=("detected",))]
+    assert slower.unmet == ("checks",)
+    current.runs += slower.runs  # The current settings are no better.
+    assert slower.unmet == ()

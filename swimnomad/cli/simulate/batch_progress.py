@@ -1,0 +1,87 @@
+"""Progress of many runs on standard error: an estimate, results as they arrive, and a status."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from time import monotonic
+
+import click
+
+from swimnomad.base.prose import plural
+from swimnomad.base.texts import printable
+from swimnomad.cli.common.interrupts import endings_as_interrupts
+from swimnomad.cli.common.progress import RunProgress, run_progress
+from swimnomad.tools.batch.forecast import Forecast, show_estimate
+
+SILENCE_MAX = 20.0
+"""Seconds after which a status line is printed, unless there is a progress bar."""
+LINE_GAP = 3.0
+"""Minimum seconds before an ordinary result, so that short commands and short runs stay quiet."""
+SLOW_SECONDS = 3.0
+
+
+class BatchProgress:
+    """The lines that show that a command is working.
+
+    Attributes:
+        bar: The progress bar, which only a terminal shows.
+    """
+
+    def __init__(self, bar: RunProgress, status: Callable[[], str]) -> None:
+        self.bar, self._status = bar, status
+        self._printed_at = monotonic()
+
+    def say(self, text: str) -> None:
+        """Print a line."""
+        self._printed_at = monotonic()
+        click.echo(printable(text), err=True)
+
+    def report(self, text: Callable[[], str]) -> None:
+        """Print a result with the status, unless there is a bar or a line was just printed."""
+        if not self.bar.is_shown and monotonic() - self._printed_at >= LINE_GAP:
+            self.say(f"{text()} [{self._status()}]")
+
+    def break_silence(self, done: threading.Event) -> None:
+        """Print the status whenever there has long been no line, until `done` is set."""
+        while not done.wait(self._printed_at + SILENCE_MAX - monotonic()):
+            if monotonic() - self._printed_at >= SILENCE_MAX:
+                self.say(self._status())
+
+
+@contextmanager
+def batch_progress(
+    total: int, status: Callable[[], str], *, prints_results: bool = False
+) -> Iterator[BatchProgress]:
+    """Show progress during the block, in which SIGTERM raises `KeyboardInterrupt` as Ctrl-C does.
+
+    Args:
+        total: The number of runs.
+        status: Returns how far the work is. Another thread calls it while a run is in progress.
+        prints_results: See `run_progress`.
+    """
+    with endings_as_interrupts(), run_progress(total, prints_results=prints_results) as bar:
+        progress, done = BatchProgress(bar, status), threading.Event()
+        watcher = threading.Thread(target=progress.break_silence, args=(done,), daemon=True)
+        if not bar.is_shown:
+            watcher.start()
+        try:
+            yield progress
+        finally:
+            done.set()
+
+
+def time_left(forecast: Forecast) -> str:
+    """Say how many runs are left, and how long they will take."""
+    return f"{plural(forecast.runs_left, 'run')} left, about {show_estimate(forecast.seconds_left)}"
+
+
+def is_slow(forecast: Forecast) -> bool:
+    """Return whether the runs will take long enough for early results to be of use."""
+    return forecast.seconds_left >= SLOW_SECONDS
+
+
+def echo_estimate(forecast: Forecast) -> None:
+    """Print the first estimate."""
+    click.echo(f"estimate: {time_left(forecast)}", err=True)

@@ -1,0 +1,31 @@
+"""Gives a product its usual servers if a scenario needs a leader, but does not name any."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from swimnomad.base.prose import plural
+from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.runtime.kinds import Scenario
+
+USUAL_SERVERS = 3
+
+
+def with_assumed_servers(scenario: Scenario, on: str) -> Scenario:
+    """Return the scenario with servers and a note, if it needs them and is then valid."""
+    cluster = scenario.cluster
+    if cluster.raft or not (cluster.product and cluster.definition.has_raft):
+        return scenario
+    if not any(problem.needs_raft for problem in problems(scenario, on)):
+        return scenario
+    usual = min(USUAL_SERVERS, *cluster.sizes.values())
+    # Some products and backends have no nodes that only gossip.
+    for changed, count in (
+        (replace(cluster, raft=True, servers=usual), plural(usual, "server")),
+        (replace(cluster, raft=True), "only servers"),
+    ):
+        note = f"The scenario needs a leader, so it assumed {count}; set `servers` to change that."
+        assumed = replace(scenario, cluster=changed, notes=(*scenario.notes, note))
+        if not any(problems(assumed, on)):
+            return assumed
+    return scenario

@@ -1,0 +1,130 @@
+"""Estimates how long runs will take, before the first has finished, and says what would be faster.
+
+The constants are CPU times on one core of a 2026 server, and only need to be right within a factor
+of three. Measured times replace them as results arrive.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.runtime.kinds import Scenario, StepKind
+from swimnomad.scenario.skipping import planned_seconds, skipping_hint
+from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.steps.links import LossStep
+from swimnomad.scenario.steps.loops import all_steps
+from swimnomad.scenario.steps.rollout import RolloutStep
+
+GOSSIP_COST = 1e-4
+"""CPU seconds for one node and one simulated second."""
+LOSS_FACTOR = 5.0
+"""By how much that grows for each unit of packet loss."""
+JOIN_COST = 4e-4
+"""CPU seconds for each ordered pair of nodes that must learn of each other."""
+RAFT_COST, WRITE_COST = 3e-4, 1e-3
+"""CPU seconds for one server and one simulated second, and what writes add to that."""
+MODEL_COST, MODEL_NODE_COST = 4e-3, 4e-6
+"""CPU seconds for one simulated second on the model, and what each node adds to that."""
+PROGRAM_COST = 0.3
+"""CPU seconds to run the user's code on one node."""
+RESTART_SECONDS = 15.0
+"""Typical simulated time for a batch of a rollout, besides its pauses."""
+HINT_SECONDS = 30.0
+"""Estimated CPU seconds from which a faster way is suggested."""
+HINT_FRACTION = 1 / 3
+"""The fraction of that time which it must undercut, with a margin for the estimate's error."""
+
+
+def run_cost(scenario: Scenario, on: str) -> float:
+    """Return a rough estimate of the seconds that one run takes."""
+    cluster = scenario.cluster
+    nodes = sum(cluster.sizes.values())
+    steps = [step.args for step in all_steps(scenario.steps)]
+    seconds = planned_seconds(scenario) + cluster.bound(nodes).detection
+    seconds += max((_length(step, nodes) for step in steps), default=0.0)
+    if not capabilities(on).is_simulated:
+        return seconds
+    if on == "model":
+        return seconds * (MODEL_COST + MODEL_NODE_COST * nodes)
+    loss = max((step.share for step in steps if isinstance(step, LossStep)), default=0.0)
+    has_writes = any(step.WRITES for step in steps)
+    rate = nodes * GOSSIP_COST * (1 + LOSS_FACTOR * loss)
+    rate += len(cluster.server_names) * (RAFT_COST + WRITE_COST * has_writes)
+    joins = JOIN_COST * nodes**2 if cluster.start == "empty" else 0.0
+    return seconds * rate + joins + PROGRAM_COST * nodes * cluster.runs_commands
+
+
+def _length(step: StepKind, nodes: int) -> float:
+    if isinstance(step, RolloutStep):
+        each = RESTART_SECONDS + step.downtime + step.ready_after + step.pause
+        return math.ceil(nodes / step.batch) * each
+    return step.span
+
+
+class Forecast:
+    """The time that the remaining runs of some scenarios will take.
+
+    Args:
+        costs: The `run_cost` of each scenario.
+        runs: The number of runs that each still needs.
+        workers: The number of parallel runs.
+    """
+
+    def __init__(self, costs: Sequence[float], runs: Sequence[int], workers: int) -> None:
+        self._costs, self._left, self._workers = costs, list(runs), workers
+        self._measured = [0.0] * len(costs)
+        self._finished = [0] * len(costs)
+
+    def add(self, scenario: int, seconds: float) -> None:
+        """Note that a run of the scenario with this index has finished."""
+        self._left[scenario] -= 1
+        self._finished[scenario] += 1
+        self._measured[scenario] += seconds
+
+    @property
+    def runs_left(self) -> int:
+        """The number of runs that have not finished."""
+        return sum(self._left)
+
+    @property
+    def seconds_left(self) -> float:
+        """The estimate. Scenarios without a result are taken to be as far off as the others."""
+        expected = sum(
+            cost * count for cost, count in zip(self._costs, self._finished, strict=True)
+        )
+        factor = sum(self._measured) / expected if expected else 1.0
+        rows = zip(self._costs, self._measured, self._finished, self._left, strict=True)
+        total = sum(
+            left * (measured / count if count else factor * cost)
+            for cost, measured, count, left in rows
+        )
+        return total / max(min(self._workers, self.runs_left), 1)
+
+
+def show_estimate(seconds: float) -> str:
+    """Format an estimated duration with no more digits than it deserves."""
+    if seconds < 90:
+        return f"{max(round(seconds), 1)} s"
+    return f"{round(seconds / 60)} min" if seconds < 5400 else f"{seconds / 3600:.1f} h"
+
+
+def speed_hints(scenarios: Sequence[Scenario], seeds: int) -> Iterator[str]:
+    """Yield the options that apply to runs on `sim`, and would save most of their time."""
+    costs = [run_cost(scenario, "sim") for scenario in scenarios]
+    dearest = scenarios[costs.index(max(costs))]
+    if hint := skipping_hint(dearest, seeds * len(scenarios)):
+        yield hint
+    if (total := seeds * sum(costs)) < HINT_SECONDS:
+        return
+    converged = [replace(one, cluster=replace(one.cluster, start="converged")) for one in scenarios]
+    for changed, on, option, price in (
+        (scenarios, "model", "--on model", "is approximate"),
+        (converged, "sim", "--set cluster.start=converged", "skips the joins"),
+    ):
+        cost = seeds * sum(run_cost(scenario, on) for scenario in changed)
+        if cost < total * HINT_FRACTION and not any(any(problems(one, on)) for one in changed):
+            yield f"hint: {option} would save most of the time, but {price}"

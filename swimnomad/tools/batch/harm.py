@@ -1,0 +1,247 @@
+"""The kinds of harm that runs can show, from the worst to the mildest, and the ranking by them.
+
+`run --seeds`, `sweep` and `tune` all take their order and their words from `HARMS`. A milder harm
+decides only between samples that are equal in all worse ones.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import NamedTuple
+
+from swimnomad.base.prose import abbreviated, all_of, plural
+from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.batch import measures
+from swimnomad.tools.batch.measures import NEVER, Quantity, show_number
+from swimnomad.tools.batch.sample import FAILED, Sample
+from swimnomad.tools.batch.statistics import nearest_rank
+
+CHECKS_NAMED_MAX = 3
+
+
+@dataclass(frozen=True)
+class Harm:
+    """One kind of harm.
+
+    Attributes:
+        name: The measure by which samples are compared.
+        describe: Returns a clause on a sample, whether or not it shows the harm.
+        tolerance: The fraction by which a score may exceed another, and still count as equal.
+        is_median: Whether the score is that of the median run, instead of the mean.
+        is_grave: Whether it is a failure rather than a cost, so that a summary must lead with it.
+    """
+
+    name: str
+    describe: Callable[[Sample], str]
+    tolerance: float = 0.0
+    is_median: bool = False
+    is_grave: bool = False
+
+    def score(self, sample: Sample) -> float:
+        """Return how harmful a sample is; lower is better."""
+        if self.is_median:
+            return nearest_rank(sample.values(self.name), 0.5)
+        return sample.mean(self.name)
+
+    def has_happened(self, sample: Sample) -> bool:
+        """Return whether any run shows the harm."""
+        return sample.runs_with(self.name) > 0
+
+    def tiers(self, samples: Sequence[Sample], places: Sequence[int]) -> list[list[int]]:
+        """Group the samples with these indexes by equal harm, starting with the least."""
+        scores = {place: self.score(samples[place]) for place in places}
+        tiers: list[list[int]] = []
+        for place in sorted(places, key=scores.__getitem__):
+            if not tiers or scores[place] > scores[tiers[-1][0]] * (1 + self.tolerance):
+                tiers.append([])
+            tiers[-1].append(place)
+        return [sorted(tier) for tier in tiers]
+
+
+def runs_text(count: int, sample: Sample) -> str:
+    """Return a part of a sample in words, such as `3 of 20 runs` or `all 20 runs`."""
+    total = len(sample.seeds)
+    return all_of(total, "run") if count == total else f"{count:,} of {plural(total, 'run')}"
+
+
+def _event(name: str, bad: str, good: str, sample: Sample) -> str:
+    count = sample.runs_with(name)
+    return f"{bad} {runs_text(count, sample)}" if count else good
+
+
+def _unrecovered(sample: Sample) -> str:
+    pairs = zip(
+        sample.values(measures.UNRECOVERED), sample.values(measures.LOST_QUORUM), strict=True
+    )
+    if all(lost == 1 for unrecovered, lost in pairs if unrecovered == 1):
+        bad = "the cluster lost its quorum and never recovered in"
+    else:
+        bad = "the cluster still had no leader, or took no writes, at the end of"
+    return _event(measures.UNRECOVERED, bad, "the cluster always recovered", sample)
+
+
+def _failed(sample: Sample) -> str:
+    names = [f"`{name}`" for name in sample.failed_checks]
+    which = names[0] if len(names) == 1 else "a check"
+    clause = _event(FAILED, f"{which} failed in", "no check failed", sample)
+    return f"{clause} ({abbreviated(names, CHECKS_NAMED_MAX)})" if len(names) > 1 else clause
+
+
+def _median_and_worst(name: str, sample: Sample, least: float, subject: str) -> str:
+    """Describe a time over the runs in which it reached `least`. `subject` leads up to it."""
+    pairs = zip(sample.values(name), sample.seeds, strict=True)
+    runs = [(value, seed) for value, seed in pairs if least <= value < NEVER]
+    bound = "at least " if sample.is_lower_bound(name) else ""
+    median = bound + show_seconds(nearest_rank([value for value, _ in runs], 0.5))
+    worst, seed = max(runs, key=lambda run: run[0])
+    which = "the median run" if len(runs) == len(sample.seeds) else "the median of those"
+    text = f"{median} in {which}, and {bound}{show_seconds(worst)} in the worst"
+    text = median if len(runs) == 1 else text
+    text += f" (seed {seed})" if sample.cites_seeds and len(sample.seeds) > 1 else ""
+    if len(runs) < len(sample.seeds):
+        return f"in {runs_text(len(runs), sample)}, {subject} {text}"
+    return f"{subject} {text}"
+
+
+def _write_outage(sample: Sample) -> str:
+    if not sample.runs_with(measures.OUTAGE_TOTAL):
+        return "no write outage was observed"
+    if max(sample.observed(measures.OUTAGES)) == 1:
+        return _median_and_worst(
+            measures.WRITE_OUTAGE, sample, NOTABLE_OUTAGE, "writes stopped for"
+        )
+    longest = "the longest write outage lasted"
+    bound = "at least " if sample.is_lower_bound(measures.OUTAGE_TOTAL) else ""
+    count = show_number(sample.mean(measures.OUTAGES), Quantity.COUNT)
+    total = bound + show_seconds(sample.mean(measures.OUTAGE_TOTAL))
+    clause = _median_and_worst(measures.WRITE_OUTAGE, sample, NOTABLE_OUTAGE, longest)
+    return f"{clause}, with {count} outages of {total} in total per run"
+
+
+def _leaderless(sample: Sample) -> str:
+    if not (gaps := [gap for gap in sample.observed(measures.LEADERLESS) if gap]):
+        return "no time without a leader was observed"
+    subject = "the longest time without a leader was"
+    return _median_and_worst(measures.LEADERLESS, sample, min(gaps), subject)
+
+
+def _count(name: str, noun: str, verb: str, sample: Sample) -> str:
+    if not (runs := sample.runs_with(name)):
+        return f"no {noun} {verb}"
+    mean = show_number(sample.mean(name), Quantity.COUNT)
+    often = {"1": "once", "2": "twice"}.get(mean, f"{mean} times")
+    some = f" (in {runs_text(runs, sample)})" if runs < len(sample.seeds) else ""
+    return f"a {noun} {verb} {often} per run{some}"
+
+
+def _faulty_flaps(sample: Sample) -> str:
+    clause = _count(measures.FAULTY_FLAPS, "live but faulty node", "was marked failed", sample)
+    are_all = (
+        sample.runs_with(measures.FAULTY_FLAPS) > sample.runs_with(measures.HEALTHY_FLAPS) == 0
+    )
+    return f"{clause}, and no healthy one" if are_all else clause
+
+
+def _detection(sample: Sample) -> str:
+    if not sample.observed(measures.DETECTION):
+        return "no crash was detected"
+    return _median_and_worst(measures.DETECTION, sample, 0.0, "a crash was detected after")
+
+
+def _traffic(sample: Sample) -> str:
+    rate = show_number(nearest_rank(sample.values(measures.TRAFFIC), 0.5), Quantity.BYTES)
+    return f"each node sent {rate} in the median run"
+
+
+def _grave(name: str, bad: str, good: str) -> Harm:
+    return Harm(name, partial(_event, name, bad, good), is_grave=True)
+
+
+def _counted(name: str, noun: str, verb: str) -> Harm:
+    return Harm(name, partial(_count, name, noun, verb), tolerance=0.1)
+
+
+HARMS = (
+    _grave(measures.LOST_DATA, "data was lost or wrong in", "no check found lost data"),
+    Harm(measures.UNRECOVERED, _unrecovered, is_grave=True),
+    _grave(
+        measures.UNCONVERGED,
+        "membership had not converged at the end of",
+        "membership always converged",
+    ),
+    Harm(FAILED, _failed, is_grave=True),
+    _grave(measures.LOST_QUORUM, "the quorum was lost in", "no outage was due to a lost quorum"),
+    Harm(measures.OUTAGE_TOTAL, _write_outage, tolerance=0.1),
+    Harm(measures.LEADERLESS, _leaderless, tolerance=0.1),
+    _counted(measures.CLIENTS_DOWN, "running client", "was marked down"),
+    _counted(measures.HEALTHY_FLAPS, "healthy node", "was marked failed"),
+    Harm(measures.DETECTION, _detection, tolerance=0.1, is_median=True),
+    Harm(measures.FAULTY_FLAPS, _faulty_flaps, tolerance=0.1),
+    Harm(measures.TRAFFIC, _traffic, tolerance=0.2, is_median=True),
+)
+SEVERITY = {harm.name: place for place, harm in enumerate(HARMS)}
+"""The place of each harm in `HARMS`, by name."""
+
+
+def is_dead(sample: Sample) -> bool:
+    """Return whether no run recovered. A dead cluster's other figures only look good."""
+    return sample.runs_with(measures.UNRECOVERED) == len(sample.seeds)
+
+
+def harms_in(sample: Sample, *, has_traffic: bool = False) -> Iterator[Harm]:
+    """Yield the harms that a sample shows, worst first, without those that a worse one implies.
+
+    Traffic is left out by default, because it matters only in a comparison.
+    """
+    is_left_out = {
+        measures.LOST_QUORUM: is_dead(sample),
+        measures.LEADERLESS: sample.runs_with(measures.OUTAGE_TOTAL) > 0,
+        measures.TRAFFIC: not has_traffic,
+    }
+    yield from (one for one in HARMS if one.has_happened(sample) and not is_left_out.get(one.name))
+
+
+def is_safe_rollout(result: Result) -> bool:
+    """Return whether a run passed and kept its quorum or, without Raft, had no flap."""
+    if result.recovered is None:
+        return result.passed and not (result.flaps or result.lost_quorum)
+    return result.passed and result.recovered and not result.lost_quorum
+
+
+class Standing(NamedTuple):
+    """A sample's place among others.
+
+    Attributes:
+        rank: 1 plus the number of samples that are better.
+        worse_in: The worst harm in which it is behind those of rank 1; None for those.
+    """
+
+    rank: int
+    worse_in: str | None
+
+
+def split(samples: Sequence[Sample], places: Sequence[int], harm: Harm) -> list[list[int]]:
+    """Group samples that are equal in all worse harms by this one, starting with the best."""
+    is_moot = SEVERITY[harm.name] > SEVERITY[measures.UNRECOVERED]
+    if len(places) == 1 or (is_moot and is_dead(samples[places[0]])):
+        return [list(places)]
+    return harm.tiers(samples, places)
+
+
+def rank(samples: Sequence[Sample]) -> list[Standing]:
+    """Return the standing of each sample."""
+    groups = [list(range(len(samples)))] if samples else []
+    worse_in: dict[int, str] = {}
+    for harm in HARMS:
+        tiers = [split(samples, group, harm) for group in groups]
+        for best_so_far in tiers[:1]:
+            worse_in |= {place: harm.name for tier in best_so_far[1:] for place in tier}
+        groups = [tier for of_group in tiers for tier in of_group]
+    standings: dict[int, Standing] = {}
+    for group in groups:
+        standings |= {place: Standing(len(standings) + 1, worse_in.get(place)) for place in group}
+    return [standings[place] for place in range(len(samples))]

@@ -1,0 +1,74 @@
+"""The values of the measures in a set of runs, which every summary is written from."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+from functools import cache
+
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.batch.measures import MEASURES, NEVER
+
+FAILED = "failed"
+"""The name of the value that is 1 if a check failed in a run, and 0 otherwise."""
+
+
+@dataclass(frozen=True)
+class Sample:
+    """One or more runs.
+
+    Attributes:
+        seeds: The seed of each run.
+        values: Returns each run's value of a measure, or of `FAILED`; `NEVER` if it has none.
+        failed_checks: The names of the checks that failed in any of the runs.
+        cites_seeds: Whether a summary names the seed of the worst run.
+    """
+
+    seeds: Sequence[int]
+    values: Callable[[str], Sequence[float]]
+    failed_checks: Collection[str] = ()
+    cites_seeds: bool = False
+
+    def observed(self, name: str) -> list[float]:
+        """Return the values of the runs that have one."""
+        return [value for value in self.values(name) if value < NEVER]
+
+    def runs_with(self, name: str) -> int:
+        """Return the number of runs in which a measure is above 0."""
+        return sum(map(bool, self.observed(name)))
+
+    def mean(self, name: str) -> float:
+        """Return the mean over all runs. A run without a value counts as 0."""
+        return sum(self.observed(name)) / len(self.seeds)
+
+    def is_lower_bound(self, name: str) -> bool:
+        """Return whether a time is unknown in some run, because its end was not observed."""
+        unended = MEASURES[name].unended
+        return bool(unended and self.runs_with(unended))
+
+
+def failed_checks(result: Result) -> list[str]:
+    """Return the names of a run's failed checks and steps."""
+    return [check.name for check in result.checks if not check.passed]
+
+
+def sample_of(results: Sequence[Result], *, cites_seeds: bool = False) -> Sample:
+    """Return the sample of one or more results."""
+
+    @cache
+    def values(name: str) -> list[float]:
+        if name == FAILED:
+            return [float(not result.passed) for result in results]
+        return [MEASURES[name].value(result) for result in results]
+
+    names = dict.fromkeys(name for result in results for name in failed_checks(result))
+    return Sample([result.seed for result in results], values, names, cites_seeds)
+
+
+def pooled(samples: Sequence[Sample]) -> Sample:
+    """Return the runs of several samples as one."""
+    return Sample(
+        seeds=[seed for sample in samples for seed in sample.seeds],
+        values=cache(lambda name: [value for sample in samples for value in sample.values(name)]),
+        failed_checks=dict.fromkeys(name for sample in samples for name in sample.failed_checks),
+    )

@@ -74,6 +74,8 @@ def batch_progress(
 
 def time_left(forecast: Forecast) -> str:
     """Say how many runs are left, and how long they will take."""
+    if not forecast.runs_left:
+        return "done"
     return f"{plural(forecast.runs_left, 'run')} left, about {show_estimate(forecast.seconds_left)}"
 
 

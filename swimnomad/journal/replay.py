@@ -27,6 +27,7 @@ from swimnomad.journal.types import INPUTS, RAFT_INPUTS, read, read_struct
 from swimnomad.journal.versions import (
     BEFORE_MARKS,
     LAST_WITH_FIXED_RECONNECTS,
+    LAST_WITH_LATE_JOIN_INTENTS,
     is_before_marks,
     line_before_marks,
     writer_of,
@@ -160,8 +161,10 @@ class _Node:
             raise UsageError(f"{where}: cannot replay this node: its settings were not recorded")
         with _errors_at(where):
             self.gossip.core = core = make_core(read_struct(Recipe, line["recipe"]))
-        if self.format <= LAST_WITH_FIXED_RECONNECTS and isinstance(core, SerfNode | NomadCore):
-            core.serf.joins.waits_for_reconnect = False
+        if isinstance(core, SerfNode | NomadCore):
+            joins = core.serf.joins
+            joins.waits_for_reconnect &= self.format > LAST_WITH_FIXED_RECONNECTS
+            joins.announces_while_leaving |= self.format <= LAST_WITH_LATE_JOIN_INTENTS
         self.boots += 1
 
     def _boot_raft(self, fields: Mapping[str, Any]) -> None:

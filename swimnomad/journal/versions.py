@@ -4,6 +4,7 @@ format 2, commit 08ce260   Raft without the check for lost entries (`raft.memory
 format 2, commit c984ef2   Raft recipes have `marks`
 format 3                   the header names the version
 format 4                   with `compat: upstream`, the reconnect interval starts after each attempt
+format 5                   with the safe rules, a node that is leaving sends no join intent
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from swimnomad.protocol.raft.events import ElectionAborted, VoteFailed
 
 OLDEST_FORMAT = 2
 LAST_WITH_FIXED_RECONNECTS = 3
+LAST_WITH_LATE_JOIN_INTENTS = 4
 BEFORE_MARKS = "0.1.0 at commit 08ce260"
 _FORMAT_2 = "0.1.0 at commit c984ef2 or earlier"
 _VERSION_CHARACTERS_MAX = 100

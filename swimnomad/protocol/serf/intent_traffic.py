@@ -96,6 +96,11 @@ class IntentTraffic:
         context.membership.on_join_intent(context.name, ltime, now)
         context.queues.intents.queue(encode_serf(JoinIntent(ltime, context.name)))
 
+    def repeat_leave(self, now: float) -> None:
+        """Broadcast the local node's leave intent again, with the current Lamport time."""
+        message, _ = self.make_leave(self._context.name, now, prune=False)
+        self._context.queues.intents.queue(message)
+
     def _contradict(self, now: float) -> None:
         """Refute a leave intent about the local node by broadcasting a newer join."""
         # Serf uses the current clock value. Go one further, because another false leave with

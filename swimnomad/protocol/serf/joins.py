@@ -58,6 +58,9 @@ class SerfJoins:
         """Whether the reconnect interval starts when an attempt ends, as in Serf's handleReconnect.
         In a partition, each round then takes a TCP timeout longer. Products without Serf, which
         have no intents, and the safe rules keep a fixed interval."""
+        self.announces_while_leaving = config.swim.compat == "upstream"
+        """Whether a join that ends during a leave still sends its intent, as in Serf's Join. That
+        intent is newer than the leave, so peers then take the departure for a failure."""
 
     @property
     def ignores_old_events(self) -> bool:
@@ -89,8 +92,11 @@ class SerfJoins:
         if event.operation < 0:  # A reconnect attempt, which no caller is waiting for.
             return
         self._joins.popleft()
-        if event.joined:
+        if event.joined and (self._context.is_alive or self.announces_while_leaving):
             self._intents.broadcast_join(now)
+        elif event.joined:
+            # The first leave intent may be older than the Lamport times that the join brought.
+            self._intents.repeat_leave(now)
         self._context.emit(event)
         while self._joins and not self._context.is_alive:
             self.refuse(self._joins.popleft(), f"this node is {self._context.lifecycle.text}")

@@ -206,6 +206,18 @@ def test_leave_fails_queued_joins() -> None:
     assert [event.joined for event in a.announced(JoinFinished)] == [1, 0]
 
 
+@pytest.mark.parametrize(("compat", "status"), [("safe", Status.LEFT), ("upstream", Status.FAILED)])
+def test_join_that_ends_during_a_leave_overrides_it_only_upstream(compat, status) -> None:
+    net = Net()
+    a, b = net.pool(2, gossip={"compat": compat})
+    net.run(5)
+    a.join(b)
+    a.leave()
+    net.until(lambda: bool(a.announced(LeaveFinished)))
+    net.run(1)
+    assert b.node.members[a.node.name].status is status
+
+
 def test_pending_force_leaves_are_limited() -> None:
     net = Net()
     a, _, _ = net.pool(3, waits_max=1)

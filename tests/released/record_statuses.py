@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 from typing import TypedDict
 
 STATUSES = Path(__file__).with_name("statuses.jsonl")
-RELEASES = ("08ce260", "c984ef2", "5531c859", "d3876ef8", "316b9bde")
+RELEASES = ("08ce260", "c984ef2", "5531c859", "d3876ef8", "316b9bde", "2a21724c")
 
 GOSSIP_CLUSTERS = {"gossip": "{nodes: 5, start: converged}"}
 GOSSIP_FAULTS = {

@@ -7,10 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.released import FIFTH, FIRST, FOURTH, SECOND, THIRD, surface
+from tests.released import FIFTH, FIRST, FOURTH, SECOND, SIXTH, THIRD, surface
 
 
-@pytest.mark.parametrize("release", [FIRST, SECOND, THIRD, FOURTH, FIFTH], ids=list("12345"))
+@pytest.mark.parametrize(
+    "release", [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH], ids=list("123456")
+)
 def test_released_names_still_exist(release: Path) -> None:
     old = json.loads((release / "surface.json").read_text())
     gone = [

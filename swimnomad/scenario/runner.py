@@ -113,8 +113,8 @@ class Runner:
         self._recurring: dict[str, TimedStep] = {}
         """Recurring faults that have not been healed, by step position."""
         self._idle: IdleSkipper | None = None
-        if scenario.network.is_lossy:
-            facts.faults.add(Fault(NETWORK_LOSS, -math.inf, None))
+        if loss := scenario.network.highest_loss:
+            facts.faults.add(Fault(NETWORK_LOSS._replace(severity=loss), -math.inf, None))
 
     async def run(self) -> Result:
         """Run the scenario and return its result, with `wall_seconds` left at 0.

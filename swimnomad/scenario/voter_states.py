@@ -147,7 +147,7 @@ class VoterStates:
         for fault in self._faults:
             noun = fault.kind.noun or _SLOWING.get(fault.kind.word)
             names = ["the network"] if fault.nodes is None else filter(fault.is_on, nodes)
-            if noun:
+            if noun and not fault.kind.is_udp_only:  # Raft uses TCP.
                 states |= dict.fromkeys(names, f"had {noun}")
         return _describe(states)
 

@@ -20,7 +20,7 @@ from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clause, Clauses, Topic
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.check_context import wrong_views
-from swimnomad.scenario.runtime.fault_log import CRASH, NETWORK_LOSS, Fault, FaultKind
+from swimnomad.scenario.runtime.fault_log import CRASH, Fault, FaultKind
 from swimnomad.scenario.runtime.kinds import word_of
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
@@ -238,7 +238,7 @@ def _changes(run: ObservedRun) -> Iterator[_Change]:
         elif kind.ends_process:
             yield _Change(fault.start, "crash" if kind == CRASH else "leave", stopped_by=kind)
             yield _Change(fault.end, "restart")
-        elif fault.start < fault.end and kind.affects_gossip and kind != NETWORK_LOSS:
+        elif -math.inf < fault.start < fault.end and kind.affects_gossip:
             yield _Change(fault.end, f"{FAULT_NOUNS[kind.word].removeprefix('a ')} ended")
     for step in run.steps:
         if step.args.CHANGES_MEMBERS:

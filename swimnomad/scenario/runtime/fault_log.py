@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
 from typing import NamedTuple
 
 
@@ -19,6 +20,9 @@ class FaultKind(NamedTuple):
     """Whether a server that runs and is reachable still cannot commit."""
     noun: str = ""
     """Its display name, if that depends on the step's arguments."""
+    severity: float = 1.0
+    """The approximate fraction of the affected packets that it loses or makes late."""
+    is_udp_only: bool = False
 
     @property
     def hinders_live_nodes(self) -> bool:
@@ -32,6 +36,8 @@ PAUSE = FaultKind("pause")
 NETWORK_LOSS = FaultKind("network-loss")
 NETWORK_STALL = FaultKind("network-stall")
 """The faults of a scenario's `network` section, which no step injects."""
+NEGLIGIBLE = 0.1
+"""The fraction of the worst fault's severity below which another fault is not blamed."""
 
 
 @dataclass(eq=False)
@@ -94,8 +100,11 @@ class FaultLog:
         return self._recent
 
     def blame(self, now: float, observer: str, subject: str) -> Blame:
-        """Return the most specific fault that may have made `observer` mark `subject` failed."""
-        ranked: list[tuple[tuple[int, float, float], Blame]] = []
+        """Return the fault that best explains why `observer` marked `subject` failed.
+
+        That is the most specific one that is not negligible, and among those the most severe.
+        """
+        ranked: list[tuple[int, Fault, Blame]] = []
         for fault in self.recent(now):
             is_active = now < fault.end
             if not fault.kind.affects_gossip:
@@ -112,5 +121,11 @@ class FaultLog:
                 rank, blame = 4, Blame(fault)
             else:
                 continue
-            ranked.append(((rank, -fault.end, -fault.start), blame))
-        return min(ranked, key=lambda one: one[0])[1] if ranked else Blame(None)
+            ranked.append((rank, fault, blame))
+        least = NEGLIGIBLE * max((fault.kind.severity for _, fault, _ in ranked), default=0.0)
+        orders = [
+            ((rank, -fault.kind.severity, -fault.end, -fault.start), blame)
+            for rank, fault, blame in ranked
+            if fault.kind.severity >= least
+        ]
+        return min(orders, key=itemgetter(0))[1] if orders else Blame(None)

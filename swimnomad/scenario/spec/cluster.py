@@ -447,9 +447,9 @@ class NetworkSpec(LinkFields, frozen=True):
     """The limits of the measurement; None if the description was not measured."""
 
     @property
-    def is_lossy(self) -> bool:
-        """Whether any link loses packets."""
-        return any(link.loss for link in (self, *self.links))
+    def highest_loss(self) -> float:
+        """The loss rate of the worst link."""
+        return max(link.loss or 0.0 for link in (self, *self.links))
 
 
 class Setup(Value, frozen=True):

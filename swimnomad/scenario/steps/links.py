@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import random
+from statistics import fmean
 from typing import ClassVar, Literal
 
 from swimnomad.base.faults import Latency, LinkFault, Transport
 from swimnomad.base.prose import some_names
 from swimnomad.base.suggestions import choices
 from swimnomad.live.hosts.filter import carriers_part
+from swimnomad.scenario.runtime.fault_log import FaultKind
 from swimnomad.scenario.runtime.kinds import FaultLook, StepKind, Survey
 from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text
 from swimnomad.scenario.runtime.step_context import StepContext
@@ -20,6 +23,8 @@ from swimnomad.scenario.spec.wiring import burst_problems, bursts
 
 ALL_NODES = ("*",)
 SHIM = "fault shim"
+LATE = 0.25
+"""The one-way delay in seconds that makes a round trip miss the probe timeout of `lan`."""
 
 
 class PartitionStep(StepKind, frozen=True, tag="partition"):
@@ -71,6 +76,19 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
         return f"partition {who} from {others}" + (" (one way)" if self.one_way else "")
 
 
+def _severity(fault: LinkFault) -> float:
+    """Estimate the fraction of packets that a fault loses, or delays by more than `LATE`."""
+    rates = [float(fault.blocked), fault.loss, fault.corrupt]
+    if fault.burst:
+        rates.append(fault.burst.enter / (fault.burst.enter + fault.burst.leave))
+    if fault.reorder_delay > LATE:
+        rates.append(fault.reorder)
+    if fault.latency:
+        rng = random.Random(0)
+        rates.append(fmean(fault.latency.sample(rng, turn) > LATE for turn in range(100)))
+    return max(rates)
+
+
 class LinkStep(StepKind, frozen=True):
     """Base class for steps that degrade the links between `target` and `peers`."""
 
@@ -94,6 +112,13 @@ class LinkStep(StepKind, frozen=True):
     def tcp_fault(self) -> LinkFault | None:
         """Return an additional TCP fault, if `fault` applies only to UDP."""
         return None
+
+    @property
+    def fault_kind(self) -> FaultKind:
+        """The type of the fault, with its severity."""
+        fault = self.fault()
+        is_udp_only = fault.transport == "udp" and self.tcp_fault() is None
+        return super().fault_kind._replace(severity=_severity(fault), is_udp_only=is_udp_only)
 
     def effect(self) -> str:
         """Describe the fault, with `{}` in place of the affected links."""

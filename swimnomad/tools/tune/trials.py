@@ -141,7 +141,7 @@ class Trials:
             given,
             cluster=targets.cluster(self._timings, targets.members),
             expect=tuple(one for one in given.expect if not isinstance(one.args, InvariantsCheck)),
-            skip_idle=self._on == "sim" and not given.network.is_lossy,
+            skip_idle=self._on == "sim" and not given.network.highest_loss,
         )
         if targets.has_servers:
             # A higher multiplier delays the first election, which must not hide the faults.
@@ -255,7 +255,7 @@ class Trials:
             steps=(),
             expect=(),
             # The rare effects of loss, which skipping omits, are what trials measure.
-            skip_idle=on == "sim" and not network.is_lossy,
+            skip_idle=on == "sim" and not network.highest_loss,
         )
         return scenario if counts_bytes else _uncompressed(scenario)
 

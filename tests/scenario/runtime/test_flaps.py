@@ -125,6 +125,40 @@ expect: [{{flaps: {limit}}}]
     assert (result.flaps, result.passed) == (2, passed)
 
 
+@pytest.mark.parametrize("on", ["sim", "model"])
+@pytest.mark.parametrize(
+    "harmless",
+    ["latency: 5ms", "loss: 1%", "loss: {rate: 1%, target: node-*}", "loss: 20%"],
+)
+def test_flap_is_attributed_to_the_severe_fault_and_not_the_newest(on, harmless):
+    result = run(
+        f"""
+cluster: {{nodes: 5, start: converged}}
+steps:
+  - stall: {{for: 40s}}
+  - {{after: 1s, {harmless}}}
+duration: 40s
+""",
+        on,
+    )
+    assert {flap.fault for flap in result.flap_episodes} == {"stall"}
+
+
+@pytest.mark.parametrize(("transport", "is_named"), [("udp", False), ("both", True)])
+def test_outage_is_attributed_only_to_loss_that_affects_raft(transport, is_named):
+    result = run(
+        f"""
+cluster: {{nodes: 3, raft: true}}
+steps:
+  - {{after: leader, write: {{for: 60s}}}}
+  - loss: {{rate: 5%, transport: {transport}}}
+  - {{after: 2s, restart: "*"}}
+"""
+    )
+    (outage,) = result.write_outages
+    assert ("packet loss" in outage.reason) == is_named
+
+
 def test_flaps_check_waits_for_the_last_fault_to_take_effect():
     result = run("steps: [{after: converged, pause: node-3}]\nexpect: [{flaps: 0}]")
     assert (result.flaps, result.passed) == (1, False)

@@ -25,6 +25,7 @@ from swimnomad.nomad.config.blocks import AclConfig, ClientConfig, GossipConfig,
 from swimnomad.nomad.state.limits import policy_problem
 from swimnomad.nomad.state.records import CLIENT, READY
 from swimnomad.nomad.state.store import StateStore
+from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.protocol.serf.events import Status
 
 NODES_MAX = 250
@@ -368,8 +369,12 @@ async def local_cluster(
             )
             for number, place in enumerate(places[count:], start=1)
         ]
+        configs = [config(one) if config else one for one in configs]
+        if configs[0].server.bootstrap_expect > SERVERS_MAX:
+            text = f"at most {SERVERS_MAX} servers can elect a leader, got {count}"
+            raise UsageError(f"{text}; pass elects=False")
         async with plain_nursery() as nursery:
-            cluster = InProcessCluster([config(one) if config else one for one in configs], nursery)
+            cluster = InProcessCluster(configs, nursery)
             await cluster.start_all()
             if elects:
                 await cluster.wait_until(lambda: cluster.leader is not None)

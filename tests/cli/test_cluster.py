@@ -28,6 +28,7 @@ def swimnomad(
         (["grow"], ["'grow'", "kill", "logs", "start", "up"]),
         (["up", "--clients", "-1"], ["--clients", "-1"]),
         (["up", "-n", "200", "--clients", "51"], ["--nodes and --clients", str(NODES_MAX), "251"]),
+        (["up", "-n", "65", "--clients", "1"], ["--clients needs a leader", "at most 64", "65"]),
         (["up", "-n", "x"], ["--nodes", "'x'"]),
         (["up", "--base", "nowhere"], ["base address", "'nowhere'"]),
         (["up", "--nope"], ["--nope", "--detach", "--base"]),

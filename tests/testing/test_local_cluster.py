@@ -86,6 +86,9 @@ async def test_misuse_raises_descriptive_errors() -> None:
         with pytest.raises(UsageError, match="between 1 and 250, got 0"):
             async with local_cluster(0):
                 pytest.fail("the cluster started")
+        with pytest.raises(UsageError, match="at most 64 servers can elect a leader, got 65"):
+            async with local_cluster(65):
+                pytest.fail("the cluster started")
 
 
 async def test_exception_in_block_propagates_unchanged() -> None:

@@ -67,7 +67,7 @@ def _check_profile(name: str) -> str:
     default=5,
     show_default=True,
     metavar="N",
-    help=f"Number of servers, 1 to {NODES_MAX}.",
+    help=f"Number of servers, 1 to {NODES_MAX}. More than 64 only gossip, without a leader.",
 )
 @option(
     "--clients",
@@ -131,6 +131,11 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, no_acl: bool, **giv
     if nodes + clients > NODES_MAX:
         text = f"--nodes and --clients must add up to at most {NODES_MAX}, got {nodes + clients}"
         raise click.UsageError(text)
+    if nodes > SERVERS_MAX:
+        text = f"at most {SERVERS_MAX} servers can elect a leader, got {nodes}"
+        if clients:
+            raise click.UsageError(f"--clients needs a leader, but {text}")
+        click.echo(f"warning: {text}; this cluster will only gossip", err=True)
     plan_places(base, nodes + clients)  # Report an invalid --base as a usage error.
     open_acls = not (no_acl or given["serf_rpc"])  # With ACLs, Serf's RPC would need an auth token.
     spec = ClusterSpec(
@@ -139,7 +144,7 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, no_acl: bool, **giv
         clients=clients,
         elects=True,
         open_acls=open_acls,
-        awaits_leader=nodes <= SERVERS_MAX,  # A larger cluster only gossips.
+        awaits_leader=nodes <= SERVERS_MAX,
         **given,
     )
     return trio.run(_up, spec, detach)

@@ -12,6 +12,7 @@ from pathlib import PurePosixPath
 from swimnomad.errors import ConfigError, KeyringError
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.gossip_keys import decode_key
+from swimnomad.protocol.raft.config import SERVERS_MAX
 
 Settings = Mapping[str, object]
 
@@ -138,6 +139,11 @@ def warnings_of(config: AgentConfig, settings: Settings) -> Iterator[str]:
     """Yield warnings about settings that are valid but risky or deprecated."""
     if config.server.bootstrap_expect == 1 and not config.dev_mode:
         yield "WARNING: Bootstrap mode enabled! Potentially unsafe operation."
+    if (expected := config.server.bootstrap_expect) > SERVERS_MAX:
+        yield (
+            f"WARNING: bootstrap_expect is {expected}, but Raft supports at most {SERVERS_MAX} "
+            "servers: this agent will gossip, but never elect a leader"
+        )
     if config.acl.enabled and not config.acl.enforced:
         yield (
             "WARNING: acl.enforced is false: anyone who can reach the API has full access, "

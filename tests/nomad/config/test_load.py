@@ -411,6 +411,12 @@ def test_bootstrap_requires_server_role() -> None:
     assert text == "Bootstrap requires server mode to be enabled"
 
 
+@pytest.mark.parametrize(("expected", "warns"), [(64, False), (65, True)])
+def test_more_servers_than_raft_supports_trigger_a_warning(expected, warns) -> None:
+    flags = {"server.enabled": True, "server.bootstrap_expect": expected, "data_dir": "/x"}
+    assert ("never elect a leader" in " ".join(load_config(flags=flags).warnings)) == warns
+
+
 def test_single_server_triggers_warning() -> None:
     """agent-9"""
     flags = {"server.enabled": True, "server.bootstrap_expect": 1, "data_dir": "/x"}

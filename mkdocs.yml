@@ -72,6 +72,7 @@ nav:
       - reference/products.md
       - reference/backends.md
       - reference/programs.md
+      - reference/attach.md
       - reference/networks.md
       - reference/cluster-state.md
       - reference/diagnose.md

@@ -64,7 +64,6 @@ REPORTS: Mapping[str, Report] = {
         {"timeline": "#timeline", "faults": "#faults", "sees": "#sees .frame"}, moment=60.0
     ),
     "gc-pause": Report({"timeline": "#timeline"}),
-    "slow-leader-disk": Report({"report": "header, #timeline"}),
     "kill-one": Report({"overview": "main"}, "index.html", ("--seeds", "1..100")),
     "crash-during-loss": Report(MEASURES, "index.html", SWEEP, command="sweep"),
 }

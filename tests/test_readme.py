@@ -1,5 +1,6 @@
 """The README's shell sessions work, in order and in one directory, and print what they show.
 
+The commands in its table run at their place, and must succeed.
 In the shown output, `…` stands for any text. `doc_examples` checks the `console` blocks in full.
 """
 
@@ -19,7 +20,11 @@ from swimnomad.live.hosts.isolation import sandboxed
 from tests.doc_examples import ROOT, save_files
 
 README = (ROOT / "README.md").read_text()
-SESSIONS = "".join(re.findall(r"^```(?:shell-session|console)\n(.*?)^```", README, re.M | re.S))
+BLOCK = r"^```(?:shell-session|console)\n((?s:.*?))^```"
+ROW = r"^\|.*\| `((?:swimnomad|curl) .+)` \|$"
+SESSIONS = "".join(
+    block or f"$ {row}\n…\n" for block, row in re.findall(f"{BLOCK}|{ROW}", README, re.M)
+)
 COMMANDS = re.findall(r"^\$ (.+)\n((?:(?!\$ ).*\n)*)", SESSIONS, re.M)
 
 
@@ -56,6 +61,12 @@ def test_command_output_matches_the_readme(tmp_path):
     command = sandboxed("env", "-i", *map("=".join, variables.items()), "sh", "-c", script)
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=900)
     assert done.returncode == 0, done.stderr
+
+
+def test_make_targets_in_the_readme_run_in_ci():
+    targets = set(re.findall(r"(?:^|`)make ([\w-]+)", README, re.M))
+    in_ci = set(re.findall(r"make ([\w-]+)", (ROOT / ".ci" / "run").read_text()))
+    assert {"demo", "test"} <= targets <= in_ci | {"docs"}  # `make check` includes the docs.
 
 
 def test_readme_help_and_metadata_share_one_description():

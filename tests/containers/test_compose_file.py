@@ -50,8 +50,9 @@ def cluster() -> Iterator[None]:
 
 
 # Keep this test first: it needs the ports that `cluster` publishes.
-def test_first_readme_example_runs_from_an_installed_wheel(tmp_path):
-    example = re.search(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), re.M | re.S)[1]
+def test_readme_compose_example_runs_from_an_installed_wheel(tmp_path):
+    readme = (ROOT / "README.md").read_text()
+    example = re.search(r"^```sh\n(docker compose .*?)^```", readme, re.M | re.S)[1]
     site, directory = tmp_path / "site", tmp_path / "readme-example"
     environment = {**os.environ, "SWIMNOMAD_COMPILE": "none", "XDG_STATE_HOME": str(tmp_path)}
     install = [sys.executable, "-m", "pip", "install", "-q", "--no-deps", "--no-build-isolation"]

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import re
-import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from swimnomad.base.names import Address
+from swimnomad.base.names import Address, host_of_ip
 from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices
 from swimnomad.clusters.views import Listed, MemberEntry, RaftInfo
@@ -177,7 +176,7 @@ def members_in_state(state: PushPull) -> list[MemberEntry]:
 
 def _ipv4(packed: bytes) -> str:
     # Go may send an IPv4 address in its 16-byte form.
-    return socket.inet_ntoa(packed[-4:]) if len(packed) >= 4 else ""
+    return host_of_ip(packed[-4:]) if len(packed) >= 4 else ""
 
 
 def member_in_message(message: LogMessage) -> MemberEntry | None:

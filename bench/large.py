@@ -14,7 +14,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
 from swimnomad.sim.model.cluster import ModelCluster

@@ -28,7 +28,7 @@ from typing import NamedTuple
 from rich.console import Console
 from rich.table import Table
 
-from swimnomad.clusters.events import ignore
+from swimnomad.protocol.cluster_events import ignore
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import find_scenario, shipped_scenarios
 from swimnomad.scenario.run import run_scenario

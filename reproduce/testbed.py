@@ -22,8 +22,8 @@ import trio  # noqa: TID251
 from swimnomad.base.names import Address
 from swimnomad.live.hosts.isolation import end_with_the_command, isolated
 from swimnomad.live.hosts.network import HostNetwork, inside
-from swimnomad.nomad.config.gossip_keys import decode_key
 from swimnomad.products.catalog import product_named
+from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.tools.probe import streams
 from swimnomad.tools.probe.survey import View, live_members

@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from swimnomad.base.names import Address
-from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_settings
 from swimnomad.products.product import Product
+from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Effect

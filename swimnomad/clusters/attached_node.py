@@ -14,9 +14,7 @@ from swimnomad.base.fault_json import fault_to_json
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Address
 from swimnomad.clusters.api import request_json
-from swimnomad.clusters.listings import entry_of
 from swimnomad.clusters.program_node import TAIL_LINES, ProgramNode
-from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.local import Condition
@@ -25,9 +23,11 @@ from swimnomad.products.configuration.documents import ConfigDocument
 from swimnomad.products.configuration.values import configured_keys, last_value, port_in, values_at
 from swimnomad.products.joining import Fact, Joining, Places
 from swimnomad.products.launch import MemberSource
+from swimnomad.products.listings import entry_of
 from swimnomad.products.product import version_in
 from swimnomad.products.program import Program
 from swimnomad.products.state.views import Contact, NodeView
+from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo
 from swimnomad.protocol.wire.keyring import Keyring
 
 _PUSH_PULL = MemberSource()

@@ -13,11 +13,11 @@ import trio
 from swimnomad.base.faults import LinkFault, partition_faults
 from swimnomad.base.prose import abbreviated, listed, some_names
 from swimnomad.clusters.attached_node import AttachedNode
-from swimnomad.clusters.events import StepDone
 from swimnomad.clusters.ledger import KilledNode
 from swimnomad.clusters.places.place import ControlledPlace, LinkFaults, running
 from swimnomad.clusters.written_data import remove_written
 from swimnomad.errors import ClusterRefusal, OperationError, SwimnomadError
+from swimnomad.protocol.cluster_events import StepDone
 
 logger = logging.getLogger(__name__)
 

@@ -16,12 +16,12 @@ import msgspec
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
-from swimnomad.clusters.events import StepDone
 from swimnomad.clusters.history import ActiveFault, PastFault, update_history
 from swimnomad.errors import ClusterRefusal, OperationError, UsageError, error_text
 from swimnomad.live.cluster.local import Condition
 from swimnomad.live.cluster.state import state_lock
 from swimnomad.live.runtime.whole_file import write_whole
+from swimnomad.protocol.cluster_events import StepDone
 
 
 class KilledNode(Value, frozen=True):

@@ -16,20 +16,20 @@ import trio
 from swimnomad.base.names import OPERATION_TIMEOUT
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
-from swimnomad.clusters import listings
 from swimnomad.clusters.api import Query, read_all, request_json
 from swimnomad.clusters.observing.log_events import user_event_in
-from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.nomad.config.blocks import Ports
+from swimnomad.products import listings
 from swimnomad.products.dskit import DSKIT_STREAM
 from swimnomad.products.launch import MemberSource, NodeRequest, Placeholders, expand
 from swimnomad.products.logs.lines import parse_line, without_colours
 from swimnomad.products.logs.messages import LogMessage
 from swimnomad.products.product import version_in
 from swimnomad.products.program import OWN_AGENT, Program
+from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
 from swimnomad.protocol.wire.keyring import Keyring

@@ -7,9 +7,9 @@ from contextlib import suppress
 from typing import Generic, TypeVar
 
 from swimnomad.clusters.program_node import ProgramNode
-from swimnomad.clusters.views import Listed, MemberEntry
 from swimnomad.errors import OperationError
 from swimnomad.products.logs.messages import host_of
+from swimnomad.protocol.cluster_views import Listed, MemberEntry
 
 Node = TypeVar("Node", bound=ProgramNode)
 Node_co = TypeVar("Node_co", bound=ProgramNode, covariant=True)

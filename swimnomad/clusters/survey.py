@@ -12,7 +12,6 @@ from swimnomad.base.texts import printable
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.places.place import Place, running
 from swimnomad.clusters.program_node import ProgramFailed, Unparsable
-from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.errors import ClusterRefusal, OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
@@ -20,6 +19,7 @@ from swimnomad.live.cluster.starting import wait_until_ready
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.configuration.values import KEY_VARIABLE
 from swimnomad.products.logs.messages import host_of
+from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo
 
 CONVERGE_TIME = 60.0
 """Seconds to wait for all members to list each other as alive, before a run."""

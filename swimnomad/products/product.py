@@ -12,7 +12,12 @@ import msgspec
 from swimnomad.base.names import Value
 from swimnomad.base.suggestions import did_you_mean
 from swimnomad.errors import UsageError
-from swimnomad.nomad.config.gossip_settings import (
+from swimnomad.products.agent_settings import AgentDefaults
+from swimnomad.products.joining import Joining, Places
+from swimnomad.products.launch import Launcher
+from swimnomad.products.log_format import LogFormat
+from swimnomad.products.state.api import StateApi
+from swimnomad.protocol.gossip_settings import (
     LIFEGUARD,
     LIFEGUARD_PARTS,
     SERF_TYPES,
@@ -21,11 +26,6 @@ from swimnomad.nomad.config.gossip_settings import (
     gossip_settings,
     serf_settings,
 )
-from swimnomad.products.agent_settings import AgentDefaults
-from swimnomad.products.joining import Joining, Places
-from swimnomad.products.launch import Launcher
-from swimnomad.products.log_format import LogFormat
-from swimnomad.products.state.api import StateApi
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
 

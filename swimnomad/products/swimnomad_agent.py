@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from swimnomad.nomad.config.blocks import GossipConfig
-from swimnomad.nomad.config.gossip_settings import SERF_TYPES, SWIM_TYPES
 from swimnomad.products.agent_settings import AGENT_TYPES
 from swimnomad.products.launch import Launch, NodeRequest, NodeSetup
 from swimnomad.products.nomad import (
@@ -21,6 +20,7 @@ from swimnomad.products.nomad import (
 from swimnomad.products.product import ConfigLayout, Product, Profile
 from swimnomad.products.state.nomad import OWN_API
 from swimnomad.products.syntax import hcl_block
+from swimnomad.protocol.gossip_settings import SERF_TYPES, SWIM_TYPES
 
 
 def _syntax(_product: Product, changed: Mapping[str, object], profile: Profile) -> str:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 
 from swimnomad.base.durations import duration_text
-from swimnomad.nomad.config.gossip_settings import SHARES
+from swimnomad.protocol.gossip_settings import SHARES
 
 GO_UNITS = ((1.0, "time.Second"), (0.001, "time.Millisecond"))
 

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
-from swimnomad.clusters.views import RaftInfo
 from swimnomad.products.program import OWN_AGENT
+from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.runner import POLL, Runner

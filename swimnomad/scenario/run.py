@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.base.platforms import require_linux, require_unix
-from swimnomad.clusters.events import RunObserver, ignore
 from swimnomad.errors import OperationError, UsageError, error_text
+from swimnomad.protocol.cluster_events import RunObserver, ignore
 from swimnomad.scenario.drill import runner_for
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.expect.nodes import InvariantsCheck

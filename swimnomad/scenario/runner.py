@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
 
-from swimnomad.clusters.events import FaultEnded, IsolationChanged, StepDone, ignore
 from swimnomad.errors import OperationError, UsageError
+from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, StepDone, ignore
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
 from swimnomad.scenario.expect.programs import with_test_check
 from swimnomad.scenario.outage_watch import OutageWatch

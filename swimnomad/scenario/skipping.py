@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import plural
-from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
 from swimnomad.scenario.runtime.result import Result, SkippedTime

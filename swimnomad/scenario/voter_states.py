@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from swimnomad.base.prose import listed, natural_order, plural, some_names
-from swimnomad.clusters.views import RaftInfo
+from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.flap_text import FAULT_NOUNS
 from swimnomad.scenario.runtime.fault_log import LEAVE, NETWORK_LOSS
 from swimnomad.scenario.runtime.kinds import StepKind, word_of

@@ -11,7 +11,7 @@ import pytest
 from rich.console import Console
 
 from swimnomad.cli.simulate.narrator import Narrator
-from swimnomad.clusters.events import (
+from swimnomad.protocol.cluster_events import (
     ErrorOccurred,
     LeadershipChanged,
     LifeChanged,

@@ -5,12 +5,12 @@ import json
 import httpx
 import pytest
 
-from swimnomad.clusters.listings import parse_leader, product_members
 from swimnomad.clusters.observing.http_sources import ConsulSource, NomadSource, nomad_members
 from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.errors import MalformedMessage
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.launch import LeaderSource
+from swimnomad.products.listings import parse_leader, product_members
 from swimnomad.products.state import consul, nomad
 from swimnomad.products.state.hashicorp import parse_peers
 from tests.clusters.fake_apis import member

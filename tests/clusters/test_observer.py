@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from swimnomad.clusters.events import LeadershipChanged, ViewChanged, fan_out, ignore
 from swimnomad.clusters.observing.observer import ClusterObserver, Leaders, TrafficCounter
 from swimnomad.clusters.observing.source import AgentEvent, NodeNames
+from swimnomad.protocol.cluster_events import LeadershipChanged, ViewChanged, fan_out, ignore
 
 
 def test_paused_leader_counts_as_leader_until_another_is_elected() -> None:

@@ -15,9 +15,9 @@ from swimnomad.clusters.baseline import compare_with_baseline, record_baseline
 from swimnomad.clusters.faults import Faults
 from swimnomad.clusters.ledger import ContainerState, Ledger
 from swimnomad.clusters.places import catalog, place
-from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import OperationError
 from swimnomad.products.program import Program
+from swimnomad.protocol.cluster_views import MemberEntry
 from swimnomad.tools.report.reader import read_record
 from tests.cli.cli_support import CommandLine
 

@@ -16,7 +16,7 @@ import trio
 from swimnomad.live.agent.agent import LiveAgent
 from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.nomad.config.blocks import ServerConfig
-from swimnomad.nomad.config.gossip_keys import encode_key
+from swimnomad.protocol.gossip_keys import encode_key
 from tests.interop.pools import until
 from tests.live.ipc.ipc_client import ipc_port, pair
 from tests.live.live_support import fresh_hosts, local_processes

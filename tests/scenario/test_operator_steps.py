@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.clusters.events import LifeChanged, StepDone
 from swimnomad.errors import ConfigError
+from swimnomad.protocol.cluster_events import LifeChanged, StepDone
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario

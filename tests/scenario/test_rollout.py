@@ -2,8 +2,8 @@
 
 import pytest
 
-from swimnomad.clusters.events import StepDone
 from swimnomad.errors import ConfigError
+from swimnomad.protocol.cluster_events import StepDone
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.voter_states import ELECTION

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.clusters.events import LifeChanged, RunEvent
 from swimnomad.errors import ConfigError
+from swimnomad.protocol.cluster_events import LifeChanged, RunEvent
 from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml

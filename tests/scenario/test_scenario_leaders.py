@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from swimnomad.clusters.views import RaftInfo
 from swimnomad.errors import ConfigError
+from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.checker import Checker
 from swimnomad.scenario.files.loader import load_text

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from swimnomad.clusters.events import RunEvent, ViewChanged
 from swimnomad.errors import ConfigError
+from swimnomad.protocol.cluster_events import RunEvent, ViewChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario

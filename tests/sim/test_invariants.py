@@ -12,7 +12,7 @@ from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Address, Stream
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
-from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.inputs import ForceLeave, SerfInput
 from swimnomad.protocol.serf.node import SerfNode

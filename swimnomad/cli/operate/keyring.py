@@ -85,7 +85,7 @@ def remove(*, agent: AgentClient, key: str) -> Answers:
 
 def _change(agent: AgentClient, operation: str, key: str) -> AgentAnswer:
     from swimnomad.errors import KeyringError, OperationError
-    from swimnomad.nomad.config.gossip_keys import decode_key
+    from swimnomad.protocol.gossip_keys import decode_key
 
     try:
         decode_key(key)

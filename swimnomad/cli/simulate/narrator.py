@@ -17,7 +17,7 @@ from rich.text import Text
 from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.output import styled
-from swimnomad.clusters.events import (
+from swimnomad.protocol.cluster_events import (
     ClaimRefuted,
     ErrorOccurred,
     FaultEnded,

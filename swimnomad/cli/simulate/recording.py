@@ -11,7 +11,7 @@ from swimnomad.errors import SwimnomadError, error_text
 
 if TYPE_CHECKING:
     from swimnomad.cli.common.failures import Unwritten
-    from swimnomad.clusters.events import RunObserver
+    from swimnomad.protocol.cluster_events import RunObserver
 
 RECORD_NAME = "record.jsonl"
 PAGE_NAME = "report.html"

@@ -54,8 +54,8 @@ if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.run_reports import RunReports
     from swimnomad.clusters.cluster import RunningCluster
-    from swimnomad.clusters.events import RunObserver
     from swimnomad.clusters.places.place import AttachOptions
+    from swimnomad.protocol.cluster_events import RunObserver
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.files.like import Likeness
     from swimnomad.scenario.runtime.kinds import Scenario
@@ -471,7 +471,7 @@ class Runs:
         directory: Path | None,
         on_progress: OnProgress | None = None,
     ) -> Result:
-        from swimnomad.clusters.events import fan_out
+        from swimnomad.protocol.cluster_events import fan_out
         from swimnomad.scenario.run import run_scenario
 
         observers: list[RunObserver] = []

@@ -17,10 +17,10 @@ import trio
 from msgspec.structs import replace
 
 from swimnomad.base.prose import natural_order
-from swimnomad.clusters.events import Life, LifeChanged, RunObserver
 from swimnomad.clusters.observing.observer import ClusterObserver
 from swimnomad.clusters.observing.source import AgentEvent, NodeNames, Snapshot, Source, Unavailable
 from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
+from swimnomad.protocol.cluster_events import Life, LifeChanged, RunObserver
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 

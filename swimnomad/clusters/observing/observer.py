@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Mapping
 
-from swimnomad.clusters.events import (
+from swimnomad.clusters.observing.source import SEEN_BY_EVENT, AgentEvent, Snapshot
+from swimnomad.protocol.cluster_events import (
     ClaimRefuted,
     ErrorOccurred,
     HealthScoreChanged,
@@ -20,8 +21,7 @@ from swimnomad.clusters.events import (
     TrafficSampled,
     ViewChanged,
 )
-from swimnomad.clusters.observing.source import SEEN_BY_EVENT, AgentEvent, Snapshot
-from swimnomad.clusters.views import Seen
+from swimnomad.protocol.cluster_views import Seen
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 
 EXPIRY_MARGIN = 3.0

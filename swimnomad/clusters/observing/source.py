@@ -10,8 +10,8 @@ import msgspec
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
-from swimnomad.clusters.views import Seen
 from swimnomad.errors import SwimnomadError
+from swimnomad.protocol.cluster_views import Seen
 
 HEARTBEAT_INTERVAL = 1.0
 """Seconds between two heartbeats of a source."""

@@ -35,7 +35,7 @@ from swimnomad.live.embed.records import (
 from swimnomad.live.embed.session import MemberSession
 from swimnomad.live.embed.socket_session import SocketSession, is_wildcard
 from swimnomad.live.embed.thread import result_of, simulated
-from swimnomad.nomad.config.gossip_keys import encode_key
+from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.protocol.serf.inputs import KeyAction
 
 

@@ -13,15 +13,15 @@ import msgspec
 from swimnomad.base.names import Address, Value
 from swimnomad.base.suggestions import did_you_mean
 from swimnomad.errors import KeyringError, UsageError
-from swimnomad.nomad.config.gossip_keys import decode_key
-from swimnomad.nomad.config.gossip_settings import (
+from swimnomad.nomad.gossip.joining import BadAddress, split_address
+from swimnomad.protocol.gossip_keys import decode_key
+from swimnomad.protocol.gossip_settings import (
     SERF_TYPES,
     SWIM_TYPES,
     check_for_agents,
     gossip_settings,
     serf_settings,
 )
-from swimnomad.nomad.gossip.joining import BadAddress, split_address
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.keyring import check_key
 

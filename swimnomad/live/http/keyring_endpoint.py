@@ -12,8 +12,8 @@ import msgspec
 from swimnomad.errors import KeyringError
 from swimnomad.live.http.calls import Call
 from swimnomad.nomad.api.answers import Keys
-from swimnomad.nomad.config.gossip_keys import decode_base64
 from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.protocol.gossip_keys import decode_base64
 from swimnomad.protocol.serf.inputs import KeyAction
 
 if TYPE_CHECKING:

@@ -22,8 +22,8 @@ from swimnomad.live.ipc.records import (
     members_record,
 )
 from swimnomad.nomad.agent import Agent
-from swimnomad.nomad.config.gossip_keys import decode_base64
 from swimnomad.nomad.process.services import Services
+from swimnomad.protocol.gossip_keys import decode_base64
 from swimnomad.protocol.serf.events import KeysFinished, Member, TagsFinished
 from swimnomad.protocol.serf.inputs import ChangeKeys, KeyAction, SetTags
 from swimnomad.protocol.serf.node import SerfNode

@@ -21,7 +21,7 @@ from swimnomad.errors import KeyringError, UsageError, error_text
 from swimnomad.live.logs.log import Level, LogWriter
 from swimnomad.live.runtime.whole_file import write_whole
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.config.gossip_keys import encode_key
+from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.keyring import Keyring
 

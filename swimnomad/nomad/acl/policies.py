@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache
 
+from swimnomad.base.hcl import HclEntry, Items, Leaf, Object, Tree, parse, plain
 from swimnomad.errors import ConfigError
 from swimnomad.nomad.acl.capabilities import NamedRule, blocks_of, named_rules
 from swimnomad.nomad.acl.rights import SECTIONS
-from swimnomad.nomad.config.hcl import HclEntry, Items, Leaf, Object, Tree, parse, plain
 
 LEVELS = ("deny", "read", "write", "scale")
 """Valid policy levels. `scale` is accepted everywhere but only grants permissions on jobs."""

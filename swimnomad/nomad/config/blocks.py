@@ -12,8 +12,8 @@ from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
 from swimnomad.nomad.config.addresses import is_ip, split_advertise
 from swimnomad.nomad.config.ciphers import CIPHER_SUITES, TLS_VERSIONS, split_suites
-from swimnomad.nomad.config.gossip_settings import SettingsGiven
 from swimnomad.nomad.config.keys import KeyKind
+from swimnomad.protocol.gossip_settings import SettingsGiven
 
 SERF_RPC_PORT = 7373
 """Default RPC port of the `serf` CLI."""
@@ -181,7 +181,7 @@ class GossipConfig(SettingsGiven, frozen=True, kw_only=True):
     """The `gossip` block (a swimnomad extension).
 
     It also has a field for every gossip setting, such as `probe_interval`. These override the
-    profile and are not scaled; see `gossip_settings.py`.
+    profile and are not scaled; see `protocol/gossip_settings.py`.
 
     Attributes:
         scale: Multiplier for every duration in the profile.

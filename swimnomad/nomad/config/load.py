@@ -15,11 +15,11 @@ from pathlib import Path
 
 import msgspec
 
+from swimnomad.base import hcl
 from swimnomad.base.names import Value
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import decode_text, read_file
 from swimnomad.errors import ConfigError, error_text
-from swimnomad.nomad.config import hcl
 from swimnomad.nomad.config.addresses import NO_ADDRESS, ReadInterfaces, settle_address, this_host
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import CLOUD_MARK

@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 
 from swimnomad.errors import ConfigError, KeyringError
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.config.gossip_keys import decode_key
+from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.raft.config import SERVERS_MAX
 
 Settings = Mapping[str, object]

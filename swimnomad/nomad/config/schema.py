@@ -21,8 +21,8 @@ import msgspec
 
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.foreign_keys import FOREIGN, UNSHOWN
-from swimnomad.nomad.config.gossip_settings import AGENT_SETTINGS, SHARES
 from swimnomad.nomad.config.keys import Block, Key, KeyKind, nomad_name
+from swimnomad.protocol.gossip_settings import AGENT_SETTINGS, SHARES
 
 _SHOWN_AS = {
     "server.fake_jobs": "",

@@ -10,10 +10,10 @@ import math
 from collections.abc import Iterator, Mapping
 
 from swimnomad.base.durations import parse_duration
+from swimnomad.base.hcl import Items, Leaf, Object, Tree, plain_object
 from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.nomad.config.hcl import Items, Leaf, Object, Tree, plain_object
 from swimnomad.nomad.config.keys import Block, Key, KeyKind
 from swimnomad.nomad.config.schema import OPEN_BLOCKS, SCHEMA, walk
 

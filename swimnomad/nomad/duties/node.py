@@ -26,7 +26,6 @@ from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.nodes import NodeEvent
 from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth
-from swimnomad.nomad.config.gossip_keys import fingerprint
 from swimnomad.nomad.duties import messages as duty
 from swimnomad.nomad.duties.autopilot import HealthTable, clean_up
 from swimnomad.nomad.duties.copied import NOWHERE, CopySource
@@ -50,6 +49,7 @@ from swimnomad.nomad.state.commands import (
     SetNodeStatus,
 )
 from swimnomad.nomad.state.records import DOWN, ClusterId, KeyringRecord
+from swimnomad.protocol.gossip_keys import fingerprint
 
 SWEEP_INTERVAL = 60.0
 AUTOPILOT_INTERVAL = 10.0

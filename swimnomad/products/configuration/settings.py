@@ -13,13 +13,13 @@ from swimnomad.base.prose import listed
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.nomad.config.gossip_settings import SHARES, check_for_agents
 from swimnomad.products.agent_settings import HEARTBEAT_TYPES, RAFT_TYPES, RANGES
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.products.configuration.documents import ConfigDocument, read_document
 from swimnomad.products.product import ConfigLayout, Product, Profile
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.products.syntax import bare
+from swimnomad.protocol.gossip_settings import SHARES, check_for_agents
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 FILES_MAX = 1000

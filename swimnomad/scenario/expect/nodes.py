@@ -8,7 +8,7 @@ from typing import ClassVar
 
 from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices
-from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.runtime.backend import Inspection, Usage, ability
 from swimnomad.scenario.runtime.check_context import Judgement, Scene, TargetNodes, named, some
 from swimnomad.scenario.runtime.facts import Facts

@@ -8,7 +8,7 @@ from collections.abc import Set as AbstractSet
 from typing import ClassVar
 
 from swimnomad.base.prose import listed, plural
-from swimnomad.clusters.views import RaftInfo
+from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
 from swimnomad.scenario.runtime.check_context import (
     Judgement,

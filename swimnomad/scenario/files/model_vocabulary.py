@@ -8,8 +8,8 @@ import msgspec
 
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
-from swimnomad.nomad.config.gossip_settings import gossip_settings
 from swimnomad.products.agent_settings import RAFT_TYPES
+from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, ScenarioCluster

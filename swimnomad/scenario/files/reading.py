@@ -32,10 +32,10 @@ from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import printable
 from swimnomad.base.yaml_nodes import MERGE_TAG, is_empty
 from swimnomad.errors import KeyringError, UsageError
-from swimnomad.nomad.config.gossip_keys import decode_key
-from swimnomad.nomad.config.gossip_settings import SET_ELSEWHERE
 from swimnomad.products.catalog import product_named
 from swimnomad.products.product import Product
+from swimnomad.protocol.gossip_keys import decode_key
+from swimnomad.protocol.gossip_settings import SET_ELSEWHERE
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.traces import Traces
 from swimnomad.scenario.spec.problem import Problem, fields_of, standard_key

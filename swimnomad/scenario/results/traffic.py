@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clauses, Topic

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast, runtime_checkabl
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Value
-from swimnomad.clusters.views import RaftInfo
+from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster

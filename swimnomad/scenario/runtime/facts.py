@@ -31,7 +31,7 @@ from typing import TypeVar
 
 from swimnomad.base.names import Value
 from swimnomad.base.overlay import Overlay
-from swimnomad.clusters.events import (
+from swimnomad.protocol.cluster_events import (
     ErrorOccurred,
     Life,
     LifeChanged,
@@ -39,7 +39,7 @@ from swimnomad.clusters.events import (
     SuspicionResolved,
     ignore,
 )
-from swimnomad.clusters.views import Seen
+from swimnomad.protocol.cluster_views import Seen
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.runtime.agent_warnings import AgentWarnings
 from swimnomad.scenario.runtime.caught import CaughtErrors

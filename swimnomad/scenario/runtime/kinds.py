@@ -15,7 +15,7 @@ import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
-from swimnomad.clusters.events import Life
+from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.runtime.check_context import Judgement, Scene
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import FaultKind

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from swimnomad.clusters.events import Life
+from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.runtime.result import ClientDown
 
 

@@ -1,4 +1,4 @@
-"""The events that only the run of a scenario publishes; `clusters/events.py` has the others."""
+"""The events that only the run of a scenario publishes; see also `cluster_events.py`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from swimnomad.base.faults import Transport
-from swimnomad.clusters.events import RunEvent
+from swimnomad.protocol.cluster_events import RunEvent
 
 if TYPE_CHECKING:
     from swimnomad.scenario.runtime.linearizability import KeyAccess

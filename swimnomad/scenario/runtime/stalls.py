@@ -10,8 +10,8 @@ import random
 from functools import partial
 
 from swimnomad.base.prose import some_names
-from swimnomad.clusters.events import ErrorOccurred
 from swimnomad.errors import OperationError
+from swimnomad.protocol.cluster_events import ErrorOccurred
 from swimnomad.scenario.runtime.active_faults import LastingFaults
 from swimnomad.scenario.runtime.fault_log import NETWORK_STALL, Fault
 from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text

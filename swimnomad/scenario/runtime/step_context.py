@@ -9,8 +9,8 @@ from typing import TypeVar
 
 import msgspec
 
-from swimnomad.clusters.events import Life
 from swimnomad.errors import UsageError
+from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.runtime.active_faults import LastingFaults
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.backend import Backend, Growth, RaftAccess, ability

@@ -12,13 +12,13 @@ import msgspec
 
 from swimnomad.base.faults import Bandwidth, Latency
 from swimnomad.base.names import Value
-from swimnomad.nomad.config.gossip_keys import decode_key
-from swimnomad.nomad.config.gossip_settings import expand_lifeguard
 from swimnomad.products.agent_settings import AGENT_TYPES
 from swimnomad.products.catalog import product_named
 from swimnomad.products.launch import MemberSource
 from swimnomad.products.product import Product, Profile
 from swimnomad.products.program import OWN_AGENT, Program
+from swimnomad.protocol.gossip_keys import decode_key
+from swimnomad.protocol.gossip_settings import expand_lifeguard
 from swimnomad.scenario.spec.bounds import ConvergenceBound, convergence_bound
 from swimnomad.scenario.spec.quantities import (
     Duration,

@@ -13,7 +13,10 @@ import msgspec
 from swimnomad.base.durations import duration_text
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.config.gossip_settings import (
+from swimnomad.products.agent_settings import AGENT_TYPES, HEARTBEAT_TYPES, RAFT_TYPES
+from swimnomad.products.product import Product
+from swimnomad.products.syntax import plain
+from swimnomad.protocol.gossip_settings import (
     LIFEGUARD,
     SERF_TYPES,
     SHARES,
@@ -21,9 +24,6 @@ from swimnomad.nomad.config.gossip_settings import (
     check_for_agents,
     serf_settings,
 )
-from swimnomad.products.agent_settings import AGENT_TYPES, HEARTBEAT_TYPES, RAFT_TYPES
-from swimnomad.products.product import Product
-from swimnomad.products.syntax import plain
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
 from swimnomad.scenario.spec.cluster import ScenarioCluster

@@ -12,10 +12,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import IPv4Address
 
 from swimnomad.errors import UsageError
-from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_settings
 from swimnomad.products.agent_settings import HEARTBEAT_TYPES, RANGES
 from swimnomad.products.product import VERSION
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
+from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import listed
 from swimnomad.base.suggestions import choices
-from swimnomad.clusters.events import Life
 from swimnomad.errors import UsageError
-from swimnomad.nomad.config.gossip_settings import expand_lifeguard
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
+from swimnomad.protocol.cluster_events import Life
+from swimnomad.protocol.gossip_settings import expand_lifeguard
 from swimnomad.scenario.runtime.backend import Growth
 from swimnomad.scenario.runtime.kinds import NodeStep, Survey
 from swimnomad.scenario.runtime.step_context import StepContext

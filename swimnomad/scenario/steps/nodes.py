@@ -10,8 +10,8 @@ from typing import ClassVar, Literal, Protocol, runtime_checkable
 from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
-from swimnomad.clusters.events import Life
 from swimnomad.errors import UsageError
+from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.runtime.backend import Growth, SerfRequests, ability
 from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, PAUSE, Fault
 from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey

@@ -10,8 +10,8 @@ from typing import ClassVar, Protocol, runtime_checkable
 import msgspec
 
 from swimnomad.base.prose import plural
-from swimnomad.clusters.events import Life
 from swimnomad.errors import OperationError
+from swimnomad.protocol.cluster_events import Life
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
 from swimnomad.scenario.runtime.backend import RaftAccess, SerfRequests, ability

@@ -13,8 +13,8 @@ from tempfile import TemporaryDirectory
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.clusters.events import RunObserver, ignore
 from swimnomad.errors import DISK_FULL, OperationError, error_text
+from swimnomad.protocol.cluster_events import RunObserver, ignore
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result

@@ -10,8 +10,8 @@ import trio
 import trio.lowlevel
 
 from swimnomad.base.texts import printable
-from swimnomad.clusters.events import RunEvent, RunObserver
 from swimnomad.errors import ConfigError
+from swimnomad.protocol.cluster_events import RunEvent, RunObserver
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck, FlapsCheck
 from swimnomad.scenario.expect.servers import LeaderCheck

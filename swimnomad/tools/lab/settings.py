@@ -14,13 +14,13 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
-from swimnomad.nomad.config.gossip_settings import (
+from swimnomad.products.catalog import PRODUCTS
+from swimnomad.protocol.gossip_settings import (
     LIFEGUARD,
     LIFEGUARD_PARTS,
     expand_lifeguard,
     gossip_settings,
 )
-from swimnomad.products.catalog import PRODUCTS
 from swimnomad.protocol.swim.config import PROFILES
 from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import supports

@@ -10,10 +10,16 @@ import trio  # noqa: TID251 - real agents run in real time
 from msgspec.structs import replace
 
 from swimnomad.clusters.cluster import RunningCluster
-from swimnomad.clusters.events import FaultEnded, IsolationChanged, Life, RunObserver, StepDone
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.local import Condition
+from swimnomad.protocol.cluster_events import (
+    FaultEnded,
+    IsolationChanged,
+    Life,
+    RunObserver,
+    StepDone,
+)
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
 from swimnomad.scenario.backends.attach.describe import cluster_of
 from swimnomad.scenario.runtime.facts import Facts

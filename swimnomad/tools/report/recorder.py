@@ -15,7 +15,8 @@ import msgspec
 
 from swimnomad.base.texts import printable
 from swimnomad.base.version import __version__
-from swimnomad.clusters.events import (
+from swimnomad.errors import OperationError
+from swimnomad.protocol.cluster_events import (
     ClaimRefuted,
     ErrorOccurred,
     FaultEnded,
@@ -31,7 +32,6 @@ from swimnomad.clusters.events import (
     ViewChanged,
     ignore,
 )
-from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.linearizability import AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.observer import (
     AppLogged,

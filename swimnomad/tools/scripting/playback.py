@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
-from swimnomad.clusters.events import RunEvent
+from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.run import excuse_grace, expects_invariants

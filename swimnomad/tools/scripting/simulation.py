@@ -27,8 +27,8 @@ from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.base.names import address_at
 from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices, did_you_mean
-from swimnomad.clusters.events import Life
 from swimnomad.errors import ConfigError, SwimnomadError, UsageError
+from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.backends.sim.app_choice import application_of
 from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs

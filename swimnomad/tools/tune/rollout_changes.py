@@ -9,8 +9,8 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 
+from swimnomad.base import hcl
 from swimnomad.clusters.kubernetes import command_lines, controllers
-from swimnomad.nomad.config import hcl
 from swimnomad.products.charts import Chart, key_for
 from swimnomad.products.product import Product
 from swimnomad.scenario.files.like import RolledWorkload

@@ -20,10 +20,10 @@ from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.base.texts import printable, read_file
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.products.catalog import product_named
 from swimnomad.products.configuration.settings import ProductConfig, read_configuration
 from swimnomad.products.product import Product, Profile
+from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.scenario.files.like import Likeness
 from swimnomad.scenario.files.loader import check_scenario, load_tree, read_tree

@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 
 import msgspec
 
-from swimnomad.clusters.events import TrafficSampled, ViewChanged
+from swimnomad.protocol.cluster_events import TrafficSampled, ViewChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 import swimnomad
+from swimnomad.base.hcl import parse
 from swimnomad.errors import ConfigError
-from swimnomad.nomad.config.hcl import parse
 from swimnomad.nomad.config.load import load_config
 from swimnomad.nomad.config.schema import READ_HERE, idle_keys
 from swimnomad.nomad.config.settings import KEYS, read_settings

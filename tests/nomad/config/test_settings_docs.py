@@ -9,8 +9,8 @@ import pytest
 from swimnomad.base.durations import parse_duration
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig
-from swimnomad.nomad.config.gossip_settings import AGENT_SETTINGS, SHARES, SWIM_TYPES
 from swimnomad.nomad.config.settings import KEYS
+from swimnomad.protocol.gossip_settings import AGENT_SETTINGS, SHARES, SWIM_TYPES
 from swimnomad.protocol.swim.config import PROFILES
 
 DOCS = Path(__file__).resolve().parents[3] / "docs" / "reference" / "settings.md"

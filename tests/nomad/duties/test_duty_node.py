@@ -11,7 +11,6 @@ from swimnomad.base.timers import CancelTimer, TimerFired
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.api.status import RaftStats
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.config.gossip_keys import fingerprint
 from swimnomad.nomad.duties.admission import ASKED_MAX
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
 from swimnomad.nomad.duties.messages import (
@@ -48,6 +47,7 @@ from swimnomad.nomad.state.commands import (
     SetNodeStatus,
     encode_command,
 )
+from swimnomad.protocol.gossip_keys import fingerprint
 from swimnomad.protocol.serf.events import (
     Member,
     MemberFailed,

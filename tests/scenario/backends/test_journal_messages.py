@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from swimnomad.base.names import Address
-from swimnomad.clusters.events import ErrorOccurred, RunEvent
+from swimnomad.protocol.cluster_events import ErrorOccurred, RunEvent
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_scenario

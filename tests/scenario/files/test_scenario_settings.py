@@ -10,8 +10,8 @@ import msgspec
 import pytest
 
 from swimnomad.nomad.config.blocks import GossipConfig, ServerConfig
-from swimnomad.nomad.config.gossip_settings import SERF_TYPES, SWIM_TYPES
 from swimnomad.nomad.config.load import load_config
+from swimnomad.protocol.gossip_settings import SERF_TYPES, SWIM_TYPES
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.scenario.backends.agents.fleet import agent_settings

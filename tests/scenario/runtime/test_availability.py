@@ -6,7 +6,7 @@ import re
 import msgspec
 import pytest
 
-from swimnomad.clusters.events import LeadershipChanged
+from swimnomad.protocol.cluster_events import LeadershipChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.availability import write_outages

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.clusters.events import StepDone
 from swimnomad.clusters.history import HISTORY_MAX, PastFault, update_history
 from swimnomad.clusters.ledger import KilledNode, Ledger
+from swimnomad.protocol.cluster_events import StepDone
 from swimnomad.tools.diagnose.diagnosis import diagnose_logs
 from swimnomad.tools.diagnose.incident import incident_of
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from swimnomad.clusters.events import (
+from swimnomad.protocol.cluster_events import (
     ClaimRefuted,
     LeadershipChanged,
     LifeChanged,

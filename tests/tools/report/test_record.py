@@ -8,14 +8,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from swimnomad.clusters.events import (
+from swimnomad.errors import UsageError
+from swimnomad.protocol.cluster_events import (
     ErrorOccurred,
     HealthScoreChanged,
     LifeChanged,
     TrafficSampled,
     ViewChanged,
 )
-from swimnomad.errors import UsageError
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import (
     KINDS,

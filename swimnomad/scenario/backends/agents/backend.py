@@ -17,14 +17,14 @@ from swimnomad.base.names import Address
 from swimnomad.clusters.api import open_client
 from swimnomad.clusters.observing.observer import total_sent
 from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
-from swimnomad.clusters.views import MemberEntry, RaftInfo
 from swimnomad.errors import OperationError
 from swimnomad.live.agent.host_counters import BusyMeter
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each, run_interruptible
-from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.nomad.gossip.gossip_view import checksum_of
 from swimnomad.products.nomad import NOMAD
+from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo
+from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import (

@@ -16,9 +16,9 @@ from msgspec.structs import asdict, replace
 from swimnomad.base.faults import LinkFault
 from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.clusters.roster import Roster
-from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS, HEARTBEAT_TYPES, AgentDefaults
 from swimnomad.products.syntax import plain
+from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.settings import agent_keys
 

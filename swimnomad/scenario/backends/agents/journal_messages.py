@@ -18,11 +18,11 @@ import msgspec
 
 from swimnomad.base.faults import Transport
 from swimnomad.base.names import Address, Value
-from swimnomad.clusters.events import ErrorOccurred, RunObserver
 from swimnomad.errors import SwimnomadError
 from swimnomad.journal.recipe import Recipe, make_core
 from swimnomad.journal.types import read_struct
 from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.protocol.cluster_events import ErrorOccurred, RunObserver
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.scenario.backends.shared.packets import (
     AFTER,

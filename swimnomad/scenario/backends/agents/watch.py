@@ -16,7 +16,6 @@ from pathlib import Path
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.prose import some_names
-from swimnomad.clusters.events import ignore
 from swimnomad.clusters.observing.http_sources import AgentSource
 from swimnomad.clusters.observing.observer import ClusterObserver
 from swimnomad.clusters.observing.source import (
@@ -28,11 +27,12 @@ from swimnomad.clusters.observing.source import (
 )
 from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
 from swimnomad.clusters.roster import Roster
-from swimnomad.clusters.views import MemberEntry, RaftInfo, Seen
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.logs.messages import LogMessage, MessageKind
+from swimnomad.protocol.cluster_events import ignore
+from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo, Seen
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import ApiListening

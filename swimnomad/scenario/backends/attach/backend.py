@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from swimnomad.base.prose import abbreviated
 from swimnomad.clusters.baseline import Comparison, compare_with_baseline, record_baseline
 from swimnomad.clusters.cluster import RunningCluster, bind
-from swimnomad.clusters.events import FaultEnded, IsolationChanged, RunEvent, StepDone, fan_out
 from swimnomad.clusters.faults import Faults
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.clusters.program_node import ProgramNode
@@ -24,6 +23,13 @@ from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.clusters.written_data import keys_url
 from swimnomad.errors import ClusterRefusal, SwimnomadError, error_text
 from swimnomad.live.runtime.nurseries import cancelled_by_interrupt, run_interruptible, run_shielded
+from swimnomad.protocol.cluster_events import (
+    FaultEnded,
+    IsolationChanged,
+    RunEvent,
+    StepDone,
+    fan_out,
+)
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_agents
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens

@@ -21,7 +21,6 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
-from swimnomad.clusters.events import RunEvent, RunObserver, ignore
 from swimnomad.clusters.program_node import TAIL_WIDTH, ProgramFailed
 from swimnomad.errors import OperationError, SwimnomadError, UsageError
 from swimnomad.live.hosts import isolation
@@ -29,6 +28,7 @@ from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.network import TOOLS
 from swimnomad.live.hosts.packet_forwarder import why_no_device
 from swimnomad.live.runtime.interrupts import interrupts_deferred
+from swimnomad.protocol.cluster_events import RunEvent, RunObserver, ignore
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_agents
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet

@@ -15,16 +15,16 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.prose import some_names
 from swimnomad.clusters.program_node import ProgramFailed
 from swimnomad.clusters.roster import Roster
-from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.spec import JOURNAL
 from swimnomad.live.cluster.starting import wait_until_complete
 from swimnomad.live.hosts.cpu_groups import CpuGroup
 from swimnomad.live.hosts.network import HostNetwork, processes_on
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.nomad.config.gossip_keys import encode_key
 from swimnomad.products.launch import MemberSource, NodeSetup
 from swimnomad.products.program import SEEDS_MAX
+from swimnomad.protocol.cluster_views import MemberEntry
+from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.scenario.backends.agents.fleet import Fleet, agent_settings, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, node_folder, number_journal
 from swimnomad.scenario.backends.hosts.node import HostNode

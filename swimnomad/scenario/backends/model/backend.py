@@ -7,7 +7,7 @@ from typing import Literal
 
 import numpy as np
 
-from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_settings
+from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.messages import Ack, Alive, IndirectPing, Ping, Suspect

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Address, Value
 from swimnomad.base.redaction import redact
-from swimnomad.clusters.events import Life, ViewChanged
-from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import UsageError
 from swimnomad.live.embed.session import MemberSession
 from swimnomad.products.program import Program
+from swimnomad.protocol.cluster_events import Life, ViewChanged
+from swimnomad.protocol.cluster_views import MemberEntry
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import PingCompleted
 from swimnomad.protocol.swim.inputs import Shutdown

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from swimnomad.clusters.events import ViewChanged
-from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import UsageError
+from swimnomad.protocol.cluster_events import ViewChanged
+from swimnomad.protocol.cluster_views import MemberEntry
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.sim.app.member_list import ListedStatus
 

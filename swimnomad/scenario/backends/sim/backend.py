@@ -12,12 +12,12 @@ import msgspec
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import OPERATION_TIMEOUT, Address, Operation, Value
-from swimnomad.clusters.events import fan_out, ignore
-from swimnomad.clusters.views import RaftInfo
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.live.hosts.cpu_groups import quota_of
 from swimnomad.nomad.gossip.gossip_view import Checksums
+from swimnomad.protocol.cluster_events import fan_out, ignore
+from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.serf.events import Outcome
 from swimnomad.protocol.serf.inputs import (
     ChangeKeys,

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from swimnomad.base.names import host_of_ip
-from swimnomad.clusters.views import Seen
+from swimnomad.protocol.cluster_views import Seen
 from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import InputDropped, SelfRefuted

@@ -13,7 +13,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 
 from swimnomad.base.names import Address, Value
-from swimnomad.clusters.events import RunObserver
+from swimnomad.protocol.cluster_events import RunObserver
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.scenario.backends.shared.packets import (
     AFTER,

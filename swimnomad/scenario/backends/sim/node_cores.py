@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig
-from swimnomad.nomad.config.gossip_settings import serf_settings
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.products.program import Program
+from swimnomad.protocol.gossip_settings import serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import profile_settings

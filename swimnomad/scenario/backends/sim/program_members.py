@@ -11,12 +11,12 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from swimnomad.base.names import Address
-from swimnomad.clusters import listings
-from swimnomad.clusters.views import MemberEntry
 from swimnomad.errors import MalformedMessage, UsageError
+from swimnomad.products import listings
 from swimnomad.products.launch import Placeholders, expand
 from swimnomad.products.logs.lines import parse_line, without_colours
 from swimnomad.products.program import Program
+from swimnomad.protocol.cluster_views import MemberEntry
 from swimnomad.protocol.swim.inputs import StreamReceived
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings

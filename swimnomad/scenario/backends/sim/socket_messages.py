@@ -15,7 +15,7 @@ from swimnomad.base.faults import Transport
 from swimnomad.base.names import Address, Value
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
-from swimnomad.clusters.events import RunEvent, ViewChanged
+from swimnomad.protocol.cluster_events import RunEvent, ViewChanged
 from swimnomad.scenario.runtime.fault_log import FaultLog
 from swimnomad.scenario.runtime.observer import AppMessage, AppMessagesCaptured
 from swimnomad.sim.packet_log import PacketLog, SentPacket, Way

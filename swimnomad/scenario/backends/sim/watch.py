@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 
-from swimnomad.clusters.events import (
+from swimnomad.protocol.cluster_events import (
     ClaimRefuted,
     HealthScoreChanged,
     LeadershipChanged,

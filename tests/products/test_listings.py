@@ -2,10 +2,10 @@
 
 import pytest
 
-from swimnomad.clusters.listings import member_in_line, parse_leader, parse_members
-from swimnomad.clusters.views import RaftInfo
 from swimnomad.errors import MalformedMessage
 from swimnomad.products.launch import LeaderSource, LogPatterns, MemberSource, expand
+from swimnomad.products.listings import member_in_line, parse_leader, parse_members
+from swimnomad.protocol.cluster_views import RaftInfo
 
 BOTH_ALIVE = {"a": "alive", "b": "alive"}
 ONE_FAILED = {"a": "alive", "b": "failed"}

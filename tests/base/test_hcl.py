@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from swimnomad.base.hcl import DEPTH_MAX, Leaf, Object, parse, plain
 from swimnomad.errors import ConfigError
-from swimnomad.nomad.config.hcl import DEPTH_MAX, Leaf, Object, parse, plain
 
 
 def test_blocks_assignments_and_labels_become_objects() -> None:

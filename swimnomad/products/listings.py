@@ -10,12 +10,12 @@ import msgspec
 from swimnomad.base.names import Address, host_of_ip
 from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices
-from swimnomad.clusters.views import Listed, MemberEntry, RaftInfo
 from swimnomad.errors import MalformedMessage
 from swimnomad.products.launch import LeaderSource, LogPatterns, MemberSource
 from swimnomad.products.logs.messages import LogMessage, MessageKind
 from swimnomad.products.state.hashicorp import parse_peers
 from swimnomad.products.state.views import Member
+from swimnomad.protocol.cluster_views import Listed, MemberEntry, RaftInfo
 from swimnomad.protocol.wire.messages import NodeState, PushPull
 
 LISTED_BY_MESSAGE: Mapping[MessageKind, Listed] = {

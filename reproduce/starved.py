@@ -24,8 +24,9 @@ from reproduce.numbers import mean
 from reproduce.pool import Pool, settings_of
 from reproduce.starved_agents import Task
 from reproduce.starved_cases import AFTER, LENGTH, QUIET, SIZE, Case, Counter, Outcome
+from swimnomad.base.cpu_quotas import quota_of
 from swimnomad.errors import UsageError
-from swimnomad.live.hosts.cpu_groups import group_folder, quota_of
+from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.isolation import check_possible, isolated
 from swimnomad.live.hosts.network import TOOLS
 from swimnomad.protocol.serf.events import MemberFailed

@@ -31,7 +31,7 @@ from swimnomad.nomad.api.agents import AgentMonitor, DiskStats, MemoryStats
 from swimnomad.nomad.api.fields import codec_of
 from swimnomad.nomad.client.node import ClientNode
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines, HeartbeatSettings
+from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.interfaces.failures import no_leader
 from swimnomad.nomad.interfaces.host import FileSystem, HostFacts
@@ -45,6 +45,7 @@ from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.telemetry.metrics import Readings
 from swimnomad.nomad.telemetry.pprof import Activity, CodeFrame, Samples
+from swimnomad.nomad.timings import HeartbeatSettings
 from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.serf.inputs import SerfInput
 from swimnomad.protocol.swim.effects import Event

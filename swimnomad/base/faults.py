@@ -607,3 +607,16 @@ def partition_faults(
     on_first = LinkFault(hosts=tuple(second.values()), direction=way_out, blocked=True)
     on_second = LinkFault(hosts=tuple(first.values()), direction=way_in, blocked=True)
     return dict.fromkeys(first, on_first) | dict.fromkeys(second, on_second)
+
+
+def carriers_part(fault: LinkFault) -> LinkFault | None:
+    """Return the part of a fault that the forwarder must apply, or None if there is none."""
+    rest = msgspec.structs.replace(fault, blocked=False, loss=0.0)
+    idle = LinkFault(
+        hosts=fault.hosts,
+        direction=fault.direction,
+        transport=fault.transport,
+        reorder_delay=fault.reorder_delay,
+        shared=fault.shared,
+    )
+    return None if fault.blocked or rest == idle else rest

@@ -18,7 +18,7 @@ from swimnomad.base.texts import printable
 from swimnomad.clusters.api import request_json
 from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.errors import OperationError
-from swimnomad.nomad.routing.region_leader import HOLD_TIME
+from swimnomad.nomad.timings import HOLD_TIME
 
 WRITE_TIMEOUT = HOLD_TIME + 3.0
 """Seconds after which no server still holds a write while it waits for a leader."""

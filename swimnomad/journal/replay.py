@@ -22,7 +22,8 @@ from swimnomad.base.names import Value
 from swimnomad.base.version import __version__
 from swimnomad.errors import UsageError
 from swimnomad.journal.ending import JournalEnding
-from swimnomad.journal.recipe import RaftRecipe, Recipe, make_core, make_raft_node
+from swimnomad.journal.raft_recipe import RaftRecipe, make_raft_node
+from swimnomad.journal.recipe import Recipe, make_core
 from swimnomad.journal.types import INPUTS, RAFT_INPUTS, read, read_struct
 from swimnomad.journal.versions import (
     BEFORE_MARKS,

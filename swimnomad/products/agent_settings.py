@@ -7,7 +7,7 @@ from types import MappingProxyType
 from typing import Annotated, Any
 
 from swimnomad.base.names import Value
-from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
+from swimnomad.nomad.timings import HeartbeatSettings
 from swimnomad.protocol.raft.config import MULTIPLIER_MAX
 
 Key = Annotated[bool | str, "key"]

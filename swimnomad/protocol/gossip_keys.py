@@ -10,6 +10,7 @@ import hashlib
 import re
 
 from swimnomad.errors import KeyringError
+from swimnomad.protocol.wire.keyring import check_key
 
 KEY_LENGTHS = (16, 24, 32)
 
@@ -59,3 +60,18 @@ def fingerprint(key: bytes) -> str:
 def encode_key(key: bytes) -> str:
     """Encode a gossip key as base64."""
     return base64.b64encode(key).decode()
+
+
+def checked_key(key: object) -> bytes:
+    """Decode a gossip key given as base64 text or raw bytes, or raise `KeyringError`."""
+    # Base64 from a file or `b64encode` is bytes too, and 24 or 32 would pass for a raw key.
+    if isinstance(key, bytes) and re.fullmatch(
+        rb"[A-Za-z0-9+/]{22}(==|[A-Za-z0-9+/]{10}|[A-Za-z0-9+/]{21}=)\s*", key
+    ):
+        key = key.decode()
+    if isinstance(key, str):
+        return decode_key(key.strip())
+    if not isinstance(key, bytes):
+        raise KeyringError(f"expected a key as base64 text or bytes, got {type(key).__name__}")
+    check_key(key)
+    return key

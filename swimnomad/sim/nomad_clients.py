@@ -21,7 +21,7 @@ from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
 from swimnomad.nomad.client.server_list import ServerList
 from swimnomad.nomad.interfaces.failures import NO_LEADER
 from swimnomad.nomad.interfaces.identifiers import uuid_of
-from swimnomad.nomad.routing.region_leader import HOLD_TIME, PAUSE_MAX
+from swimnomad.nomad.timings import HOLD_TIME, PAUSE_MAX
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.protocol.swim.effects import Effect
 from swimnomad.sim.host import Host

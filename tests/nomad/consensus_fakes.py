@@ -11,7 +11,7 @@ import trio
 
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
-from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines, HeartbeatSettings
+from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
 from swimnomad.nomad.interfaces.failures import no_leader
 from swimnomad.nomad.interfaces.identifiers import uuid_of
 from swimnomad.nomad.interfaces.raft_api import NotWritten, RaftPeer, RaftStatus, SavedSnapshot
@@ -20,6 +20,7 @@ from swimnomad.nomad.state.commands import Command, Outcome, encode_command
 from swimnomad.nomad.state.snapshot import DamagedSnapshot, replacement
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table
+from swimnomad.nomad.timings import HeartbeatSettings
 
 
 @dataclass

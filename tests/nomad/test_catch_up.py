@@ -15,9 +15,9 @@ from swimnomad.nomad.api.status import StatusMembers
 from swimnomad.nomad.config.blocks import AclConfig
 from swimnomad.nomad.interfaces.raft_api import RaftStatus
 from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
-from swimnomad.nomad.routing.region_leader import HOLD_TIME
 from swimnomad.nomad.state.commands import RegisterNode, UpsertPolicies, UpsertTokens
 from swimnomad.nomad.state.store import StateStore
+from swimnomad.nomad.timings import HOLD_TIME
 from tests.agent_world import AgentWorld
 from tests.live.http.http_support import server
 from tests.nomad.consensus_fakes import LoneRaft, WatchedState, apply, replicated

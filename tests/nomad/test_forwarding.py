@@ -19,7 +19,7 @@ from swimnomad.nomad.api.status import (
 )
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
-from swimnomad.nomad.routing.region_leader import HOLD_TIME, PAUSE_MAX
+from swimnomad.nomad.timings import HOLD_TIME, PAUSE_MAX
 from tests.agent_world import COMMAND_LINE, AgentWorld, FakeRaft, SimAgent
 from tests.live.http.http_support import client, server
 

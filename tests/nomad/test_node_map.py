@@ -10,10 +10,10 @@ from swimnomad.nomad.api.nodes import NodeRegister
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
 from swimnomad.nomad.duties.settings import autopilot_config, heartbeat_settings
 from swimnomad.nomad.state.limits import node_problem
 from swimnomad.nomad.state.records import is_plain
+from swimnomad.nomad.timings import HeartbeatSettings
 from tests.nomad.state.state_support import uuid
 
 IDENTITY = NodeIdentity(

@@ -9,7 +9,7 @@ import pytest
 import swimnomad
 from swimnomad import Simulation
 from swimnomad.errors import UsageError
-from swimnomad.live.embed.options import checked_key
+from swimnomad.protocol.gossip_keys import checked_key
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.tools.report.reader import read_record

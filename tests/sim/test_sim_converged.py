@@ -15,7 +15,7 @@ from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.nomad.gossip.core import NomadCore
-from swimnomad.nomad.gossip.gossip_view import Checksums, membership_checksum
+from swimnomad.protocol.serf.checksums import Checksums, membership_checksum
 from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent
 from swimnomad.protocol.swim.effects import Event

@@ -15,7 +15,7 @@ from swimnomad.journal.writer import Journal
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import ServerConfig
-from swimnomad.nomad.duties.node import SWEEP_INTERVAL
+from swimnomad.nomad.timings import SWEEP_INTERVAL
 from swimnomad.protocol.raft.events import BecameLeader
 from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.sim.cluster import NodeSpec, SimCluster

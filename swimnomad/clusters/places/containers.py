@@ -13,7 +13,7 @@ from pathlib import Path
 import trio
 from msgspec.structs import replace
 
-from swimnomad.base.faults import LinkFault
+from swimnomad.base.faults import LinkFault, carriers_part
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.docker import engine
 from swimnomad.clusters.docker.container import Container
@@ -24,7 +24,6 @@ from swimnomad.clusters.ledger import ContainerState, Ledger, in_use
 from swimnomad.clusters.places.place import ControlledPlace, FaultLimits, LinkFaults, Use, running
 from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.errors import OperationError
-from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
 from swimnomad.products.configuration.values import last_value
 from swimnomad.products.logs.messages import host_of

@@ -19,7 +19,6 @@ from swimnomad.live.embed.options import (
     checked,
     checked_address,
     checked_count,
-    checked_key,
     checked_seconds,
     checked_seeds,
     serf_config,
@@ -35,7 +34,7 @@ from swimnomad.live.embed.records import (
 from swimnomad.live.embed.session import MemberSession
 from swimnomad.live.embed.socket_session import SocketSession, is_wildcard
 from swimnomad.live.embed.thread import result_of, simulated
-from swimnomad.protocol.gossip_keys import encode_key
+from swimnomad.protocol.gossip_keys import checked_key, encode_key
 from swimnomad.protocol.serf.inputs import KeyAction
 
 

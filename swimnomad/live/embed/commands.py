@@ -11,15 +11,10 @@ from functools import partial
 
 from swimnomad.base.names import Operation
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.embed.options import (
-    checked,
-    checked_count,
-    checked_key,
-    checked_seconds,
-    checked_strings,
-)
+from swimnomad.live.embed.options import checked, checked_count, checked_seconds, checked_strings
 from swimnomad.live.embed.records import QueryEvent, QueryResult
 from swimnomad.live.embed.session import MemberSession
+from swimnomad.protocol.gossip_keys import checked_key
 from swimnomad.protocol.serf import inputs
 from swimnomad.protocol.serf.events import KeysFinished
 from swimnomad.protocol.serf.query_replies import NOT_WAITING, PAST_DEADLINE

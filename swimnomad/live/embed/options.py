@@ -12,9 +12,8 @@ import msgspec
 
 from swimnomad.base.names import Address, Value
 from swimnomad.base.suggestions import did_you_mean
-from swimnomad.errors import KeyringError, UsageError
+from swimnomad.errors import UsageError
 from swimnomad.nomad.gossip.joining import BadAddress, split_address
-from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.gossip_settings import (
     SERF_TYPES,
     SWIM_TYPES,
@@ -23,7 +22,6 @@ from swimnomad.protocol.gossip_settings import (
     serf_settings,
 )
 from swimnomad.protocol.serf.config import SerfConfig
-from swimnomad.protocol.wire.keyring import check_key
 
 SERF_PORT = 7946
 T = TypeVar("T")
@@ -74,21 +72,6 @@ def checked_count(name: str, value: object) -> int:
 def checked_strings(name: str, value: object) -> tuple[str, ...]:
     """Return a sequence of strings, of which a single string is the short form."""
     return checked(name, (value,) if isinstance(value, str) else value, tuple[str, ...])
-
-
-def checked_key(key: object) -> bytes:
-    """Decode a gossip key given as base64 text or raw bytes, or raise `KeyringError`."""
-    # Base64 from a file or `b64encode` is bytes too, and 24 or 32 would pass for a raw key.
-    if isinstance(key, bytes) and re.fullmatch(
-        rb"[A-Za-z0-9+/]{22}(==|[A-Za-z0-9+/]{10}|[A-Za-z0-9+/]{21}=)\s*", key
-    ):
-        key = key.decode()
-    if isinstance(key, str):
-        return decode_key(key.strip())
-    if not isinstance(key, bytes):
-        raise KeyringError(f"expected a key as base64 text or bytes, got {type(key).__name__}")
-    check_key(key)
-    return key
 
 
 def checked_seeds(value: object) -> tuple[str, ...]:

@@ -24,14 +24,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path, PurePosixPath
 
 from swimnomad.base.children import module_command
+from swimnomad.base.cpu_quotas import PERIOD, quota_of
 from swimnomad.errors import OperationError, UsageError
 
-PERIOD = 100_000
-"""The kernel's default period, in microseconds."""
-QUOTA_MIN, PERIOD_MAX = 1_000, 1_000_000
-"""The kernel's minimum quota and maximum period, in microseconds."""
-SHARE_MIN = QUOTA_MIN / PERIOD_MAX
-"""The smallest fraction of a CPU that a cgroup can be limited to."""
 _OWN_GROUPS = Path("/proc/self/cgroup")
 _REMOVAL_TIME = 30.0
 _POLL = 0.05
@@ -41,15 +36,6 @@ _REMEDIES = {
     "`systemd-run --user --scope -p Delegate=cpu`",
     errno.EBUSY: "move the processes of the container's root cgroup into a child cgroup",
 }
-
-
-def quota_of(share: float) -> tuple[int, int]:
-    """Return the quota and period in microseconds for a fraction of a CPU.
-
-    A fraction too small for the default period gets a longer period.
-    """
-    period = min(PERIOD_MAX, max(PERIOD, round(QUOTA_MIN / share)))
-    return max(QUOTA_MIN, round(share * period)), period
 
 
 class CpuGroup:

@@ -9,9 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-import msgspec
-
-from swimnomad.base.faults import LinkFault
+from swimnomad.base.faults import LinkFault, carriers_part
 
 TABLE = "ip swimnomad"
 MARK = 1
@@ -50,19 +48,6 @@ def host_rules(host: str, faults: Mapping[str, LinkFault]) -> str:
         for match in _matches(host, fault):
             lines += [f"add rule {chain} {match}{action}" for action in actions_of(fault)]
     return "\n".join(lines) + "\n"
-
-
-def carriers_part(fault: LinkFault) -> LinkFault | None:
-    """Return the part of a fault that the forwarder must apply, or None if there is none."""
-    rest = msgspec.structs.replace(fault, blocked=False, loss=0.0)
-    idle = LinkFault(
-        hosts=fault.hosts,
-        direction=fault.direction,
-        transport=fault.transport,
-        reorder_delay=fault.reorder_delay,
-        shared=fault.shared,
-    )
-    return None if fault.blocked or rest == idle else rest
 
 
 def chain_of(host: str) -> str:

@@ -19,9 +19,9 @@ from pathlib import Path
 import msgspec
 
 from swimnomad.base.children import module_command
-from swimnomad.base.faults import FaultTable, LinkFault
+from swimnomad.base.faults import FaultTable, LinkFault, carriers_part
 from swimnomad.errors import OperationError
-from swimnomad.live.hosts.filter import MARK, carriers_part, first_rules, host_rules
+from swimnomad.live.hosts.filter import MARK, first_rules, host_rules
 from swimnomad.live.hosts.packet_forwarder import Change
 
 HOSTS_MAX = 250

@@ -27,7 +27,7 @@ from swimnomad.nomad.interfaces.failures import (
 )
 from swimnomad.nomad.interfaces.remote import Pieces, Remote, RemoteStreamFailed
 from swimnomad.nomad.process.services import Services
-from swimnomad.nomad.routing.region_leader import HOLD_TIME, PAUSE_MAX
+from swimnomad.nomad.timings import HOLD_TIME, PAUSE_MAX
 
 logger = logging.getLogger("swimnomad.client.server_mgr")
 

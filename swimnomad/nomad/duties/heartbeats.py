@@ -16,29 +16,14 @@ from __future__ import annotations
 import random
 from collections.abc import Iterable
 
-from swimnomad.base.names import Value
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.interfaces.identifiers import key_of
+from swimnomad.nomad.timings import TICK_INTERVAL, HeartbeatSettings
 
-TICK_INTERVAL = 1.0
-"""Seconds between checks of the heartbeat deadlines."""
 PAUSE_THRESHOLD = 2.5 * TICK_INTERVAL
 """Gap between ticks, in seconds, above which this server assumes that it was paused."""
 RETRY_INTERVAL = 10.0
 """Seconds to wait before retrying a failed write of a node's status."""
-
-
-class HeartbeatSettings(Value, frozen=True, kw_only=True):
-    """Nomad's heartbeat settings. Durations are in seconds.
-
-    The TTL is at least `ttl_min` and grows with the cluster, to keep the total heartbeat rate below
-    `per_second_max`. A new leader uses `failover_ttl`.
-    """
-
-    ttl_min: float = 10.0
-    grace: float = 10.0
-    per_second_max: float = 50.0
-    failover_ttl: float = 300.0
 
 
 class HeartbeatDeadlines:

@@ -36,7 +36,7 @@ from swimnomad.nomad.duties.garbage import (
     expired_nodes,
     expired_tokens,
 )
-from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL, HeartbeatDeadlines
+from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
 from swimnomad.nomad.duties.region_servers import RegionServers
 from swimnomad.nomad.duties.replication import Replication
 from swimnomad.nomad.duties.view import ServerView
@@ -49,10 +49,9 @@ from swimnomad.nomad.state.commands import (
     SetNodeStatus,
 )
 from swimnomad.nomad.state.records import DOWN, ClusterId, KeyringRecord
+from swimnomad.nomad.timings import AUTOPILOT_INTERVAL, SWEEP_INTERVAL, TICK_INTERVAL
 from swimnomad.protocol.gossip_keys import fingerprint
 
-SWEEP_INTERVAL = 60.0
-AUTOPILOT_INTERVAL = 10.0
 HEALTH_INTERVAL = 2.0
 EXPIRIES_MAX = 64
 """Maximum number of nodes being marked down at once. Others wait for the next tick."""

@@ -7,7 +7,7 @@ from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.duties.copied import NOWHERE, CopySource
 from swimnomad.nomad.duties.garbage import NODE_THRESHOLD
-from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
+from swimnomad.nomad.timings import HeartbeatSettings
 
 
 def heartbeat_settings(config: AgentConfig) -> HeartbeatSettings:

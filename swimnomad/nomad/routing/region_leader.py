@@ -12,11 +12,7 @@ from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.interfaces.failures import RequestFailed, no_leader
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.server_core.view import ConsensusView
-
-HOLD_TIME = 5.0
-"""Seconds that a request waits for a leader (Nomad's RPCHoldTimeout)."""
-PAUSE_MAX = HOLD_TIME / 16
-"""Maximum random delay in seconds between checks for a leader, to spread out waiting requests."""
+from swimnomad.nomad.timings import HOLD_TIME, PAUSE_MAX
 
 
 class RegionLeader:

@@ -12,9 +12,9 @@ import msgspec
 
 from swimnomad.base.texts import read_text
 from swimnomad.errors import KeyringError, UsageError
-from swimnomad.live.embed.options import checked_key
 from swimnomad.products.configuration.documents import ConfigDocument
 from swimnomad.products.joining import Joining, Places
+from swimnomad.protocol.gossip_keys import checked_key
 
 KEY_VARIABLE: Final = "SWIMNOMAD_GOSSIP_KEY"
 _KEY_FILE_BYTES_MAX: Final = 65_536

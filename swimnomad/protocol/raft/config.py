@@ -13,6 +13,7 @@ from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.servers import TEXT_BYTES_MAX, ServerAddress, ServerId
 
+HEARTBEATS_PER_TIMEOUT = 10
 MULTIPLIER_MAX = 10
 
 SERVERS_MAX = 64
@@ -144,3 +145,8 @@ def timings(multiplier: float = 1.0) -> dict[str, float]:
             f"raft multiplier must be greater than 0 and at most {MULTIPLIER_MAX}, got {multiplier}"
         )
     return {name: seconds * multiplier for name, seconds in NOMAD_TIMINGS.items()}
+
+
+def heartbeat_gap(heartbeat_timeout: float) -> float:
+    """Return the longest time between two heartbeats: their interval plus its jitter."""
+    return 2 * heartbeat_timeout / HEARTBEATS_PER_TIMEOUT

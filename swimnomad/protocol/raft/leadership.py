@@ -12,6 +12,7 @@ itself, until the change is committed (§4.2.2).
 from __future__ import annotations
 
 from swimnomad.protocol.raft.commits import Commits
+from swimnomad.protocol.raft.config import HEARTBEATS_PER_TIMEOUT
 from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.elections import Elections
 from swimnomad.protocol.raft.log import EntryKind
@@ -22,15 +23,9 @@ from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.timers import CommitTick, HeartbeatTick, LeaseCheck
 from swimnomad.protocol.raft.transfer import LeadershipTransfer
 
-HEARTBEATS_PER_TIMEOUT = 10
 LEASE_CHECK_MIN = 0.01
 """Minimum interval between lease checks, in seconds."""
 _COMMIT_TICK = CommitTick()
-
-
-def heartbeat_gap(heartbeat_timeout: float) -> float:
-    """Return the longest time between two heartbeats: their interval plus its jitter."""
-    return 2 * heartbeat_timeout / HEARTBEATS_PER_TIMEOUT
 
 
 class LeaderRole:

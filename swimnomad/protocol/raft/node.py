@@ -71,13 +71,13 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.raft import inputs, messages, timers
 from swimnomad.protocol.raft.changes import Changes
 from swimnomad.protocol.raft.commits import Commits
-from swimnomad.protocol.raft.config import RaftConfig
+from swimnomad.protocol.raft.config import RaftConfig, heartbeat_gap
 from swimnomad.protocol.raft.context import Outgoing, RaftContext
 from swimnomad.protocol.raft.effects import Effect
 from swimnomad.protocol.raft.elections import Elections
 from swimnomad.protocol.raft.events import NodeStopped, ReplyRefused
 from swimnomad.protocol.raft.following import Follower
-from swimnomad.protocol.raft.leadership import LeaderRole, heartbeat_gap
+from swimnomad.protocol.raft.leadership import LeaderRole
 from swimnomad.protocol.raft.log import INDEX_MAX, EntryKind, MemoryLog
 from swimnomad.protocol.raft.memory import Memory
 from swimnomad.protocol.raft.proposals import STOPPED, Deadlines, Proposals

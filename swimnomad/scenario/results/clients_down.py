@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from enum import IntEnum, auto
 
 from swimnomad.base.prose import some_names
-from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
+from swimnomad.nomad.timings import TICK_INTERVAL
 from swimnomad.scenario.flap_text import FAULT_NOUNS
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clauses, Topic

@@ -12,10 +12,9 @@ from typing import Literal
 
 from msgspec.structs import replace
 
-from swimnomad.base.faults import Direction, LinkFault, partition_faults
+from swimnomad.base.faults import Direction, LinkFault, carriers_part, partition_faults
 from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
-from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.scenario.spec.cluster import LinkFields, NetworkSpec, Stalled
 from swimnomad.scenario.spec.units import write_share
 from swimnomad.scenario.spec.wiring import (

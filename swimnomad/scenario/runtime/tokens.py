@@ -8,7 +8,7 @@ from typing import Literal
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.nomad.routing.region_leader import HOLD_TIME
+from swimnomad.nomad.timings import HOLD_TIME
 from swimnomad.scenario.runtime.linearizability import AccessOutcome, KeyAccess
 
 ANSWER_TIME = HOLD_TIME + 3.0

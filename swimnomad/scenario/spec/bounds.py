@@ -40,8 +40,7 @@ from types import MappingProxyType
 from typing import Any
 
 from swimnomad.base.names import Value
-from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
-from swimnomad.nomad.duties.node import AUTOPILOT_INTERVAL, SWEEP_INTERVAL
+from swimnomad.nomad.timings import AUTOPILOT_INTERVAL, SWEEP_INTERVAL, TICK_INTERVAL
 from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.raft.config import timings
 from swimnomad.protocol.serf.config import SerfConfig

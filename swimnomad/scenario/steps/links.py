@@ -6,10 +6,9 @@ import random
 from statistics import fmean
 from typing import ClassVar, Literal
 
-from swimnomad.base.faults import Latency, LinkFault, Transport
+from swimnomad.base.faults import Latency, LinkFault, Transport, carriers_part
 from swimnomad.base.prose import some_names
 from swimnomad.base.suggestions import choices
-from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.scenario.runtime.fault_log import FaultKind
 from swimnomad.scenario.runtime.kinds import FaultLook, StepKind, Survey
 from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from typing import ClassVar, Protocol, runtime_checkable
 
+from swimnomad.base.cpu_quotas import SHARE_MIN
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
-from swimnomad.live.hosts.cpu_groups import SHARE_MIN
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.scenario.runtime.backend import ClockControl, Disks, Starvation, ability
 from swimnomad.scenario.runtime.fault_log import Fault, FaultKind

@@ -16,11 +16,11 @@ from swimnomad.nomad.api.nodes import NodeRegister, NodeUpdate, NodeUpdateStatus
 from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.interfaces.failures import NO_LEADER
-from swimnomad.nomad.routing.region_leader import HOLD_TIME, PAUSE_MAX
 from swimnomad.nomad.routing.replicated import WRITE_TIME
 from swimnomad.nomad.server_core.consensus import ConsensusCore
 from swimnomad.nomad.state.commands import Command, RegisterNode, SetNodeStatus, encode_command
 from swimnomad.nomad.state.store import NODE_NOT_FOUND, StateStore
+from swimnomad.nomad.timings import HOLD_TIME, PAUSE_MAX
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.sim.servers.sessions import Sessions
 from swimnomad.sim.servers.transport import Failed

@@ -11,9 +11,10 @@ import math
 from collections.abc import Mapping
 
 from swimnomad.nomad.duties.garbage import NODE_THRESHOLD
-from swimnomad.nomad.duties.node import AUTOPILOT_INTERVAL, LEADERS_TIMERS, SWEEP_INTERVAL
+from swimnomad.nomad.duties.node import LEADERS_TIMERS
 from swimnomad.nomad.state.records import DOWN
-from swimnomad.protocol.raft.leadership import heartbeat_gap
+from swimnomad.nomad.timings import AUTOPILOT_INTERVAL, SWEEP_INTERVAL
+from swimnomad.protocol.raft.config import heartbeat_gap
 from swimnomad.sim.host import Host
 from swimnomad.sim.loss_risk import LossRisk
 from swimnomad.sim.servers.process_loop import ProcessLoop

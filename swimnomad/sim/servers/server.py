@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from swimnomad.base.names import Address, Operation, Value
 from swimnomad.errors import OperationError
-from swimnomad.journal.recipe import raft_recipe_of
+from swimnomad.journal.raft_recipe import raft_recipe_of
 from swimnomad.journal.writer import Journal
 from swimnomad.nomad.api import operations as api
 from swimnomad.nomad.api.status import StatusPeers, SwimnomadIdentity

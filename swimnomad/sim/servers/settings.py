@@ -9,9 +9,9 @@ import msgspec
 
 from swimnomad.base.names import Address, Value
 from swimnomad.nomad.api.operators import AutopilotConfig
-from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
 from swimnomad.nomad.duties.view import UUID_PROTOCOL
 from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.timings import HeartbeatSettings
 from swimnomad.protocol.raft.config import RaftConfig, timings
 
 

@@ -8,7 +8,6 @@ from pathlib import Path
 
 SIMULATION_PARTS = (
     *("errors", "base", "protocol", "nomad", "journal", "sim", "scenario", "products"),
-    *("live/hosts/cpu_groups", "live/hosts/filter"),
 )
 """The directories and modules in this package that a simulated run imports."""
 

@@ -12,9 +12,10 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.base.cpu_quotas import quota_of
 from swimnomad.errors import UsageError
 from swimnomad.live.hosts import cpu_groups
-from swimnomad.live.hosts.cpu_groups import CpuGroup, group_folder, quota_of
+from swimnomad.live.hosts.cpu_groups import CpuGroup, group_folder
 
 BUSY = "while True: pass"
 MAKER = """

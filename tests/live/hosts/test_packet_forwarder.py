@@ -8,8 +8,8 @@ from ipaddress import ip_address
 
 import pytest
 
-from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault
-from swimnomad.live.hosts.filter import carriers_part, first_rules, host_rules
+from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault, carriers_part
+from swimnomad.live.hosts.filter import first_rules, host_rules
 from swimnomad.live.hosts.packet_forwarder import (
     UNDER_WAY_MAX,
     Change,

@@ -10,7 +10,7 @@ import pytest
 from swimnomad.base.names import Address
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, GossipConfig, Hosts, ServerConfig
-from swimnomad.nomad.routing.region_leader import PAUSE_MAX
+from swimnomad.nomad.timings import PAUSE_MAX
 from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.serf.inputs import SetTags
 from tests.agent_world import AgentWorld

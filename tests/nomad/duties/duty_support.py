@@ -13,7 +13,7 @@ from swimnomad.base.timers import SetTimer, TimerFired
 from swimnomad.nomad.api.status import PROGRAM, RAFT_FORMAT, ServerIdentity
 from swimnomad.nomad.config.tags import Server, parse_server
 from swimnomad.nomad.duties.copied import NOWHERE, CopySource
-from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines, HeartbeatSettings
+from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
 from swimnomad.nomad.duties.messages import (
     AskIdentity,
     ChangePeer,
@@ -30,6 +30,7 @@ from swimnomad.nomad.duties.node import DutyNode
 from swimnomad.nomad.interfaces.raft_api import RaftPeer, RaftStatus
 from swimnomad.nomad.state.commands import encode_command
 from swimnomad.nomad.state.store import StateStore
+from swimnomad.nomad.timings import HeartbeatSettings
 from swimnomad.protocol.serf.events import Member, MemberEvent, Status
 
 E = TypeVar("E")

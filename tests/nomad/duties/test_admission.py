@@ -24,8 +24,8 @@ from swimnomad.nomad.duties.messages import (
     SenderRefused,
     Started,
 )
-from swimnomad.nomad.duties.node import AUTOPILOT_INTERVAL, SWEEP_INTERVAL
 from swimnomad.nomad.duties.region_servers import Introduced
+from swimnomad.nomad.timings import AUTOPILOT_INTERVAL, SWEEP_INTERVAL
 from swimnomad.protocol.serf.events import Member, MemberFailed, MemberJoined, MemberLeft, Status
 from tests.nomad.duties.duty_support import World, address, identity, member, only, peer, world
 from tests.nomad.duties.test_duty_node import UUIDS, VOTERS, changes, three

@@ -12,7 +12,6 @@ from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.api.status import RaftStats
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.duties.admission import ASKED_MAX
-from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
 from swimnomad.nomad.duties.messages import (
     AskIdentity,
     AskStats,
@@ -30,12 +29,7 @@ from swimnomad.nomad.duties.messages import (
     Propose,
     StatsReported,
 )
-from swimnomad.nomad.duties.node import (
-    AUTOPILOT_INTERVAL,
-    EXPIRIES_MAX,
-    HEALTH_INTERVAL,
-    SWEEP_INTERVAL,
-)
+from swimnomad.nomad.duties.node import EXPIRIES_MAX, HEALTH_INTERVAL
 from swimnomad.nomad.duties.peer_changes import QUEUE_MAX
 from swimnomad.nomad.duties.settings import autopilot_config
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
@@ -47,6 +41,7 @@ from swimnomad.nomad.state.commands import (
     SetNodeStatus,
     encode_command,
 )
+from swimnomad.nomad.timings import AUTOPILOT_INTERVAL, SWEEP_INTERVAL, TICK_INTERVAL
 from swimnomad.protocol.gossip_keys import fingerprint
 from swimnomad.protocol.serf.events import (
     Member,

@@ -9,13 +9,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.errors import OperationError
-from swimnomad.nomad.duties.heartbeats import (
-    RETRY_INTERVAL,
-    TICK_INTERVAL,
-    HeartbeatDeadlines,
-    HeartbeatSettings,
-)
+from swimnomad.nomad.duties.heartbeats import RETRY_INTERVAL, HeartbeatDeadlines
 from swimnomad.nomad.interfaces.identifiers import key_of
+from swimnomad.nomad.timings import TICK_INTERVAL, HeartbeatSettings
 from tests.nomad.state.state_support import uuid
 
 ONE = key_of(uuid(1))

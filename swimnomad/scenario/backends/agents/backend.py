@@ -21,10 +21,10 @@ from swimnomad.errors import OperationError
 from swimnomad.live.agent.host_counters import BusyMeter
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each, run_interruptible
-from swimnomad.nomad.gossip.gossip_view import checksum_of
 from swimnomad.products.nomad import NOMAD
 from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo
 from swimnomad.protocol.gossip_keys import encode_key
+from swimnomad.protocol.serf.checksums import checksum_of
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import (

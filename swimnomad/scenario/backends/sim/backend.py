@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from swimnomad.base.cpu_quotas import quota_of
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import OPERATION_TIMEOUT, Address, Operation, Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
-from swimnomad.live.hosts.cpu_groups import quota_of
-from swimnomad.nomad.gossip.gossip_view import Checksums
 from swimnomad.protocol.cluster_events import fan_out, ignore
 from swimnomad.protocol.cluster_views import RaftInfo
+from swimnomad.protocol.serf.checksums import Checksums
 from swimnomad.protocol.serf.events import Outcome
 from swimnomad.protocol.serf.inputs import (
     ChangeKeys,

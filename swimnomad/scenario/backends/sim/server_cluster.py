@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from swimnomad.nomad.api.operators import AutopilotConfig
-from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
+from swimnomad.nomad.timings import HeartbeatSettings
 from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership

@@ -1,0 +1,27 @@
+"""The timings of a Nomad server from which scenarios compute their limits."""
+
+from __future__ import annotations
+
+from swimnomad.base.names import Value
+
+HOLD_TIME = 5.0
+"""Seconds that a request waits for a leader (Nomad's RPCHoldTimeout)."""
+PAUSE_MAX = HOLD_TIME / 16
+"""Maximum random delay in seconds between checks for a leader, to spread out waiting requests."""
+TICK_INTERVAL = 1.0
+"""Seconds between checks of the heartbeat deadlines."""
+SWEEP_INTERVAL = 60.0
+AUTOPILOT_INTERVAL = 10.0
+
+
+class HeartbeatSettings(Value, frozen=True, kw_only=True):
+    """Nomad's heartbeat settings. Durations are in seconds.
+
+    The TTL is at least `ttl_min` and grows with the cluster, to keep the total heartbeat rate below
+    `per_second_max`. A new leader uses `failover_ttl`.
+    """
+
+    ttl_min: float = 10.0
+    grace: float = 10.0
+    per_second_max: float = 50.0
+    failover_ttl: float = 300.0

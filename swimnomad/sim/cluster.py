@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
@@ -30,12 +30,13 @@ from swimnomad.protocol.wire.messages import PushPull
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
-from swimnomad.sim.servers.disk import Disk
-from swimnomad.sim.servers.leaving import leave_raft_and_gossip
-from swimnomad.sim.servers.region import Servers
-from swimnomad.sim.servers.server import SimServer
-from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
+
+if TYPE_CHECKING:
+    from swimnomad.sim.servers.disk import Disk
+    from swimnomad.sim.servers.region import Servers
+    from swimnomad.sim.servers.server import SimServer
+    from swimnomad.sim.servers.settings import RaftSettings
 
 BOOT_SPACING = 0.01
 """Seconds between node boots, so that their timers are not synchronised."""
@@ -142,8 +143,12 @@ class SimCluster:
             raft: Raft settings for all servers, or None to run gossip only.
         """
         self.world = world
-        self.servers = None if raft is None else Servers(world, raft, self._force_leave, self.stop)
+        self.servers: Servers | None = None
         """The Raft servers, or None in a gossip-only cluster."""
+        if raft is not None:
+            from swimnomad.sim.servers import region
+
+            self.servers = region.Servers(world, raft, self._force_leave, self.stop)
         self.specs: dict[str, NodeSpec] = {}
         self.app_lists: Mapping[str, Mapping[str, str]] = {}
         """The status of each peer, for the running nodes that have their own protocol."""
@@ -231,6 +236,8 @@ class SimCluster:
         self.world.wake()
         command = partial(self.command, name)
         if server := self.server(name):
+            from swimnomad.sim.servers.leaving import leave_raft_and_gossip
+
             leave_raft_and_gossip(server, command, done)
         else:
             command(Leave, lambda _: done())

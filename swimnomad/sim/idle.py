@@ -17,6 +17,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
 
 from swimnomad.base.faults import Latency
 from swimnomad.protocol.serf.idle import is_quiet, is_settled, next_compaction, next_reap
@@ -28,9 +29,11 @@ from swimnomad.sim.idle_traffic import Increment, idle_traffic
 from swimnomad.sim.loss_risk import LossRisk
 from swimnomad.sim.network import Link
 from swimnomad.sim.schedule import Jump
-from swimnomad.sim.servers.idle import IdleServers
 from swimnomad.sim.tcp_packets import TcpPackets
 from swimnomad.sim.world import World
+
+if TYPE_CHECKING:
+    from swimnomad.sim.servers.idle import IdleServers
 
 NODES_PER_CHECK = 100
 """Comparing views takes quadratic time, so it needs one quiet check for this many nodes."""

@@ -68,7 +68,6 @@ from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.sim.cluster import CoreFactory, GossipCore, NodeSpec
 from swimnomad.sim.host import Host
-from swimnomad.sim.servers.invariants import RAFT_INVARIANTS
 from swimnomad.sim.world import World
 
 LOOK_INTERVAL = 0.1
@@ -78,6 +77,19 @@ VIOLATIONS_MAX = 100
 """Maximum number of violations kept per run; later ones usually follow from the first."""
 EXAMPLES_MAX = 3
 
+RAFT_INVARIANTS = (
+    "election-safety",
+    "one-vote",
+    "terms",
+    "log-matching",
+    "leader-completeness",
+    "state-machine-safety",
+    "commit-index",
+    "acknowledged-write",
+    "certainly-not",
+    "fresh-reads",
+)
+"""The invariants that `servers/invariants.py` checks."""
 INVARIANTS = (
     "raises",
     "incarnation",

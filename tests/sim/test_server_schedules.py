@@ -7,8 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from swimnomad.protocol.raft.node import RaftNode
-from swimnomad.sim.invariants import INVARIANTS
-from swimnomad.sim.servers.invariants import RAFT_INVARIANTS
+from swimnomad.sim.invariants import INVARIANTS, RAFT_INVARIANTS
 from tests.protocol.raft import raft_sabotage as sabotage
 from tests.sim.server_regions import Region, refusal
 from tests.sim.server_schedules import Broken, Schedule, run_many, run_schedule

@@ -7,6 +7,7 @@ import os
 import re
 from functools import cache, partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 import yaml
@@ -15,13 +16,15 @@ from swimnomad.base.inputs import files_read
 from swimnomad.base.yaml_nodes import is_empty
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import product_named
-from swimnomad.products.configuration.settings import ProductConfig, read_configuration
 from swimnomad.products.nomad import NOMAD
 from swimnomad.scenario.files.outside import outside, unquoted_outside
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.quantities import NODES_MAX, Nodes
 from swimnomad.scenario.spec.targets import matching
+
+if TYPE_CHECKING:
+    from swimnomad.products.configuration.settings import ProductConfig
 
 
 def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> ScenarioCluster:
@@ -78,6 +81,8 @@ def _with_gossiping_clients(cluster: ScenarioCluster) -> ScenarioCluster:
 
 
 def _read_named(name: str, folder: Path | None, reader: Reader) -> ProductConfig:
+    from swimnomad.products.configuration.settings import read_configuration
+
     if folder is None:
         text = f"cannot load {name!r}, because the scenario is not in a file"
         raise UsageError(f"{text}; use product and overrides")

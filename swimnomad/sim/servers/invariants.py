@@ -23,7 +23,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from typing import Final
 
 from swimnomad.base.names import Operation
 from swimnomad.protocol.raft.effects import Event
@@ -39,20 +38,6 @@ from swimnomad.protocol.raft.messages import (
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration
 from swimnomad.protocol.raft.stats import State
-
-RAFT_INVARIANTS: Final = (
-    "election-safety",
-    "one-vote",
-    "terms",
-    "log-matching",
-    "leader-completeness",
-    "state-machine-safety",
-    "commit-index",
-    "acknowledged-write",
-    "certainly-not",
-    "fresh-reads",
-)
-"""The invariant names used in violations."""
 
 Report = Callable[[str, str, str, str], None]
 """Violation callback, given the invariant, the server, and the expected and actual values."""

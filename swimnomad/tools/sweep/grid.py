@@ -12,6 +12,7 @@ from functools import partial
 from itertools import pairwise, product
 from math import prod
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import yaml
 
@@ -20,7 +21,6 @@ from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import compose, is_empty
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.expect import CHECKS
-from swimnomad.scenario.files.like import Likeness
 from swimnomad.scenario.files.loader import load_tree, read_tree
 from swimnomad.scenario.files.network_file import network_tree
 from swimnomad.scenario.files.reading import TRACES, show
@@ -32,6 +32,9 @@ from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import comma_advice
 from swimnomad.scenario.steps import STEPS
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.files.like import Likeness
 
 COMBINATIONS_MAX = 10_000
 _KEY = re.compile(r"[^\s.\[\]]+(\[\d{1,6}\])*(\.[^\s.\[\]]+(\[\d{1,6}\])*)*")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -36,12 +36,9 @@ from swimnomad.protocol.swim.remarks import (
     StreamOnlyContact,
     SuspicionEnded,
 )
-from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
-from swimnomad.scenario.backends.sim.clients import OutsideClients
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.junk_sender import JunkSender
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
-from swimnomad.scenario.backends.sim.server_cluster import ServerCluster, raft_settings
 from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.files.capacity import guard_memory
 from swimnomad.scenario.runtime.backend import Backend, Usage, run_to_end
@@ -56,12 +53,13 @@ from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle import IdleSkipper
 from swimnomad.sim.invariants import Invariants
-from swimnomad.sim.servers.idle import IdleServers
 from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
 from swimnomad.sim.world import World
 
 if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.application import Application
+    from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
+    from swimnomad.scenario.backends.sim.clients import OutsideClients
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.backends.sim.watch import SimWatch
 
@@ -110,8 +108,9 @@ class SimBackend(Backend):
             self._core_factory = self.invariants.watch(self._core_factory)
         self.cluster: SimCluster
         """The simulated cluster, set by `open`."""
-        self._clients: OutsideClients
         self._nodes: ClientNodes
+        """Nomad's clients, set by `open` if the cluster has any."""
+        self._client_hosts: dict[str, Host] = {}
         self._spec = ScenarioCluster()
         self._tcp_packets = TcpPackets(self.world.network)
         self._junk_sender: JunkSender | None = None
@@ -145,10 +144,10 @@ class SimBackend(Backend):
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self.cluster.join_retry = cluster.definition.join_retry
-        self._clients = OutsideClients(
-            self.cluster, cluster.definition.hold_time, are_local=bool(cluster.product)
-        )
-        self._nodes = ClientNodes(self.cluster, self._facts.clients)
+        if self._facts.clients.lives:
+            from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
+
+            self._nodes = ClientNodes(self.cluster, self._facts.clients, self._client_hosts)
         events = SimEvents(self._facts, self._names, self.host_of)
         self.world.observers.append(events.on_event)
         self._facts.close_calls.is_followed = not cluster.has_own_protocol
@@ -220,6 +219,8 @@ class SimBackend(Backend):
             return nodes
         if not cluster.raft:
             return SimCluster(self.world, self._core_factory)
+        from swimnomad.scenario.backends.sim.server_cluster import ServerCluster, raft_settings
+
         settings = raft_settings(cluster, cluster.agent_values)
         made = ServerCluster(self.world, self._core_factory, settings, self._facts)
         if self.invariants is not None and made.servers is not None:
@@ -245,8 +246,11 @@ class SimBackend(Backend):
             await self._run_until(time)
 
     def skip_idle(self, planned: float) -> IdleSkipper:
-        raft = self.cluster.servers
-        servers = IdleServers(self.world, raft, self._nodes.hosts) if raft else None
+        servers = None
+        if raft := self.cluster.servers:
+            from swimnomad.sim.servers.idle import IdleServers
+
+            servers = IdleServers(self.world, raft, self._client_hosts)
         self._idle = IdleSkipper(self.world, self._tcp_packets, servers, planned)
         return self._idle
 
@@ -300,7 +304,7 @@ class SimBackend(Backend):
         join: Sequence[str],
     ) -> None:
         """Restart a dead node. Its link faults ended with its previous process."""
-        if self._nodes.wake_host(name):
+        if self._wake_client(name):
             self._nodes.start(name)
             return
         self.world.clear_faults(name)
@@ -351,20 +355,26 @@ class SimBackend(Backend):
         member = self.cluster.specs[name].member_name
         await self._finish([by], lambda number: ForceLeave(number, member, prune), "force-leave")
 
+    def _wake_client(self, name: str) -> Host | None:
+        """Return a Nomad client's host in order to change it, or None for any other node."""
+        if name in self._client_hosts:
+            self.world.wake()
+        return self._client_hosts.get(name)
+
     async def kill(self, name: str) -> None:
-        if client := self._nodes.wake_host(name):
+        if client := self._wake_client(name):
             client.kill()
         else:
             self.cluster.kill(name)
 
     async def pause(self, name: str) -> None:
-        if client := self._nodes.wake_host(name):
+        if client := self._wake_client(name):
             client.pause()
         else:
             self.cluster.pause(name)
 
     async def resume(self, name: str) -> None:
-        if client := self._nodes.wake_host(name):
+        if client := self._wake_client(name):
             client.resume()
         else:
             self.cluster.resume(name)
@@ -437,19 +447,19 @@ class SimBackend(Backend):
         self._sender_outside.flood(self.cluster.host(name).address, rate, size, duration, rng)
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        if client := self._nodes.wake_host(name):
+        if client := self._wake_client(name):
             client.faults.set_fault(fault_name, fault)
         else:
             self.world.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        if client := self._nodes.wake_host(name):
+        if client := self._wake_client(name):
             client.faults.clear_faults(fault_name)
         else:
             self.world.clear_faults(name, fault_name)
 
     def host_of(self, name: str) -> str:
-        return (self._nodes.hosts.get(name) or self.cluster.host(name)).address.host
+        return (self._client_hosts.get(name) or self.cluster.host(name)).address.host
 
     async def checksum(self, name: str) -> str:
         if name in self.cluster.app_lists:  # Protocols differ in how long they list the dead.
@@ -482,6 +492,13 @@ class SimBackend(Backend):
             )
             for name, server in servers.items()
         }
+
+    @cached_property
+    def _clients(self) -> OutsideClients:
+        from swimnomad.scenario.backends.sim.clients import OutsideClients
+
+        hold_time = self._spec.definition.hold_time
+        return OutsideClients(self.cluster, hold_time, are_local=bool(self._spec.product))
 
     def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
         """Send a client request to a node, and pass the reply to `then`."""

@@ -16,14 +16,17 @@ from swimnomad.sim.servers.transport import RPC_PORT
 
 
 class ClientNodes:
-    """Starts clients, and reports every change of their status that a leader commits."""
+    """Starts clients, and reports every change of their status that a leader commits.
 
-    def __init__(self, cluster: SimCluster, clients: NomadClients) -> None:
+    It adds the host of each client to `hosts`.
+    """
+
+    def __init__(self, cluster: SimCluster, clients: NomadClients, hosts: dict[str, Host]) -> None:
         self._cluster = cluster
         self._clients = clients
         self._index = 0
-        self.hosts: dict[str, Host] = {}
-        if clients.lives and cluster.servers is not None:
+        self._hosts = hosts
+        if cluster.servers is not None:
             cluster.servers.observers.append(self._on_raft)
 
     def has_leader(self) -> bool:
@@ -31,20 +34,14 @@ class ClientNodes:
         servers = map(self._cluster.server, self._cluster.specs)
         return any(server and server.is_ready for server in servers)
 
-    def wake_host(self, name: str) -> Host | None:
-        """Return a client's host in order to change it, or None if the node is no client."""
-        if name in self.hosts:
-            self._cluster.world.wake()
-        return self.hosts.get(name)
-
     def start(self, name: str) -> None:
         """Boot a client, which is configured with the current addresses of all servers."""
         cluster, world = self._cluster, self._cluster.world
-        if name not in self.hosts:
-            self.hosts[name] = world.make_host(name, is_observed=False)
-        self.hosts[name].faults.clear_faults()
+        if name not in self._hosts:
+            self._hosts[name] = world.make_host(name, is_observed=False)
+        self._hosts[name].faults.clear_faults()
         servers = [Address(cluster.host(one).address.host, RPC_PORT) for one in cluster.specs]
-        start_client(world, self.hosts[name], servers)
+        start_client(world, self._hosts[name], servers)
 
     def _on_raft(self, now: float, node: str, event: Event) -> None:
         server = self._cluster.server(node)

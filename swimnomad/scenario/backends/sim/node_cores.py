@@ -17,7 +17,6 @@ from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.protocol.wire.keyring import Keyring
-from swimnomad.scenario.backends.sim.server_cluster import raft_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.settings import USUAL, TunedAgent
 from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of, server_settings
@@ -55,9 +54,14 @@ class NodeCores:
         if settings.key != self._settings.get(name, settings).key:
             self.forget_keys(name)
         self._settings[name] = settings
+        raft = None
+        if cluster.raft and settings.is_server:
+            from swimnomad.scenario.backends.sim.server_cluster import raft_settings
+
+            raft = raft_settings(cluster, settings.values)
         return NodeSpec(
             *(name, region, cluster.profile, cluster.scale, expect),
-            raft=raft_settings(cluster, settings.values) if settings.is_server else None,
+            raft=raft,
             is_client=cluster.raft and not settings.is_server,
             advertise=settings.values["advertise_addr"],
         )

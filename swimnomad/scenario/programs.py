@@ -18,13 +18,11 @@ from swimnomad.errors import UsageError
 from swimnomad.products.product import Product, is_before, version_in
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.swim.config import PROFILES, profile_settings
-from swimnomad.scenario.runtime.kinds import Scenario, StepKind
+from swimnomad.scenario.runtime.kinds import Requirement, Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.loops import all_steps, map_steps
-from swimnomad.scenario.steps.machines import DiskStep
-from swimnomad.scenario.steps.nodes import ChurnStep, GracefulLeaveStep, ReplaceStep
 
 
 def programs_of(scenario: Scenario) -> list[Program]:
@@ -144,18 +142,12 @@ def _profile_changes(cluster: ScenarioCluster) -> dict[str, object]:
 
 def may_leave(scenario: Scenario) -> bool:
     """Return whether a step of the scenario makes a node leave gracefully."""
-    for step in all_steps(scenario.steps):
-        match step.args:
-            case GracefulLeaveStep() | ReplaceStep(how="leave") | ChurnStep(how="leave"):
-                return True
-            case _:
-                pass
-    return False
+    return any(step.args.leaves for step in all_steps(scenario.steps))
 
 
-def disk_steps(scenario: Scenario) -> list[DiskStep]:
-    """Return the steps that inject disk faults."""
-    return [one.args for one in all_steps(scenario.steps) if isinstance(one.args, DiskStep)]
+def requirements_of(scenario: Scenario) -> set[Requirement]:
+    """Return what real hosts must provide for the steps of a scenario."""
+    return {one for step in all_steps(scenario.steps) for one in step.args.requirements()}
 
 
 def launch_changes(scenario: Scenario) -> dict[str, str]:

@@ -7,13 +7,14 @@ from collections.abc import Iterator, Sequence
 from swimnomad.base.prose import plural
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.files.validate import minimum_length
+from swimnomad.scenario.runtime.fault_log import CRASH
 from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
 from swimnomad.scenario.runtime.result import Result, SkippedTime
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.spec.wiring import default_link, links_of
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import LoopStep, RepeatStep
-from swimnomad.scenario.steps.nodes import KillStep, ResumeStep
+from swimnomad.scenario.steps.nodes import ResumeStep
 from swimnomad.sim.idle import MISSED_MAX, IdleSkipper, link_obstacle, longest_delay
 from swimnomad.sim.loss_risk import LossRisk
 
@@ -107,6 +108,6 @@ def _busy_seconds(steps: Sequence[TimedStep], seconds: float, recovery: float, n
         elif args.is_ended_by(HealStep, ResumeStep) and not args.length:
             since.setdefault(args.ENDED_BY, now)
         else:  # A cluster is idle while a node stays dead.
-            lasting = min(args.span, recovery) if isinstance(args, KillStep) else args.span
+            lasting = min(args.span, recovery) if args.FAULT == CRASH else args.span
             busy += args.injections(seconds) * (lasting + recovery)
     return busy + seconds - min(since.values(), default=seconds)

@@ -182,10 +182,15 @@ class Host:
         return self._late is not None
 
     @property
+    def is_impaired(self) -> bool:
+        """Whether a fault can make the running process accuse healthy peers, or be accused."""
+        return self.is_starved
+
+    @property
     def has_fault(self) -> bool:
         """Whether the process, its links or its clock are faulty."""
         is_skewed = self._clock is not None and self._clock.is_skewed(self._schedule.now)
-        return self.is_paused or self.is_starved or self.faults.has_effect or is_skewed
+        return self.is_paused or self.is_impaired or self.faults.has_effect or is_skewed
 
     @property
     def clock_time(self) -> float:

@@ -279,7 +279,7 @@ class Invariants:
             if name not in self._nodes:
                 continue
             life = self._life(name, host)
-            if host.is_starved or self._has_moved_clock(name, host):
+            if host.is_impaired or self._has_moved_clock(name, host):
                 self.disturb(hosts)
             if host.is_paused or life != self._lives.get(name):
                 self._lives[name] = life

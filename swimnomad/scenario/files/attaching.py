@@ -14,7 +14,6 @@ from swimnomad.scenario.runtime.links import needs_carrier, standing_rules
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.spec.targets import SERVERS, TARGET_FIELDS, is_glob, is_late, matching
-from swimnomad.scenario.steps.links import LinkStep, LossStep, PartitionStep, StallStep, is_carried
 from swimnomad.scenario.steps.requests import KeyRotateStep
 
 _SHAPE = ("nodes", "zones", "start", "raft", "program", "programs", "clients")
@@ -145,11 +144,7 @@ def refusals(
     scenario: Scenario, found: AttachedCluster, args: StepKind | CheckKind, word: str, key: str
 ) -> Problems:
     """Yield an error if a step or check cannot be used on an attached cluster."""
-    needs = [word]
-    if isinstance(args, LinkStep | PartitionStep | StallStep):
-        needs += ["links", "delays"] if is_carried(args) else ["links"]
-    if isinstance(args, LossStep) and args.transport == "tcp" and args.share < 1:
-        needs.append("tcp-loss")
+    needs = [word, *args.requirements()] if isinstance(args, StepKind) else [word]
     if why := _refusal(scenario, found, needs):
         yield Problem(key, why)
     elif getattr(args, "data", "") == "empty":

@@ -1,8 +1,8 @@
 """The active faults of a run, which last until a `heal` or for a set time.
 
 Link faults add up: each step has its own, which a `heal` with its ID removes. They belong to the
-links rather than to a process, so they survive a restart. A node has at most one starvation, clock
-skew and disk fault: a later step replaces the earlier one, along with its scheduled end.
+links rather than to a process, so they survive a restart. A node has at most one fault of each
+other kind: a later step replaces the earlier one, along with its scheduled end.
 
 In a `repeat`, a link fault without `for` replaces that of the previous round. With `for`, each
 round's fault ends on its own schedule.
@@ -10,10 +10,9 @@ round's fault ends on its own schedule.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Literal
 
 from msgspec.structs import replace
 
@@ -21,7 +20,7 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.agenda import Agenda
-from swimnomad.scenario.runtime.backend import Backend, ClockControl, Disks, Starvation, ability
+from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault, FaultKind
 from swimnomad.scenario.runtime.links import LinkRule, lossy_links, standing_rules
@@ -29,11 +28,7 @@ from swimnomad.scenario.runtime.observer import NetworkLossSet
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 
-NodeFault = Literal["starve", "disk", "skew"]
-NODE_FAULTS: tuple[NodeFault, ...] = ("starve", "disk", "skew")
-"""The types of node fault, in the order in which `heal` clears them."""
-
-
+Undo = Callable[[str], Awaitable[None]]
 TURN = 0.01
 """Polling interval in seconds while waiting for a concurrent fault update."""
 
@@ -43,6 +38,12 @@ class Cause(Value, frozen=True):
 
     rule: str
     turn: int
+
+
+class _NodeFault(Value, frozen=True):
+    cause: Cause
+    order: int
+    undo: Undo
 
 
 @dataclass(eq=False, repr=False)
@@ -70,8 +71,8 @@ class LastingFaults:
         """The step that injected each link fault, by the same names as `_rules`."""
         self._standing: dict[str, LinkRule] = {}
         """The rules from the `network` section, which no step heals."""
-        self._node_faults: dict[tuple[NodeFault, str], Cause] = {}
-        """The step that injected each node fault."""
+        self._node_faults: dict[tuple[str, str], _NodeFault] = {}
+        """The other faults, by their name and their node."""
         self._installed: dict[tuple[str, str], LinkFault] = {}
         self._is_installing = False
 
@@ -107,13 +108,13 @@ class LastingFaults:
         self._end_later(lasting, cause)
 
     def add_node_fault(
-        self, fault: NodeFault, names: Sequence[str], lasting: float | None = None
+        self, word: str, names: Sequence[str], lasting: float | None, order: int, undo: Undo
     ) -> None:
-        """Record a node fault of the current step, so that it can be ended later."""
+        """Record a fault of the current step, which `undo` ends on one node."""
         cause = self._next_cause()
         for name in names:
-            self._node_faults.pop((fault, name), None)
-            self._node_faults[fault, name] = cause
+            self._node_faults.pop((word, name), None)
+            self._node_faults[word, name] = _NodeFault(cause, order, undo)
         self._log(cause, names)
         self._end_later(lasting, cause)
 
@@ -126,8 +127,7 @@ class LastingFaults:
             if cause.rule == step
         ]
         healed = await self._clear_link_faults(rules)
-        keys = [key for key, cause in self._node_faults.items() if not steps or cause.rule in steps]
-        await self._clear_node_faults(keys)
+        await self._clear_node_faults(lambda cause: not steps or cause.rule in steps)
         self._log_ends()
         return healed
 
@@ -209,7 +209,7 @@ class LastingFaults:
         self._logged[cause] = self.facts.faults.add(fault)
 
     def _log_ends(self) -> None:
-        active = {*self._causes.values(), *self._node_faults.values()}
+        active = set(self._active_causes())
         for cause in [one for one in self._logged if one not in active]:
             self._logged.pop(cause).end = self.backend.now
 
@@ -226,8 +226,7 @@ class LastingFaults:
         """End the faults of one execution of a step, if they are still active."""
         if rules := [name for name, one in self._causes.items() if one == cause]:
             await self._clear_link_faults(rules)
-        keys = [key for key, one in self._node_faults.items() if one == cause]
-        await self._clear_node_faults(keys)
+        await self._clear_node_faults(lambda one: one == cause)
         self._log_ends()
 
     async def _clear_link_faults(self, rules: Sequence[str]) -> tuple[str, ...]:
@@ -246,27 +245,18 @@ class LastingFaults:
         self.facts.end_excuse(self.backend.now, running)
         return tuple(names)
 
-    async def _clear_node_faults(self, keys: Sequence[tuple[NodeFault, str]]) -> None:
-        """End starvation, disk faults and clock skew."""
-        for fault, name in sorted(keys, key=lambda key: NODE_FAULTS.index(key[0])):
-            del self._node_faults[fault, name]
-            match fault:
-                case "starve":
-                    if self.facts.lives[name] in ("running", "paused"):
-                        await ability(self.backend, Starvation).feed(name)
-                case "disk":
-                    await ability(self.backend, Disks).set_disk(
-                        name, crash="keep", full=False, slow=0.0
-                    )
-                case "skew":
-                    await ability(self.backend, ClockControl).skew(
-                        name, rate=1.0, jump=0.0, drift=0.0, every=0.0
-                    )
+    async def _clear_node_faults(self, has_ended: Callable[[Cause], bool]) -> None:
+        faults = self._node_faults
+        ended = [key for key, fault in faults.items() if has_ended(fault.cause)]
+        for word, name in sorted(ended, key=lambda key: faults[key].order):
+            await faults.pop((word, name)).undo(name)
+
+    def _active_causes(self) -> list[Cause]:
+        return [*self._causes.values(), *(fault.cause for fault in self._node_faults.values())]
 
     def steps_in_force(self) -> dict[str, None]:
         """Return the IDs, or generated names, of the steps that have active faults."""
-        causes = (*self._causes.values(), *self._node_faults.values())
-        return {cause.rule: None for cause in causes}
+        return {cause.rule: None for cause in self._active_causes()}
 
     def isolated(self) -> dict[str, None]:
         """Return the members that cannot reach most of the others.

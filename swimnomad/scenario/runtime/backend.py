@@ -13,12 +13,12 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast, runtime_checkable
 
-from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
-from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 
 if TYPE_CHECKING:
     from swimnomad.sim.idle import IdleSkipper
@@ -184,39 +184,6 @@ class Growth(Protocol):
         self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
     ) -> None:
         """Boot a new node, with a copy of the disk of the server `copy_of` if that is given."""
-        ...
-
-
-@runtime_checkable
-class Starvation(Protocol):
-    """A backend that can delay the work of a node."""
-
-    async def starve(self, name: str, delay: Latency) -> None:
-        """Delay each input of a running node by a random sample of `delay`."""
-        ...
-
-    async def feed(self, name: str) -> None:
-        """End a node's starvation and CPU limit, if it has any."""
-        ...
-
-
-@runtime_checkable
-class ClockControl(Protocol):
-    """A backend that controls its nodes' clocks."""
-
-    async def skew(
-        self, name: str, *, rate: float | None, jump: float, drift: float, every: float
-    ) -> None:
-        """Skew a node's clock; the arguments match the `skew` step."""
-        ...
-
-
-@runtime_checkable
-class Disks(Protocol):
-    """A backend that controls its nodes' disks."""
-
-    async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
-        """Replace the faults of a node's disk; the arguments match the `disk` step."""
         ...
 
 

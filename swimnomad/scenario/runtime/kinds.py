@@ -6,7 +6,7 @@ Steps and checks select nodes with targets, which `spec/targets.py` describes.
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from copy import copy
 from types import ModuleType
 from typing import ClassVar, Literal, NamedTuple, Self, TypeVar
@@ -18,7 +18,7 @@ from swimnomad.base.prose import some_names
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.runtime.check_context import Judgement, Scene
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import FaultKind
+from swimnomad.scenario.runtime.fault_log import LEAVE, FaultKind
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster, Setup, Targets
 from swimnomad.scenario.spec.problem import Problems
@@ -28,6 +28,8 @@ from swimnomad.scenario.spec.units import show_seconds, show_short
 ROUNDING = 1e-9
 STEP_TIMEOUT = 300.0
 """Default time that a step waits for its condition, in seconds."""
+Requirement = Literal["links", "delays", "tcp-loss", "cgroup", "strace", "small-disk"]
+"""What real hosts must provide for a fault. `delays` is a process that carries their packets."""
 
 
 def _key(field: str) -> str:
@@ -57,6 +59,8 @@ class StepKind(Value, frozen=True, rename=_key):
     """The optional protocol that the backend must implement; see `backend.py`."""
     IS_UNIVERSAL: ClassVar[bool] = False
     """Whether the step works on any program, since it needs only a process and a host."""
+    LIVES: ClassVar[tuple[Life, ...]] = ()
+    """The states that the target nodes must be in; empty for any state."""
     HITS_CLIENTS: ClassVar[bool] = False
     """Whether its targets include Nomad's clients, which do not gossip."""
     NOUN: ClassVar[str] = ""
@@ -86,6 +90,8 @@ class StepKind(Value, frozen=True, rename=_key):
     """Whether the runner executes the step as a series of other steps."""
     WRITES: ClassVar[bool] = False
     """Whether the step sends writes to a cluster that has Raft."""
+    SLOWS_RAFT: ClassVar[bool] = False
+    """Whether its fault can delay elections and writes without stopping them."""
     DISTURBS: ClassVar[bool] = True
     """Whether the step can change member lists or leadership."""
     RECURS: ClassVar[bool] = False
@@ -106,6 +112,16 @@ class StepKind(Value, frozen=True, rename=_key):
     @property
     def replaces_nodes(self) -> bool:
         """Whether the step starts nodes under new names in place of its targets."""
+        return False
+
+    @property
+    def leaves(self) -> bool:
+        """Whether the step makes nodes leave gracefully."""
+        return self.FAULT == LEAVE or getattr(self, "how", None) == "leave"
+
+    @property
+    def is_instant(self) -> bool:
+        """Whether these arguments make the fault a single event, which leaves nothing to undo."""
         return False
 
     @property
@@ -138,6 +154,10 @@ class StepKind(Value, frozen=True, rename=_key):
         """
         yield from ()
 
+    def requirements(self) -> Iterator[Requirement]:
+        """Yield what real hosts must provide for the step."""
+        yield from ()
+
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         """Execute the step, and return the nodes that it acted on.
 
@@ -160,12 +180,14 @@ class NodeStep(StepKind, frozen=True):
     """Base class for steps that act on each selected node in turn."""
 
     SHORT: ClassVar[str] = "target"
-    LIVES: ClassVar[tuple[Life, ...]] = ()
-    """The states that the target nodes must be in; empty for any state."""
     target: Targets
 
+    def select(self, run: StepContext) -> tuple[str, ...]:
+        """Return the nodes to act on; see `do` for errors."""
+        return run.choose(self.target, *self.LIVES, has_clients=self.HITS_CLIENTS)
+
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        names = run.choose(self.target, *self.LIVES, has_clients=self.HITS_CLIENTS)
+        names = self.select(run)
         for name in names:
             await self.act(run, name, place)
         return names

@@ -12,7 +12,6 @@ from swimnomad.base.prose import listed
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
-from swimnomad.protocol.cluster_events import Life
 from swimnomad.protocol.gossip_settings import expand_lifeguard
 from swimnomad.scenario.runtime.backend import Growth
 from swimnomad.scenario.runtime.kinds import NodeStep, Survey
@@ -139,7 +138,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     IS_UNIVERSAL: ClassVar[bool] = True
     HITS_CLIENTS: ClassVar[bool] = True
     LIVE: ClassVar[str] = "same address only"
-    LIVES: ClassVar[tuple[Life, ...]] = ("killed", "left")
+    LIVES: ClassVar = ("killed", "left")
     data: Literal["same", "empty"] = "same"
     address: Literal["same", "new"] = "same"
     join: bool = True
@@ -157,14 +156,11 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
             yield Problem(key, text)
         yield from text_problems(self.label or "", f"{key}.label")
 
-    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
+    def select(self, run: StepContext) -> tuple[str, ...]:
         try:
-            names = run.choose(self.target, *self.LIVES, has_clients=True)
+            return super().select(run)
         except UsageError:
-            names = run.choose(self.target, *self.LIVES, "running", "paused", has_clients=True)
-        for name in names:
-            await self.act(run, name, place)
-        return names
+            return run.choose(self.target, *self.LIVES, "running", "paused", has_clients=True)
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         if name in run.facts.clients.lives and self != RestartStep(self.target):

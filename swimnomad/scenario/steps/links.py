@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Iterator
 from statistics import fmean
 from typing import ClassVar, Literal
 
@@ -10,7 +11,7 @@ from swimnomad.base.faults import Latency, LinkFault, Transport, carriers_part
 from swimnomad.base.prose import some_names
 from swimnomad.base.suggestions import choices
 from swimnomad.scenario.runtime.fault_log import FaultKind
-from swimnomad.scenario.runtime.kinds import FaultLook, StepKind, Survey
+from swimnomad.scenario.runtime.kinds import FaultLook, Requirement, StepKind, Survey
 from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import LinkFields, Stalled, Targets
@@ -26,22 +27,31 @@ LATE = 0.25
 """The one-way delay in seconds that makes a round trip miss the probe timeout of `lan`."""
 
 
-class PartitionStep(StepKind, frozen=True, tag="partition"):
+class NetworkFault(StepKind, frozen=True):
+    """Base class for faults that add a `LinkRule`, which is removed after `for` or on `heal`."""
+
+    IS_UNIVERSAL: ClassVar[bool] = True
+    HITS_CLIENTS: ClassVar[bool] = True
+    LIVE: ClassVar[str] = SHIM
+    ENDED_BY: ClassVar[str] = "heal"
+    RECURS: ClassVar[bool] = True
+
+    def requirements(self) -> Iterator[Requirement]:
+        yield "links"
+
+
+class PartitionStep(NetworkFault, frozen=True, tag="partition"):
     """Partitions `side` from `against` (default: all other nodes).
 
     With `one-way: true`, only what `side` sends is dropped. Nodes on neither side keep their links,
     which gives a partial partition.
     """
 
-    IS_UNIVERSAL: ClassVar[bool] = True
-    HITS_CLIENTS: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a partition"
     LOOK: ClassVar = FaultLook("partitioned", "cut")
     SHORT: ClassVar[str] = "side"
     LIVE: ClassVar[str] = f"{SHIM}; TCP connections stall"
-    ENDED_BY: ClassVar[str] = "heal"
     DETECTED_NODES: ClassVar[str] = "the other side"
-    RECURS: ClassVar[bool] = True
     side: Targets
     against: Targets = ALL_NODES
     one_way: bool = False
@@ -88,14 +98,9 @@ def _severity(fault: LinkFault) -> float:
     return max(rates)
 
 
-class LinkStep(StepKind, frozen=True):
+class LinkStep(NetworkFault, frozen=True):
     """Base class for steps that degrade the links between `target` and `peers`."""
 
-    IS_UNIVERSAL: ClassVar[bool] = True
-    LIVE: ClassVar[str] = SHIM
-    ENDED_BY: ClassVar[str] = "heal"
-    RECURS: ClassVar[bool] = True
-    HITS_CLIENTS: ClassVar[bool] = True
     target: Targets = ALL_NODES
     peers: Targets = ALL_NODES
     direction: Literal["in", "out", "both"] = "both"
@@ -122,6 +127,11 @@ class LinkStep(StepKind, frozen=True):
     def effect(self) -> str:
         """Describe the fault, with `{}` in place of the affected links."""
         raise NotImplementedError
+
+    def requirements(self) -> Iterator[Requirement]:
+        yield from super().requirements()
+        if any(fault and carriers_part(fault) for fault in (self.fault(), self.tcp_fault())):
+            yield "delays"
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         all_nodes = tuple(run.facts.processes)
@@ -173,6 +183,7 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
 
     NOUN: ClassVar[str] = "packet loss"
     LOOK: ClassVar = FaultLook("packet loss", "link")
+    SLOWS_RAFT: ClassVar[bool] = True
     burst: float = 0.0
     transport: Literal["udp", "tcp", "both"] = "udp"
 
@@ -190,6 +201,11 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
     def tcp_fault(self) -> LinkFault | None:
         """Return the loss of TCP segments if both transports are affected."""
         return self._loss("tcp") if self.transport == "both" else None
+
+    def requirements(self) -> Iterator[Requirement]:
+        yield from super().requirements()
+        if self.transport == "tcp" and self.share < 1:
+            yield "tcp-loss"
 
     def _loss(self, transport: Transport) -> LinkFault:
         if self.burst:
@@ -210,6 +226,7 @@ class LatencyStep(LinkStep, frozen=True, tag="latency"):
 
     NOUN: ClassVar[str] = "added latency"
     LOOK: ClassVar = FaultLook("added latency", "link")
+    SLOWS_RAFT: ClassVar[bool] = True
     SHORT: ClassVar[str] = "delay"
     delay: Latency = Latency("constant", 0.1)
     transport: Literal["udp", "tcp", "both"] = "both"
@@ -274,27 +291,27 @@ class BlockStep(LinkStep, frozen=True, tag="block"):
         return f"block {what} {{}}"
 
 
-class StallStep(StepKind, frozen=True, tag="stall"):
+class StallStep(NetworkFault, frozen=True, tag="stall"):
     """Stalls all traffic between `target` and `peers` (default: all nodes) `for` a time.
 
     UDP `packets` are `lost`, or `late`: delivered when the stall ends. Unlike with `block`, a node
     that is marked failed meanwhile counts as a false positive.
     """
 
-    IS_UNIVERSAL: ClassVar[bool] = True
-    HITS_CLIENTS: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a network stall"
     LOOK: ClassVar = FaultLook("network stall", "link")
     SHORT: ClassVar[str] = "for"
-    LIVE: ClassVar[str] = SHIM
-    ENDED_BY: ClassVar[str] = "heal"
-    RECURS: ClassVar[bool] = True
     lasting: Duration
     target: Targets = ALL_NODES
     peers: Targets = ALL_NODES
     packets: Stalled = "lost"
     every: Duration | None = None
     times: int | None = None
+
+    def requirements(self) -> Iterator[Requirement]:
+        yield from super().requirements()
+        if self.packets == "late":
+            yield "delays"
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         all_nodes = tuple(run.facts.processes)
@@ -349,10 +366,3 @@ class HealStep(StepKind, frozen=True, tag="heal"):
             return "end all faults"
         names = some_names([f'"{step}"' for step in self.step])
         return f"end the fault{'s' if len(self.step) > 1 else ''} {names}"
-
-
-def is_carried(step: StepKind) -> bool:
-    """Return whether a step's fault needs a process that carries packets, not just a firewall."""
-    if isinstance(step, LinkStep):
-        return any(fault and carriers_part(fault) for fault in (step.fault(), step.tcp_fault()))
-    return isinstance(step, StallStep) and step.packets == "late"

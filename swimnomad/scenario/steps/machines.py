@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
+from functools import partial
 from typing import ClassVar, Protocol, runtime_checkable
 
 from swimnomad.base.cpu_quotas import SHARE_MIN
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.products.program import OWN_AGENT, Program
-from swimnomad.scenario.runtime.backend import ClockControl, Disks, Starvation, ability
+from swimnomad.scenario.runtime.backend import ability
 from swimnomad.scenario.runtime.fault_log import Fault, FaultKind
-from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, Survey
+from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, Requirement, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.capabilities import capabilities, supports
 from swimnomad.scenario.spec.cluster import DiskCrash
@@ -24,6 +26,44 @@ from swimnomad.sim.host import DRIFT_INTERVAL_MIN, DRIFT_MAX
 _ANY_DELAY = Latency("uniform", 0.0, 1.0)
 
 
+class MachineFault(NodeStep, frozen=True):
+    """Base class for faults that `act` applies to a node, and `undo` ends after `for` or on `heal`.
+
+    A later step of the same kind replaces the fault without undoing it first.
+    """
+
+    ENDED_BY: ClassVar[str] = "heal"
+    UNDO_ORDER: ClassVar[int] = 2
+    """Faults that end together are undone in ascending order, on which journals depend."""
+
+    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
+        names = await super().do(run, place)
+        self.record(run, names)
+        return names
+
+    def record(self, run: StepContext, names: tuple[str, ...]) -> None:
+        """Log the fault that these nodes now have, and schedule its end."""
+        word, undo = self.fault_kind.word, partial(self.undo, run)
+        run.lasting.add_node_fault(word, names, self.length or None, self.UNDO_ORDER, undo)
+
+    async def undo(self, run: StepContext, name: str) -> None:
+        """End the fault on one node, whose process may have stopped in the meantime."""
+        raise NotImplementedError
+
+
+@runtime_checkable
+class Starvation(Protocol):
+    """A backend that can delay the work of a node."""
+
+    async def starve(self, name: str, delay: Latency) -> None:
+        """Delay each input of a running node by a random sample of `delay`."""
+        ...
+
+    async def feed(self, name: str) -> None:
+        """End a node's starvation and CPU limit, if it has any."""
+        ...
+
+
 @runtime_checkable
 class CpuLimits(Protocol):
     """A backend that can limit the CPU time of a node, until `feed`."""
@@ -33,7 +73,7 @@ class CpuLimits(Protocol):
         ...
 
 
-class StarveStep(NodeStep, frozen=True, tag="starve"):
+class StarveStep(MachineFault, frozen=True, tag="starve"):
     """Starves nodes of CPU: each packet, connection and timer waits for a random `delay`.
 
     With `cpu` in place of `delay`, nodes are limited to this fraction of one CPU. It ends after
@@ -47,7 +87,9 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
     LIVE: ClassVar[str] = (
         "alternately stopped for `delay` and run for 10 ms; `cpu` only on hosts, with a cgroup"
     )
-    ENDED_BY: ClassVar[str] = "heal"
+    LIVES: ClassVar = ("running",)
+    UNDO_ORDER: ClassVar[int] = 0
+    SLOWS_RAFT: ClassVar[bool] = True
     RECURS: ClassVar[bool] = True
     delay: Latency = _ANY_DELAY
     lasting: Duration | None = None
@@ -67,15 +109,19 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
             text = f"expected at least {SHARE_MIN:.1%} and less than 100%, got {100 * self.cpu:g}%"
             yield Problem(f"{key}.cpu", text)
 
-    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        names = run.choose(self.target, "running")
-        for name in names:
-            if self.cpu is None:
-                await ability(run.backend, Starvation).starve(name, self.delay)
-            else:
-                await ability(run.backend, CpuLimits).limit_cpu(name, self.cpu)
-        run.lasting.add_node_fault("starve", names, self.lasting)
-        return names
+    def requirements(self) -> Iterator[Requirement]:
+        if self.cpu:
+            yield "cgroup"
+
+    async def act(self, run: StepContext, name: str, place: str) -> None:
+        if self.cpu is None:
+            await ability(run.backend, Starvation).starve(name, self.delay)
+        else:
+            await ability(run.backend, CpuLimits).limit_cpu(name, self.cpu)
+
+    async def undo(self, run: StepContext, name: str) -> None:
+        if run.facts.lives[name] in ("running", "paused"):
+            await ability(run.backend, Starvation).feed(name)
 
     def text(self, who: str) -> str:
         """Return a description such as `starve node-1 of CPU (delays of 0 s to 1 s)`."""
@@ -84,7 +130,18 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
         return f"starve {who} of CPU (delays of {show_latency(self.delay)})"
 
 
-class SkewStep(NodeStep, frozen=True, tag="skew"):
+@runtime_checkable
+class ClockControl(Protocol):
+    """A backend that controls its nodes' clocks."""
+
+    async def skew(
+        self, name: str, *, rate: float | None, jump: float, drift: float, every: float
+    ) -> None:
+        """Skew a node's clock; the arguments match the `skew` step."""
+        ...
+
+
+class SkewStep(MachineFault, frozen=True, tag="skew"):
     """Skews the clocks of nodes.
 
     `rate` is the clock's seconds per real second. `jump` advances it at once; a negative jump stops
@@ -95,7 +152,7 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
     NEEDS: ClassVar = ClockControl
     NOUN: ClassVar[str] = "clock skew"
     LOOK: ClassVar = FaultLook("clock skew", "host")
-    ENDED_BY: ClassVar[str] = "heal"
+    SLOWS_RAFT: ClassVar[bool] = True
     rate: float | None = None
     jump: SignedDuration = 0.0
     drift: Share = 0.0
@@ -120,18 +177,24 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
             text = f"must be at least {DRIFT_INTERVAL_MIN:g} s, got {self.every:g} s"
             yield Problem(f"{key}.every", text)
 
-    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        names = run.choose(self.target)
-        for name in names:
-            await ability(run.backend, ClockControl).skew(
-                name, rate=self.rate, jump=self.jump, drift=self.drift, every=self.every
-            )
-        if self.rate is not None or self.drift:
-            run.lasting.add_node_fault("skew", names, self.lasting)
-        else:
+    @property
+    def is_instant(self) -> bool:
+        return self.rate is None and not self.drift
+
+    async def act(self, run: StepContext, name: str, place: str) -> None:
+        await ability(run.backend, ClockControl).skew(
+            name, rate=self.rate, jump=self.jump, drift=self.drift, every=self.every
+        )
+
+    def record(self, run: StepContext, names: tuple[str, ...]) -> None:
+        if self.is_instant:
             now = run.backend.now
             run.facts.faults.add(Fault(self.fault_kind, now, names, end=now + max(-self.jump, 0.0)))
-        return names
+        else:
+            super().record(run, names)
+
+    async def undo(self, run: StepContext, name: str) -> None:
+        await SkewStep((name,), rate=1.0).act(run, name, "")
 
     def text(self, who: str) -> str:
         """Return a description such as `advance the clock of node-1 by 5 s`."""
@@ -145,7 +208,16 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
         return f"make {clock} drift"
 
 
-class DiskStep(NodeStep, frozen=True, tag="disk"):
+@runtime_checkable
+class Disks(Protocol):
+    """A backend that controls its nodes' disks."""
+
+    async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
+        """Replace the faults of a node's disk; the arguments match the `disk` step."""
+        ...
+
+
+class DiskStep(MachineFault, frozen=True, tag="disk"):
     """Injects disk faults into servers. A later step replaces an earlier one.
 
     `slow` adds that much time to every write. With `frozen: true` no write completes, and with
@@ -160,7 +232,7 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
     FAULT: ClassVar = FaultKind("disk", affects_gossip=False)  # Gossip never waits for a disk.
     LOOK: ClassVar = FaultLook("disk fault", "host")
     LIVE: ClassVar[str] = "only on hosts, without `crash`; `slow` and `frozen` need strace"
-    ENDED_BY: ClassVar[str] = "heal"
+    UNDO_ORDER: ClassVar[int] = 1
     NEEDS_RAFT: ClassVar[bool] = True
     RECURS: ClassVar[bool] = True
     crash: DiskCrash = "keep"
@@ -197,16 +269,25 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
             text = f"swimnomad's agent treats its disk differently from {product.title}"
             yield Problem(key, f"{text}; use --on sim, or run the product with --program")
 
-    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
+    def requirements(self) -> Iterator[Requirement]:
+        if self.delay_per_write:
+            yield "strace"
+        if self.full:
+            yield "small-disk"
+
+    def select(self, run: StepContext) -> tuple[str, ...]:
         names = run.choose(self.target, among=run.facts.places.servers)
         if client := next((name for name in names if name not in run.facts.places.servers), None):
             raise UsageError(f"{client} is a client, and so has no Raft log")
-        for name in names:
-            await ability(run.backend, Disks).set_disk(
-                name, crash=self.crash, full=self.full, slow=self.delay_per_write
-            )
-        run.lasting.add_node_fault("disk", names, self.lasting)
         return names
+
+    async def act(self, run: StepContext, name: str, place: str) -> None:
+        await ability(run.backend, Disks).set_disk(
+            name, crash=self.crash, full=self.full, slow=self.delay_per_write
+        )
+
+    async def undo(self, run: StepContext, name: str) -> None:
+        await DiskStep((name,)).act(run, name, "")
 
     def text(self, who: str) -> str:
         if self.full:

@@ -11,10 +11,9 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import UsageError
-from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.runtime.backend import Growth, SerfRequests, ability
 from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, PAUSE, Fault
-from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey
+from swimnomad.scenario.runtime.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -23,7 +22,6 @@ from swimnomad.scenario.spec.targets import Names
 from swimnomad.scenario.spec.units import show_short
 from swimnomad.scenario.steps.boots import BootStep, RestartStep
 
-ROUNDING = 1e-9
 JOIN_WAIT, JOIN_POLL = 10.0, 0.01
 """Seconds that `replace` waits at most for a new node to join, and between two checks."""
 
@@ -107,7 +105,6 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
 class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
     """Like `force-leave` by the node `by`, but also removes the nodes from all member lists."""
 
-    NEEDS_MEMBER: ClassVar[bool] = True
     NOUN: ClassVar[str] = "a prune"
     LOOK: ClassVar = FaultLook("prune", "host", is_instant=True)
     LIVE: ClassVar[str] = "with `prune`"
@@ -150,7 +147,7 @@ class KillStep(OutageStep, frozen=True, tag="kill"):
     DETECTED_NODES: ClassVar[str] = "the killed nodes"
     LIVE: ClassVar[str] = "SIGKILL"
     ENDED_BY: ClassVar[str] = "restart"
-    LIVES: ClassVar[tuple[Life, ...]] = ("running", "paused")
+    LIVES: ClassVar = ("running", "paused")
     TEXT: ClassVar[str] = "kill {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
@@ -173,7 +170,7 @@ class PauseStep(OutageStep, frozen=True, tag="pause"):
     DETECTED_NODES: ClassVar[str] = "the paused nodes"
     LIVE: ClassVar[str] = "SIGSTOP"
     ENDED_BY: ClassVar[str] = "resume"
-    LIVES: ClassVar[tuple[Life, ...]] = ("running",)
+    LIVES: ClassVar = ("running",)
     TEXT: ClassVar[str] = "pause {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
@@ -189,7 +186,7 @@ class ResumeStep(NodeStep, frozen=True, tag="resume"):
     IS_UNIVERSAL: ClassVar[bool] = True
     HITS_CLIENTS: ClassVar[bool] = True
     LIVE: ClassVar[str] = "SIGCONT"
-    LIVES: ClassVar[tuple[Life, ...]] = ("paused",)
+    LIVES: ClassVar = ("paused",)
     TEXT: ClassVar[str] = "resume {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
@@ -342,7 +339,7 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
     NEEDS: ClassVar = Twins
     NOUN: ClassVar[str] = "a name conflict"
     LOOK: ClassVar = FaultLook("name conflict", "host")
-    LIVES: ClassVar[tuple[Life, ...]] = ("running",)
+    LIVES: ClassVar = ("running",)
     TEXT: ClassVar[str] = "start a second node named {who}"
     lasting: Duration | None = None
 

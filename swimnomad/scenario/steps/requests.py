@@ -11,13 +11,12 @@ import msgspec
 
 from swimnomad.base.prose import plural
 from swimnomad.errors import OperationError
-from swimnomad.protocol.cluster_events import Life
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
 from swimnomad.scenario.runtime.backend import RaftAccess, SerfRequests, ability
 from swimnomad.scenario.runtime.clients import Clients
 from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind, Survey
+from swimnomad.scenario.runtime.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, Workload
 from swimnomad.scenario.spec.cluster import Targets
@@ -27,7 +26,6 @@ from swimnomad.scenario.spec.targets import is_random
 
 KEY_ATTEMPTS_MAX = 20
 """Maximum attempts per keyring change, since a query can miss a node."""
-ROUNDING = 1e-9
 
 
 class EventStep(StepKind, frozen=True, tag="event"):
@@ -63,7 +61,6 @@ class QueryStep(EventStep, frozen=True, tag="query"):
     The step waits for the query's timeout. `relay` is the number of nodes that relay each reply.
     """
 
-    NEEDS_MEMBER: ClassVar[bool] = True
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/query`"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"relay": (0, RELAY_FACTOR_MAX)}
     TEXT: ClassVar[str] = "send query {step.name} from {who}"
@@ -86,7 +83,7 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
     NEEDS: ClassVar = SerfRequests
     LIVE: ClassVar[str] = "`/v1/agent/keyring`"
     NEEDS_SERF: ClassVar[bool] = True
-    LIVES: ClassVar[tuple[Life, ...]] = ("running",)
+    LIVES: ClassVar = ("running",)
     TAKES_TIME: ClassVar[bool] = True
     DISTURBS: ClassVar[bool] = False
     TEXT: ClassVar[str] = "rotate the gossip key via {who}"
@@ -130,7 +127,7 @@ class TagsStep(NodeStep, frozen=True, tag="tags"):
     NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = Tags
     SHORT: ClassVar[str] = ""
-    LIVES: ClassVar[tuple[Life, ...]] = ("running",)
+    LIVES: ClassVar = ("running",)
     ENDED_BY: ClassVar[str] = "tags again"
     TAKES_TIME: ClassVar[bool] = True
     DISTURBS: ClassVar[bool] = False

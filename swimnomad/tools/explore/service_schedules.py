@@ -23,7 +23,7 @@ from msgspec.structs import replace
 from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import Targets
-from swimnomad.scenario.steps import boots, links, machines, nodes
+from swimnomad.scenario.steps import boots, links, nodes
 from swimnomad.tools.explore.repertoire import EMPTY_DATA, NEW_ADDRESS, Repertoire
 from swimnomad.tools.explore.schedules import (
     CONVERGES,
@@ -195,7 +195,6 @@ def _ending_steps(
     if isinstance(args, nodes.GracefulLeaveStep):
         restart = TimedStep(boots.RestartStep(args.target), at=round(time + length, 3))
         return [TimedStep(args, at=time), restart]
-    is_instant = isinstance(args, machines.SkewStep) and args.rate is None
-    if hasattr(args, "lasting") and not is_instant:
+    if hasattr(args, "lasting") and not args.is_instant:
         args = replace(args, lasting=length)
     return [TimedStep(args, at=time)]

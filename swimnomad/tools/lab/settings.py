@@ -22,7 +22,7 @@ from swimnomad.protocol.gossip_settings import (
     gossip_settings,
 )
 from swimnomad.protocol.swim.config import PROFILES
-from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind
+from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.settings import SETTING_KINDS
@@ -103,7 +103,7 @@ def describe_steps(backend: str, refused: Container[str] = ()) -> list[Json]:
             "word": word,
             "text": inspect.getdoc(kind),
             "short": _key_of(kind, kind.SHORT),
-            "lives": list(kind.LIVES) if issubclass(kind, NodeStep) else [],
+            "lives": list(kind.LIVES),
             "ended_by": kind.ENDED_BY,
             "arguments": _arguments(kind),
         }

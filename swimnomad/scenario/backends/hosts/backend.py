@@ -33,16 +33,14 @@ from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_age
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.node import check_executables
-from swimnomad.scenario.programs import disk_steps, programs_of
+from swimnomad.scenario.programs import programs_of, requirements_of
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.links import needs_carrier
 from swimnomad.scenario.runtime.observer import OnProgress
 from swimnomad.scenario.runtime.result import AppError, Result
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
-from swimnomad.scenario.steps.links import is_carried
 from swimnomad.scenario.steps.loops import all_steps
-from swimnomad.scenario.steps.machines import StarveStep
 
 log = logging.getLogger(__name__)
 MODULE = "swimnomad.scenario.backends.hosts.backend"
@@ -142,9 +140,7 @@ def run_hosts(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None)
         log.warning("killed process %d and its hosts, left over from an earlier run", pid)
     observer, facts.observer = facts.observer, ignore  # Callbacks stay in this process.
     on_progress, facts.on_progress = facts.on_progress, ignore
-    limits = any(
-        isinstance(one.args, StarveStep) and one.args.cpu for one in all_steps(scenario.steps)
-    )
+    limits = "cgroup" in requirements_of(scenario)
     with (
         run_folder(list(scenario.cluster.node_regions), keep_in) as folder,
         group_folder() if limits else nullcontext() as groups,
@@ -237,15 +233,15 @@ def check_requirements(scenario: Scenario) -> None:
     """
     for program in programs_of(scenario):
         check_executables(program)
-    steps = list(all_steps(scenario.steps))
-    forwarded = [f'the step "{one.word}"' for one in steps if is_carried(one.args)]
+    steps, required = all_steps(scenario.steps), requirements_of(scenario)
+    forwarded = [f'the step "{one.word}"' for one in steps if "delays" in one.args.requirements()]
     if needs_carrier(scenario.network, scenario.cluster.node_places):
         forwarded.append('the "network" section')
     if forwarded and (why := why_no_device()):
         raise UsageError(f"{forwarded[0]} needs a TUN device: {why}")
-    if any(step.delay_per_write for step in disk_steps(scenario)) and not shutil.which("strace"):
+    if "strace" in required and not shutil.which("strace"):
         raise UsageError('the step "disk" needs the program strace; install the package strace')
-    if any(isinstance(one.args, StarveStep) and one.args.cpu for one in steps):
+    if "cgroup" in required:
         try:
             with group_folder():
                 pass

@@ -28,7 +28,7 @@ from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.scenario.backends.agents.fleet import Fleet, agent_settings, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, node_folder, number_journal
 from swimnomad.scenario.backends.hosts.node import HostNode
-from swimnomad.scenario.programs import disk_steps, may_leave, programs_of
+from swimnomad.scenario.programs import may_leave, programs_of, requirements_of
 from swimnomad.scenario.runtime.kinds import Condition, Scenario
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps.loops import all_steps
@@ -82,7 +82,7 @@ class HostsFleet(Fleet):
         self._may_leave = may_leave(scenario)
         self._needs_lists = _needs_default_lists(scenario)
         self._has_commands = any(program.command for program in programs_of(scenario))
-        self._may_fill = any(step.full for step in disk_steps(scenario))
+        self._may_fill = "small-disk" in requirements_of(scenario)
         products = [one.definition.name for one in programs_of(scenario) if one.definition]
         self._region = "global" if {"nomad", "swimnomad"} & set(products) else ""
         for name, node in self.nodes.items():

@@ -11,7 +11,7 @@ import random
 from collections.abc import Callable, Collection, Sequence
 from contextlib import nullcontext, suppress
 from functools import partial
-from typing import TYPE_CHECKING, NoReturn
+from typing import NoReturn
 
 import msgspec
 
@@ -50,9 +50,7 @@ from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 from swimnomad.scenario.steps.nodes import ChurnStep
 from swimnomad.scenario.steps.rollout import RolloutStep
 from swimnomad.sim.app.turns import AWAIT_SECONDS
-
-if TYPE_CHECKING:
-    from swimnomad.sim.idle import IdleSkipper
+from swimnomad.sim.idle import IdleSkipper
 
 ELECTION_TIME = 5.0
 """Seconds for which a step on real agents waits for the leader that it needs."""

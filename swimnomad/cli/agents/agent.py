@@ -10,6 +10,7 @@ from typing import Any
 
 import click
 
+from swimnomad.base.inputs import check_outputs
 from swimnomad.cli.agents.nomad_flags import NOMAD_KEYS, nomad_flags
 from swimnomad.cli.common.options import Decorator, option, option_reader, positive_seconds
 
@@ -167,7 +168,6 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
     SIGTERM stop the agent immediately with status 1, or with status 0 if it is configured to leave
     gracefully first.
     """
-    from swimnomad.base.inputs import check_outputs
     from swimnomad.base.platforms import require_unix
     from swimnomad.nomad.config.load import load_config
 

@@ -17,6 +17,7 @@ from swimnomad.cli.common.options import (
     positive_seconds,
     print_answers,
 )
+from swimnomad.errors import ClusterRefusal, OperationError, UsageError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -258,7 +259,6 @@ def down(*, base: str | None) -> None:
 
 async def _up(spec: ClusterSpec, detach: bool) -> int:
     from swimnomad.cli.common.interrupts import cancelled_by_signals
-    from swimnomad.errors import ClusterRefusal, OperationError, UsageError
     from swimnomad.live.cluster import registry as clusters
 
     cluster: LocalCluster | None = None

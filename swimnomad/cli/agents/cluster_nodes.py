@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import click
 
+from swimnomad.base.suggestions import did_you_mean
 from swimnomad.cli.common.attaching import attach_options, attached
 from swimnomad.cli.common.options import option
+from swimnomad.errors import ClusterRefusal, OperationError, UsageError, error_text
 
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
@@ -197,7 +199,6 @@ def _select(cluster: RunningCluster, names: Sequence[str], **refusals: str) -> l
         click.UsageError: The cluster has no such node.
         ClusterRefusal: There is no leader, or a node is in one of the conditions in `refusals`.
     """
-    from swimnomad.errors import ClusterRefusal
 
     async def find_leaders() -> list[str]:
         await cluster.survey.examine()
@@ -266,7 +267,6 @@ COMMANDS = (start, kill, pause, resume, partition, heal, logs)
 
 
 def _open_log(cluster: LocalCluster, name: str, lines: int) -> LogReader:
-    from swimnomad.errors import ClusterRefusal, error_text
     from swimnomad.live.logs.log_tail import LogReader
 
     path = cluster.log_path(name)
@@ -293,8 +293,6 @@ def _follow(cluster: LocalCluster, readers: dict[str, LogReader]) -> None:
 
 def _known(names: Sequence[str], known: Collection[str]) -> list[str]:
     """Return names without duplicates, or raise a usage error. `s3.global` means `s3`."""
-    from swimnomad.base.suggestions import did_you_mean
-
     chosen = list(dict.fromkeys(name.removesuffix(".global") for name in names))
     for name in chosen:
         if name not in known:
@@ -306,8 +304,6 @@ def _known(names: Sequence[str], known: Collection[str]) -> list[str]:
 @contextmanager
 def _refusals() -> Iterator[None]:
     """Convert errors to `ClusterRefusal`, so they are not reported as misuse or partial changes."""
-    from swimnomad.errors import ClusterRefusal, OperationError, UsageError
-
     try:
         yield
     except (OperationError, UsageError) as error:

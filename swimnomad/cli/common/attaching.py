@@ -13,6 +13,7 @@ import click
 from swimnomad.base.platforms import require_unix
 from swimnomad.cli.common.options import is_given, option
 from swimnomad.clusters.places.catalog import PLACES
+from swimnomad.errors import ClusterRefusal
 
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
@@ -149,7 +150,6 @@ def attached(
     if options is None:
         yield None
         return
-    from swimnomad.errors import ClusterRefusal
     from swimnomad.scenario.backends.attach.describe import attach
 
     with attach(options, use, scenario) as running:

@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 import click
 
+from swimnomad.base.texts import decode_text
 from swimnomad.cli.common.options import agent_options, option
 
 if TYPE_CHECKING:
@@ -34,8 +35,6 @@ def apply(*, agent: AgentClient, name: str, rules: IO[bytes], description: str) 
 
     FILE contains the rules in HCL or JSON. Use `-` to read them from standard input.
     """
-    from swimnomad.base.texts import decode_text
-
     text = decode_text(rules.read(), getattr(rules, "name", "FILE"))
     body = {"Name": name, "Description": description, "Rules": text}
     yield agent.write(_path(name), body=body)

@@ -9,7 +9,10 @@ from urllib.parse import quote
 
 import click
 
+from swimnomad.base.suggestions import did_you_mean
+from swimnomad.base.texts import decode_text
 from swimnomad.cli.common.options import agent_options, option, option_reader
+from swimnomad.errors import OperationError, UsageError
 
 if TYPE_CHECKING:
     from swimnomad.base.faults import Latency, LinkFault
@@ -127,8 +130,6 @@ def set_fault(
 @agent_options
 def clear(*, agent: AgentClient, names: tuple[str, ...]) -> Answers:
     """Remove the named faults, or all faults if no name is given."""
-    from swimnomad.base.suggestions import did_you_mean
-    from swimnomad.errors import OperationError
     from swimnomad.nomad.api.answers import Removed
 
     paths = [_path(name) for name in dict.fromkeys(names)] or [PATH]
@@ -154,8 +155,6 @@ def _path(name: str) -> str:
 
 def _from_file(file: IO[bytes]) -> LinkFault:
     from swimnomad.base.fault_json import fault_from_json
-    from swimnomad.base.texts import decode_text
-    from swimnomad.errors import UsageError
 
     text = decode_text(file.read(), file.name)
     try:
@@ -197,8 +196,6 @@ def _latency(delay: float | None, jitter: float | None) -> Latency | None:
 def _addresses(agent: AgentClient, others: Sequence[str]) -> Iterator[str]:
     """Yield the IP address for each --to value, resolving names such as `s2` or `s2.global`."""
     from swimnomad.base.names import ip_of_host
-    from swimnomad.base.suggestions import did_you_mean
-    from swimnomad.errors import UsageError
     from swimnomad.nomad.api.status import Members
 
     for other in others:

@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.suggestions import did_you_mean
 from swimnomad.cli.common.options import agent_options, option
+from swimnomad.errors import OperationError
 
 if TYPE_CHECKING:
     from swimnomad.cli.common.client import AgentClient
@@ -22,9 +24,7 @@ def command(*, agent: AgentClient, as_json: bool, name: str, prune: bool) -> Non
     NAME is the full member name, such as `web1.global`. A member that is still alive refutes the
     leave and remains in the cluster.
     """
-    from swimnomad.base.suggestions import did_you_mean
     from swimnomad.cli.common.output import echo_line, json_text
-    from swimnomad.errors import OperationError
 
     # The agent reports success even for an unknown name, so check the list before and after.
     before = _statuses(agent)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.cli.common.failures import CheckFailed
 from swimnomad.cli.common.options import agent_options
 
 if TYPE_CHECKING:
@@ -21,7 +22,6 @@ def command(*, agent: AgentClient, as_json: bool) -> None:
     """
     from rich.text import Text
 
-    from swimnomad.cli.common.failures import CheckFailed
     from swimnomad.cli.common.output import echo_table
     from swimnomad.nomad.api.answers import RoleHealth
 

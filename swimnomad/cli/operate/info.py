@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.texts import printable
 from swimnomad.cli.common.options import agent_options
 
 if TYPE_CHECKING:
@@ -21,7 +22,6 @@ def command(*, agent: AgentClient) -> Answers:
     """
     from rich.text import Text
 
-    from swimnomad.base.texts import printable
     from swimnomad.cli.common.output import console, echo_line
     from swimnomad.nomad.api.answers import Self
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.common.options import agent_options
+from swimnomad.errors import OperationError
 
 if TYPE_CHECKING:
     from swimnomad.cli.common.client import AgentClient
@@ -34,7 +35,6 @@ def command(*, agent: AgentClient, as_json: bool, addresses: tuple[str, ...]) ->
     The join succeeds if at least one address responds.
     """
     from swimnomad.cli.common.client import one_line
-    from swimnomad.errors import OperationError
     from swimnomad.nomad.api.answers import Joined
 
     if "" in addresses:

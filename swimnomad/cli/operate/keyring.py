@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.cli.common.failures import ReadFailed
 from swimnomad.cli.common.options import agent_options
+from swimnomad.errors import KeyringError, OperationError
 
 if TYPE_CHECKING:
     from swimnomad.cli.common.client import AgentAnswer, AgentClient, Answers
@@ -38,7 +40,6 @@ def command() -> None:
 @agent_options
 def list_keys(*, agent: AgentClient) -> Answers:
     """List the keys and how many members have each."""
-    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.cli.common.output import echo_line, echo_table
     from swimnomad.nomad.api.answers import Keys
 
@@ -84,7 +85,6 @@ def remove(*, agent: AgentClient, key: str) -> Answers:
 
 
 def _change(agent: AgentClient, operation: str, key: str) -> AgentAnswer:
-    from swimnomad.errors import KeyringError, OperationError
     from swimnomad.protocol.gossip_keys import decode_key
 
     try:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.common.options import agent_options
+from swimnomad.errors import OperationError
 
 if TYPE_CHECKING:
     from swimnomad.cli.common.client import AgentClient
@@ -19,7 +20,6 @@ def command(*, agent: AgentClient, as_json: bool) -> None:
 
     Other members mark the agent as left rather than failed. Nomad's HTTP API has no equivalent.
     """
-    from swimnomad.errors import OperationError
     from swimnomad.nomad.api.answers import Left
 
     answer = agent.write("/v1/swimnomad/leave")

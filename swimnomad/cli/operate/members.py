@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.cli.common.failures import ReadFailed
 from swimnomad.cli.common.options import agent_options
 
 if TYPE_CHECKING:
@@ -51,8 +52,6 @@ def command(*, agent: AgentClient) -> Answers:
 
 def _leader_of(agent: AgentClient, region: str) -> str | None:
     """Return the Raft address of a region's leader: empty if there is none, None if unknown."""
-    from swimnomad.cli.common.failures import ReadFailed
-
     # Without `stale`, a region that has no leader would hold the request for seconds.
     params = [("region", region), ("stale", "")]
     try:

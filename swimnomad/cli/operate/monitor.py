@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.texts import printable
 from swimnomad.cli.common.options import agent_options, option
 from swimnomad.cli.operate.node import resolve_node_id
 
@@ -42,7 +43,6 @@ def command(*, agent: AgentClient, as_json: bool, level: str, server_id: str, no
     than the output is read, a line reports how much was dropped.
     """
     from swimnomad.base.redaction import redact
-    from swimnomad.base.texts import printable
     from swimnomad.cli.common.output import escape_json
 
     if server_id and node_id:

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.suggestions import did_you_mean
+from swimnomad.cli.common.failures import ReadFailed
 from swimnomad.cli.common.options import agent_options, option, stale_option
 from swimnomad.cli.operate.nodes import list_nodes
 
@@ -63,8 +65,6 @@ def resolve_node_id(agent: AgentClient, given: str, params: Params = ()) -> str:
         ReadFailed: No node matches, or the match is ambiguous.
         click.UsageError: `given` is empty.
     """
-    from swimnomad.base.suggestions import did_you_mean
-    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.nomad.api.nodes import NodeStub
 
     if not given:
@@ -90,7 +90,6 @@ def resolve_node_id(agent: AgentClient, given: str, params: Params = ()) -> str:
 
 
 def _one_of_name(name: str, nodes: Sequence[NodeStub]) -> str:
-    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.cli.common.output import echo_line
 
     live = [node for node in nodes if node.status != "down"]

@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from swimnomad.cli.common.failures import CheckFailed, ReadFailed
 from swimnomad.cli.common.options import Decorator, agent_options, go_duration, option
+from swimnomad.errors import OperationError
 
 if TYPE_CHECKING:
     from rich.text import Text
@@ -73,8 +75,6 @@ def set_config(*, agent: AgentClient, as_json: bool, **given: str | int | None) 
 
     Omitted settings keep their values. The update fails if the configuration changes concurrently.
     """
-    from swimnomad.errors import OperationError
-
     changes = {_key(name): _value(value) for name, value in given.items() if value is not None}
     if not changes:
         raise click.UsageError("nothing to change; specify at least one setting")
@@ -110,7 +110,6 @@ def health(*, agent: AgentClient, as_json: bool) -> None:
     pass `--raft-protocol 3` to `agent` or `cluster up`, or set `raft_protocol` in the `server`
     block.
     """
-    from swimnomad.cli.common.failures import CheckFailed, ReadFailed
     from swimnomad.nomad.api.operators import RegionHealth
 
     try:

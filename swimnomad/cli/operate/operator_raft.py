@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.common.options import agent_options, option, stale_option
+from swimnomad.errors import OperationError
 
 if TYPE_CHECKING:
     from swimnomad.cli.common.client import AgentClient, Answers
@@ -78,7 +79,6 @@ def transfer_leadership(*, agent: AgentClient, peer: str) -> Answers:
 
 
 def _successor(agent: AgentClient) -> str:
-    from swimnomad.errors import OperationError
     from swimnomad.nomad.api.operators import RaftConfiguration
     from swimnomad.nomad.api.status import Members
 

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.cli.common.failures import CheckFailed, writing
 from swimnomad.cli.common.options import agent_options, json_option, stale_option
+from swimnomad.errors import UsageError, error_text
 
 if TYPE_CHECKING:
     from swimnomad.cli.common.client import AgentClient, Answers
@@ -35,8 +37,6 @@ def save(*, agent: AgentClient, stale: bool, file: Path | None) -> Answers:
     FILE must not exist, and defaults to nomad-state-DATE-SECONDS.snap. It contains the secrets of
     all tokens, so it is readable only by its owner.
     """
-    from swimnomad.cli.common.failures import writing
-    from swimnomad.errors import UsageError
     from swimnomad.live.runtime.whole_file import write_whole
 
     path = file or Path(time.strftime(f"nomad-state-%Y%m%d-{int(time.time())}.snap"))
@@ -55,7 +55,6 @@ def save(*, agent: AgentClient, stale: bool, file: Path | None) -> Answers:
 @json_option
 def inspect(*, file: Path) -> Answers:
     """Verify a snapshot file and summarize its contents."""
-    from swimnomad.cli.common.failures import CheckFailed
     from swimnomad.cli.common.output import echo_pairs
     from swimnomad.nomad.state.snapshot import DamagedSnapshot, read_image
 
@@ -94,7 +93,6 @@ def restore(*, agent: AgentClient, file: Path) -> Answers:
 
 def _bytes_of(path: Path) -> bytes:
     """Read a snapshot file, stopping one byte past the maximum snapshot size."""
-    from swimnomad.errors import UsageError, error_text
     from swimnomad.nomad.state.archive import ARCHIVE_BYTES_MAX
 
     try:
@@ -108,7 +106,6 @@ def _bytes_of(path: Path) -> bytes:
 
 def _read(data: bytes, source: object) -> Backup:
     """Unpack a snapshot archive, naming `source` in any error."""
-    from swimnomad.cli.common.failures import CheckFailed
     from swimnomad.nomad.state.archive import BadArchive, unpack
 
     try:

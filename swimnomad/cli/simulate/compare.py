@@ -23,6 +23,7 @@ from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.program_options import ProgramChoice, program_options
 from swimnomad.cli.simulate.run_options import SEED_MAX, output_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
+from swimnomad.errors import ConfigError, UsageError
 
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
@@ -209,7 +210,6 @@ def load(
     path: Path, backends: Sequence[str], programs: ProgramChoice = _OWN_AGENT
 ) -> tuple[Scenario, dict[str, str]]:
     """Return the scenario and, for each backend that cannot run it, the reason."""
-    from swimnomad.errors import ConfigError, UsageError
     from swimnomad.scenario.files.loader import check_backend, check_scenario
     from swimnomad.scenario.programs import for_simulator
     from swimnomad.scenario.run import check_machine
@@ -240,7 +240,6 @@ def load(
 
 
 def _names_programs(path: Path) -> bool:
-    from swimnomad.errors import ConfigError
     from swimnomad.scenario.files.loader import load_tree, read_tree
     from swimnomad.scenario.programs import without_programs
 

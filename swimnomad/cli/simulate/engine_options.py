@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.common.options import option, option_reader
+from swimnomad.errors import UsageError
 
 if TYPE_CHECKING:
     from swimnomad.tools.engines import Engine
@@ -88,7 +89,6 @@ def open_store(directory: Path | None, command: str) -> RunStore | None:
     Raises:
         UsageError: If the directory named by `--cache-dir` is unusable, except for a full disk.
     """
-    from swimnomad.errors import UsageError
     from swimnomad.tools.sweep.store import CacheUnavailable, RunStore, default_folder
 
     def warn(text: str) -> None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
@@ -110,7 +111,6 @@ def command(
     """
     import msgspec
 
-    from swimnomad.base.inputs import check_outputs, files_read
     from swimnomad.base.prose import plural
     from swimnomad.tools.explore.search import search
     from swimnomad.tools.explore.shrink import runs_max

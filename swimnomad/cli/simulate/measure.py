@@ -8,7 +8,10 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.inputs import check_outputs
+from swimnomad.base.texts import printable
 from swimnomad.cli.common.addresses import read_agent_url, read_serf_address
+from swimnomad.cli.common.failures import STDOUT, ReadFailed, writing
 from swimnomad.cli.common.options import (
     agent_options,
     check_token,
@@ -119,9 +122,6 @@ def command(
     all nodes; pings and packet captures also provide loss rates. Sources can be combined, and FILE
     can be - for standard input. The default source is the agent at --address.
     """
-    from swimnomad.base.inputs import check_outputs
-    from swimnomad.base.texts import printable
-    from swimnomad.cli.common.failures import STDOUT, writing
     from swimnomad.cli.common.output import json_text
     from swimnomad.scenario.files.writing import network_to_yaml
     from swimnomad.tools.measure.capture import study_capture
@@ -176,7 +176,6 @@ def _ask(
 
 
 async def _estimate(source: CoordinateSource) -> Estimates:
-    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.clusters.observing.source import Unavailable
 
     try:

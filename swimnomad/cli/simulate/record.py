@@ -12,6 +12,7 @@ import click
 
 from swimnomad.cli.common.addresses import read_serf_address
 from swimnomad.cli.common.attaching import attach_options, attached, refuse_with_attach
+from swimnomad.cli.common.failures import ReadFailed, writing
 from swimnomad.cli.common.options import (
     agent_options,
     check_token,
@@ -105,7 +106,6 @@ def command(
 
     import trio
 
-    from swimnomad.cli.common.failures import writing
     from swimnomad.cli.common.output import echo_line
     from swimnomad.clusters.observing.discovery import Discovery
     from swimnomad.tools.report.recorder import Recorder
@@ -210,7 +210,6 @@ async def _find_source(
     Raises:
         ReadFailed: The agent is unreachable or refuses the requests.
     """
-    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.clusters.observing.http_sources import (
         AgentSource,
         ConsulSource,

@@ -14,6 +14,7 @@ import click
 from swimnomad.base.version import __version__
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.common.options import json_option, option
+from swimnomad.errors import UsageError
 
 _GZIP_MAGIC = b"\x1f\x8b"
 
@@ -32,7 +33,6 @@ def command(journal: Path, node: str, *, as_json: bool) -> int:
     a killed agent, is compared up to its end.
     """
     from swimnomad.cli.common.output import echo_line, json_text
-    from swimnomad.errors import UsageError
     from swimnomad.journal.replay import replay
 
     try:

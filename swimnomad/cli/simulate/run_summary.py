@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import groupby
-from typing import TYPE_CHECKING
 
 from swimnomad.base.prose import abbreviated, plural
+from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import sample
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import percentile, wilson_interval
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.runtime.result import Result
 
 PERCENTILES = (0.5, 0.9, 0.99)
 LEGEND = "Ranges in parentheses are 95% confidence intervals."

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.errors import UsageError
+
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
@@ -47,7 +49,6 @@ class ScenarioType(click.ParamType):  # type: ignore[type-arg]  # not generic in
         path = Path(value)
         if os.path.lexists(value):
             return ScenarioFile(value, path)
-        from swimnomad.errors import UsageError
         from swimnomad.scenario.files.shipped import find_scenario, suggest_scenario
 
         if (shipped := find_scenario(value)) is not None:

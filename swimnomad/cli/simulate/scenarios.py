@@ -12,6 +12,7 @@ import click
 from swimnomad.cli.common.failures import writing
 from swimnomad.cli.common.options import json_option
 from swimnomad.cli.simulate.scenario_file import complete_name
+from swimnomad.errors import UsageError
 
 if TYPE_CHECKING:
     from swimnomad.scenario.files.shipped import ShippedScenario
@@ -23,7 +24,6 @@ PIPE_WIDTH = 10_000
 
 def _file_of(ctx: click.Context, _param: click.Parameter, name: str) -> Path:
     """Return the path of a built-in scenario or, for `show`, of a built-in network."""
-    from swimnomad.errors import UsageError
     from swimnomad.scenario.files.shipped import find_network, find_scenario, suggest_scenario
 
     path = find_scenario(name)
@@ -96,7 +96,6 @@ def copy(shipped: Path, file: Path | None) -> None:
     are copied too, along with the JSON Schema for editor completion and validation. Existing files
     are never overwritten.
     """
-    from swimnomad.errors import UsageError
     from swimnomad.scenario.files.shipped import SCHEMA_NAME, schema_path, traces_of
 
     file = file or Path(shipped.name)
@@ -124,8 +123,6 @@ def _is_there(path: Path, data: bytes) -> bool:
     Raises:
         UsageError: If it exists with different contents.
     """
-    from swimnomad.errors import UsageError
-
     if not path.exists():
         return False
     if path.is_file() and path.read_bytes() == data:

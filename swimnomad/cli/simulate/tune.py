@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.attaching import like_option, read_like
 from swimnomad.cli.common.failures import (
@@ -172,7 +173,6 @@ def command(
     """
     from msgspec.structs import replace
 
-    from swimnomad.base.inputs import check_outputs, files_read
     from swimnomad.cli.common.interrupts import endings_as_interrupts
     from swimnomad.cli.simulate.tune_files import (
         check_real,

@@ -8,7 +8,6 @@ Source: nomad v1.0.4, nomad/node_endpoint.go.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -19,10 +18,15 @@ from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.operations import Done
 from swimnomad.nomad.api.operators import SystemGarbageCollect
 from swimnomad.nomad.duties.garbage import expired_nodes, expired_tokens
+from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.interfaces.failures import RequestFailed, coded
 from swimnomad.nomad.interfaces.handlers import Handlers, LinkHandlers
 from swimnomad.nomad.interfaces.identifiers import key_of, prefix_problem, uuid_problem
+from swimnomad.nomad.interfaces.node_links import NodeLink
 from swimnomad.nomad.jobs.writes import JobWrites
+from swimnomad.nomad.process.services import Services
+from swimnomad.nomad.routing.forwarding import Forwarding
+from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.nomad.state.commands import (
     Command,
     DeregisterNodes,
@@ -44,13 +48,6 @@ from swimnomad.nomad.state.records import (
 )
 from swimnomad.nomad.state.store import NODE_NOT_FOUND, WRONG_SECRET
 from swimnomad.nomad.state.tables import Table
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.gossip.core import NomadCore
-    from swimnomad.nomad.interfaces.node_links import NodeLink
-    from swimnomad.nomad.process.services import Services
-    from swimnomad.nomad.routing.forwarding import Forwarding
-    from swimnomad.nomad.routing.replicated import Replicated
 
 ALLOCS_INDEX = 1
 """The index reported when there are no allocations. Clients cannot block on index 0."""

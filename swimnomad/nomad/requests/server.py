@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 import msgspec
 
@@ -23,6 +23,9 @@ from swimnomad.nomad.api.agents import (
 )
 from swimnomad.nomad.api.events import EventStream
 from swimnomad.nomad.api.operations import Request, Targeted
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.tags import Server
+from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.interfaces.failures import (
     PERMISSION_DENIED,
     TOKEN_EXPIRED,
@@ -36,6 +39,7 @@ from swimnomad.nomad.interfaces.node_links import NodeLink
 from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
 from swimnomad.nomad.jobs.reads import JobReads
 from swimnomad.nomad.jobs.writes import JobWrites
+from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.requests.acl import ACLRequests
 from swimnomad.nomad.requests.catalog import CatalogRequests
 from swimnomad.nomad.requests.event_stream import state_events
@@ -45,17 +49,11 @@ from swimnomad.nomad.requests.nodes import NodeRequests
 from swimnomad.nomad.requests.operator import OperatorRequests, SnapshotRequests
 from swimnomad.nomad.requests.profiles import take_profile
 from swimnomad.nomad.requests.status import StatusRequests
+from swimnomad.nomad.routing.access import Access
+from swimnomad.nomad.routing.catch_up import CatchUp
 from swimnomad.nomad.routing.forwarding import Forwarding
 from swimnomad.nomad.routing.node_reach import NodeReach
 from swimnomad.nomad.routing.replicated import Replicated
-
-if TYPE_CHECKING:
-    from swimnomad.nomad.config.agent import AgentConfig
-    from swimnomad.nomad.config.tags import Server
-    from swimnomad.nomad.gossip.core import NomadCore
-    from swimnomad.nomad.process.services import Services
-    from swimnomad.nomad.routing.access import Access
-    from swimnomad.nomad.routing.catch_up import CatchUp
 
 Reply = TypeVar("Reply")
 

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from swimnomad.base.prose import plural
 from swimnomad.scenario.flap_text import describe_flaps
+from swimnomad.scenario.runtime.result import Result, SkippedTime, WriteOutage
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.harm import harms_in, is_safe_rollout, runs_text
 from swimnomad.tools.batch.sample import Sample, sample_of
 from swimnomad.tools.batch.statistics import Estimate, nearest_rank
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.runtime.result import Result, SkippedTime, WriteOutage
 
 
 def summarize_runs(results: Sequence[Result], *, is_rollout: bool = False) -> Iterator[str]:

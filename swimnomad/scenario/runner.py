@@ -47,7 +47,6 @@ from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
-from swimnomad.scenario.steps.nodes import ChurnStep
 from swimnomad.scenario.steps.rollout import RolloutStep
 from swimnomad.sim.app.turns import AWAIT_SECONDS
 from swimnomad.sim.idle import IdleSkipper
@@ -342,7 +341,7 @@ class Runner:
         of a step that has no ID.
         """
         context, args = self._context, step.args
-        if not isinstance(args, ChurnStep):  # Churn resolves its targets in each round.
+        if not args.RESOLVES_TARGETS:
             await self._wait_for_election(args)
             args = await context.settled(args)
         context.acting = step.id

@@ -88,6 +88,8 @@ class StepKind(Value, frozen=True, rename=_key):
     """Whether the step has to wait for a node to report completion."""
     RUNS_STEPS: ClassVar[bool] = False
     """Whether the runner executes the step as a series of other steps."""
+    RESOLVES_TARGETS: ClassVar[bool] = False
+    """Whether it resolves Raft roles and `of STEP` by itself, again in each of its rounds."""
     WRITES: ClassVar[bool] = False
     """Whether the step sends writes to a cluster that has Raft."""
     SLOWS_RAFT: ClassVar[bool] = False

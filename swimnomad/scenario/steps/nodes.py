@@ -259,6 +259,7 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     SHORT: ClassVar[str] = "target"
+    RESOLVES_TARGETS: ClassVar[bool] = True
     target: Targets = ("*",)
     every: Duration = 10.0
     down: Duration = 10.0

@@ -190,10 +190,10 @@ def _ending_steps(
     draft: ServiceDraft, args: StepKind, time: float, length: float
 ) -> list[TimedStep]:
     """Return the steps that inject a fault at a time, and end it after `length` seconds."""
-    if isinstance(args, nodes.OutageStep | nodes.GracefulLeaveStep):
-        draft.returns[args.target[0]] = time + length
-    if isinstance(args, nodes.GracefulLeaveStep):
-        restart = TimedStep(boots.RestartStep(args.target), at=round(time + length, 3))
+    if args.is_ended_by(boots.RestartStep, nodes.ResumeStep):
+        draft.returns[_node_of(args)] = time + length
+    if args.leaves:
+        restart = TimedStep(boots.RestartStep((_node_of(args),)), at=round(time + length, 3))
         return [TimedStep(args, at=time), restart]
     if hasattr(args, "lasting") and not args.is_instant:
         args = replace(args, lasting=length)

@@ -213,15 +213,18 @@ def final_screen(output):
 
 def test_progress_bar_leaves_result_lines_intact():
     terminal, its_end = pty.openpty()
-    command = [sys.executable, "-m", "swimnomad", "run", "s.yaml", "--seeds", "1..3", "--jobs", "1"]
+    files = ["a.yaml", "b.yaml", "c.yaml"]
+    for file in files:
+        Path(file).write_text(SCENARIO)
+    command = [sys.executable, "-m", "swimnomad", "run", *files, "--seeds", "1..2", "--jobs", "1"]
     environment = {**os.environ, "TERM": "xterm", "COLUMNS": "80"}
     with subprocess.Popen(command, stdout=its_end, stderr=its_end, env=environment):
         os.close(its_end)
         output = read_all(terminal)
-    assert "0 failed" in output, "the bar was shown"
+    assert output.count("0 failed") > 1, "the bar was shown"
     screen = final_screen(output)
-    assert [line.partition(":")[0] for line in screen[:3]] == ["seed 1", "seed 2", "seed 3"]
-    assert not any("0 failed" in line for line in screen)
+    assert [line.partition(":")[0] for line in screen if ".yaml" in line] == files
+    assert [line for line in screen if "0 failed" in line] == ["3 files: 3 passed, 0 failed"]
 
 
 def run_without_reader(directory: Path, *words: str) -> int:

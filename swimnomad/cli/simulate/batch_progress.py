@@ -18,7 +18,7 @@ from swimnomad.tools.batch.forecast import Forecast, show_estimate
 SILENCE_MAX = 20.0
 """Seconds after which a status line is printed, unless there is a progress bar."""
 LINE_GAP = 3.0
-"""Minimum seconds before an ordinary result, so that short commands and short runs stay quiet."""
+"""Minimum seconds between a line and the next intermediate result."""
 SLOW_SECONDS = 3.0
 
 
@@ -27,20 +27,23 @@ class BatchProgress:
 
     Attributes:
         bar: The progress bar, which only a terminal shows.
+        is_long: Whether intermediate results are printed. The first line of any kind sets it, so
+            a command that is as quick as expected stays quiet.
     """
 
     def __init__(self, bar: RunProgress, status: Callable[[], str]) -> None:
         self.bar, self._status = bar, status
+        self.is_long = False
         self._printed_at = monotonic()
 
     def say(self, text: str) -> None:
         """Print a line."""
-        self._printed_at = monotonic()
+        self.is_long, self._printed_at = True, monotonic()
         click.echo(printable(text), err=True)
 
     def report(self, text: Callable[[], str]) -> None:
         """Print a result with the status, unless there is a bar or a line was just printed."""
-        if not self.bar.is_shown and monotonic() - self._printed_at >= LINE_GAP:
+        if self.is_long and not self.bar.is_shown and monotonic() - self._printed_at >= LINE_GAP:
             self.say(f"{text()} [{self._status()}]")
 
     def break_silence(self, done: threading.Event) -> None:

@@ -92,6 +92,7 @@ class ManyRuns:
         try:
             bar = batch_progress(total, partial(time_left, forecast), prints_results=prints_results)
             with bar as progress, closing(start(progress.bar.set_status)) as results:
+                progress.is_long = is_slow(forecast)
                 for number, seed, result in results:
                     case = self.cases[number]
                     case.results[seed] = result

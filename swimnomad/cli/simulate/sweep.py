@@ -221,6 +221,7 @@ def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool)
             batch_progress(forecast.runs_left, partial(time_left, forecast)) as progress,
             closing(sweep.run(engine)) as results,
         ):
+            progress.is_long = is_slow(forecast)
             for place, result in results:
                 forecast.add(place, result.wall_seconds)
                 progress.bar.finish(result.passed)

@@ -66,6 +66,15 @@ def test_status_is_printed_while_a_long_run_is_in_progress(monkeypatch, capsys):
     assert capsys.readouterr().err.startswith("1 run left\n")
 
 
+def test_batch_that_was_expected_to_be_quick_prints_no_intermediate_results(monkeypatch, capsys):
+    monkeypatch.setattr(module, "LINE_GAP", 0.0)
+    with module.batch_progress(2, lambda: "1 run left") as progress:
+        progress.report(lambda: "first")
+        progress.is_long = True
+        progress.report(lambda: "second")
+    assert capsys.readouterr().err == "second [1 run left]\n"
+
+
 @pytest.mark.live
 @pytest.mark.skipif(sys.platform == "win32", reason="sends SIGTERM")
 def test_piped_sweep_shows_an_estimate_and_a_first_result_and_reports_after_sigterm(tmp_path):

@@ -117,7 +117,16 @@ def test_requests_are_in_the_logs_and_the_report_and_run_once(sim, tmp_path):
     assert sim.logs()["server"].count("POST /items") == 1
     sim.report(tmp_path / "report")
     assert add(client, "b").json() == ["a", "b"]
-    assert "The requests of `http` are missing" in sim.scenario()
+
+
+async def saveable(name):
+    await serving()(name)
+
+
+def test_saved_scenario_says_that_it_lacks_the_requests():
+    with Simulation(["server"], app=saveable, app_loop="asyncio") as sim:
+        add(sim.http("server"))
+        assert "The requests of `http` are missing" in sim.scenario()
 
 
 def test_same_seed_gives_the_same_times():

@@ -215,7 +215,7 @@ class Runner:
         """Execute a step that is due, and start its checks; see `do`."""
         title = f"{label} ({step.word})"
         self._progress(title)
-        self._observer(StepStarted(self._backend.now, step.word))
+        self._observer(StepStarted(self._backend.now, step.word, step.planned_text()))
         checks = await self._checker.before_step(step, place)
         start = self._backend.now
         hit: tuple[str, ...] = ()
@@ -253,7 +253,7 @@ class Runner:
             OperationError: If it failed.
         """
         start = self._backend.now
-        self._observer(StepStarted(start, step.word))
+        self._observer(StepStarted(start, step.word, step.planned_text()))
         hit = await self._inject(step, place)
         self._calm_since = self._backend.now
         self._report_step(step, place, start, hit)

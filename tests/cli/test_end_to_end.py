@@ -313,16 +313,24 @@ def test_demo_runs_without_leaking_processes(machine: Machine) -> None:
     demo = machine.run("demo", "--base", "127.0.109.1", seconds=90)
     assert demo.returncode == 0, demo.stdout + demo.stderr
     assert time.monotonic() - begin < 60
-    for number in range(1, 6):
-        assert f"http://127.0.109.{number}:4646" in demo.stdout
-    for observer in ("s1", "s2", "s4", "s5"):
-        assert f"{observer} sees s3: alive -> suspect" in demo.stdout
-        assert f"{observer} sees s3: suspect -> failed" in demo.stdout
-        assert f"{observer} sees s3: failed -> left" in demo.stdout
-    for observer in ("s1", "s2", "s4"):
-        assert f"{observer} sees s3: left -> alive" in demo.stdout
+    events = (
+        "all 5 nodes see each other as alive",
+        "kill s3: ",
+        "sees s3 as suspect",
+        "all 4 peers see s3 as failed",
+        "GET http://127.0.109.1:4646/v1/agent/members",
+        '{"Name": "s3.global", "Addr": "127.0.109.3", "Status": "failed", ',
+        "force s3 to leave: ",
+        "all 4 peers see s3 as left",
+        "restart s3: ",
+        "all 3 peers see s3 as alive",
+    )
+    places = [demo.stdout.index(event) for event in events]
+    assert places == sorted(places), demo.stdout
+    times = [float(line[:6]) for line in demo.stdout.splitlines() if line[6:10] == " s  "]
+    assert times == sorted(times)
+    assert len(times) < 35
     assert " is the leader\n" in demo.stdout
-    assert "done: kill s3\n" in demo.stdout
     assert "PASS  membership converged" in demo.stdout
     assert demo.stdout.endswith("Nothing is left running.\n")
     assert machine.agents() == []
@@ -331,7 +339,7 @@ def test_demo_runs_without_leaking_processes(machine: Machine) -> None:
 @pytest.mark.needs("time")
 def test_interrupted_demo_cleans_up_and_exits_with_1(machine: Machine) -> None:
     with machine.running("demo", "--base", "127.0.110.1") as process:
-        lines_until(process, "done: kill s3")
+        lines_until(process, "sees s3 as suspect")
         assert len(machine.agents()) == 4
         process.send_signal(signal.SIGINT)
         output, _ = process.communicate(timeout=STOP_SECONDS)

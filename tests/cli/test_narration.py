@@ -7,10 +7,11 @@ import re
 import statistics
 from pathlib import Path
 
+import httpx
 import pytest
 from rich.console import Console
 
-from swimnomad.cli.simulate.narrator import Narrator
+from swimnomad.cli.simulate.narrator import DemoNarrator, Narrator
 from swimnomad.protocol.cluster_events import (
     ErrorOccurred,
     LeadershipChanged,
@@ -52,27 +53,67 @@ def told(swimnomad: CommandLine, *words: str) -> list[str]:
     return [line[10:] for line in outcome.out.splitlines() if line[6:10] == " s  "]
 
 
-def test_simulated_demo_narrates_every_view_change(swimnomad: CommandLine) -> None:
+def test_demo_has_one_line_per_event_with_each_cause_first(swimnomad: CommandLine) -> None:
     lines = told(swimnomad, "demo")
-    assert lines[0] == f"{DEMO.description} 5 nodes start."
-    story = (
-        "s1 sees s2: alive",
-        "kill: The process dies without warning",
-        "done: kill s3",
-        "s1 sees s3: alive -> suspect",
-        "s1 sees s3: suspect -> failed",
-        "PASS  all 4 peers marked s3 failed",
-        "done: force s3 to leave",
-        "leave: The agent announces that it is leaving",
-        "done: stop s5 gracefully",
-        "restart: The agent starts again",
-        "s1 sees s3: left -> alive",
-        "PASS  membership converged after ",
+    patterns = (
+        "starting 5 nodes",
+        "all 5 nodes see each other as alive",
+        "s. is the leader",
+        "kill s3: .*",
+        "s. sees s3 as suspect",
+        "all 4 peers see s3 as suspect",
+        "s. sees s3 as failed",
+        "all 4 peers see s3 as failed",
+        "force s3 to leave: .*",
+        "s1 sees s3 as left",
+        "all 4 peers see s3 as left",
+        "stop s5 gracefully: .*",
+        "s. sees s5 as left",
+        "all 3 peers see s5 as left",
+        "restart s3: .*",
+        "s3 rejoins with incarnation 2",
+        "s. sees s3 as alive",
+        "all 3 peers see s3 as alive",
     )
-    places = [next(n for n, line in enumerate(lines) if line.startswith(one)) for one in story]
-    assert places == sorted(places)
-    for observer in ("s2", "s4", "s5"):
-        assert f"{observer} sees s3: suspect -> failed" in lines
+    assert re.fullmatch("\n".join(patterns), "\n".join(lines)), lines
+    assert max(map(len, lines)) <= 80 - len("  0.00 s  ")
+
+
+def test_checks_that_passed_are_listed_after_the_events(swimnomad: CommandLine) -> None:
+    assert "\nPASS  no false positives\n" in swimnomad("run", "demo", "--narrate").out
+
+
+def test_step_with_a_selector_names_its_nodes_when_done(swimnomad: CommandLine) -> None:
+    lines = told(swimnomad, "leader-frozen")
+    place = lines.index("done: pause node-1")
+    assert lines[place - 1].startswith("pause leader: ")
+
+
+def test_every_built_in_step_can_be_described_before_it_runs() -> None:
+    for file in library_folder().glob("*.yaml"):
+        assert all(step.planned_text() for step in load_scenario(file).steps), file
+
+
+def test_late_event_does_not_turn_the_clock_back() -> None:
+    console, drawn = screen()
+    teller = Narrator(console)
+    teller(LeadershipChanged(2.0, "s1", 2, "global"))
+    teller(ViewChanged(0.0, "s1", "s2", "alive"))
+    teller(ViewChanged(1.9, "s1", "s2", "suspect"))
+    assert {line[:8] for line in drawn.getvalue().splitlines()} == {"  2.00 s"}
+
+
+def test_demo_continues_if_its_query_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    def time_out(url: str, **_: object) -> None:
+        raise httpx.ReadTimeout("timed out")
+
+    monkeypatch.setattr(httpx, "get", time_out)
+    console, drawn = screen(120)
+    teller = DemoNarrator(console)
+    teller(ApiListening("s1", "http://127.0.0.1:4646"))
+    teller(StepStarted(1.0, "force-leave", "force s3 to leave"))
+    assert "/v1/agent/members failed: timed out" in drawn.getvalue()
+    assert "force s3 to leave" in drawn.getvalue()
 
 
 def test_large_cluster_narrates_only_the_first_and_last_observer(
@@ -87,8 +128,8 @@ def test_large_cluster_narrates_only_the_first_and_last_observer(
     )
     lines = told(swimnomad, str(file), "--report", str(tmp_path / "report"))
     assert "all 12 nodes see each other as alive" in lines
-    assert "all 11 others see node-3: failed" in lines
-    assert sum("sees node-3 first: alive -> suspect" in line for line in lines) == 1
+    assert "all 11 peers see node-3 as failed" in lines
+    assert sum("sees node-3 as suspect" in line for line in lines) == 1
     assert "node-1 cannot reach most other nodes" in lines
     assert "node-1 can reach most other nodes again" in lines
     assert (tmp_path / "report" / "record.jsonl").exists()  # The two options can be combined.
@@ -97,7 +138,7 @@ def test_large_cluster_narrates_only_the_first_and_last_observer(
 def test_failed_step_is_not_narrated_as_done() -> None:
     console, drawn = screen()
     teller = Narrator(console)
-    teller(StepStarted(1.0, "leave"))
+    teller(StepStarted(1.0, "leave", "stop s5 gracefully"))
     teller(CheckDecided(6.0, CheckResult("step 3 (leave)", False, "is done", "s5 did not stop")))
     teller(StepDone(1.0, "step-3", "leave", "let nobody leave", (), None))
     assert "FAIL  step 3 (leave): s5 did not stop" in drawn.getvalue()
@@ -134,7 +175,8 @@ def test_control_characters_in_member_names_are_escaped() -> None:
     console, drawn = screen()
     teller = Narrator(console)
     teller(RunStarted(DEMO, "sim", 1))
-    teller(ViewChanged(1.0, "s1", "\x1b]0;gotcha\x07[red]", "alive"))
+    for seen in ("alive", "failed"):
+        teller(ViewChanged(1.0, "s1", "\x1b]0;gotcha\x07[red]", seen))
     teller(ErrorOccurred(1.0, "s1", "\x1b[2J"))
     teller(CheckDecided(1.0, CheckResult("status", False, "this", "that")))
     assert "\x1b" not in drawn.getvalue()

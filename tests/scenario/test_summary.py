@@ -58,12 +58,6 @@ def test_terminal_starts_with_the_headline_and_states_the_detection_time_once():
     assert " ".join(lines).count(show_seconds(result.detection.max_s)) == 1
 
 
-def test_narrated_result_repeats_only_the_failed_checks():
-    result = run("duration: 5s\nexpect: [converged, {status: {of: node-1, as: left}}]")
-    starts = [line[:5] for line in report_lines(result, narrated=True)]
-    assert (starts.count("PASS "), starts.count("FAIL ")) == (0, 1)
-
-
 def test_close_call_has_no_count_if_some_nodes_do_not_report_them(monkeypatch):
     never = property(lambda _: False, lambda *_: None)
     monkeypatch.setattr(CloseCalls, "is_followed", never, raising=False)

@@ -6,6 +6,7 @@ for the simulator, which is too fast to watch, and for clusters too large to fit
 
 from __future__ import annotations
 
+import json
 from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
@@ -14,7 +15,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from swimnomad.base.prose import some_names
+from swimnomad.base.prose import all_of, plural, some_names
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.output import styled
 from swimnomad.protocol.cluster_events import (
@@ -30,6 +31,7 @@ from swimnomad.protocol.cluster_events import (
     ViewChanged,
 )
 from swimnomad.scenario.results.terminal import check_lines
+from swimnomad.scenario.runtime.kinds import word_of
 from swimnomad.scenario.runtime.observer import (
     ApiListening,
     CheckDecided,
@@ -40,6 +42,7 @@ from swimnomad.scenario.runtime.observer import (
     StepStarted,
 )
 from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.steps.nodes import ForceLeaveStep
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -47,29 +50,26 @@ if TYPE_CHECKING:
     from swimnomad.scenario.spec.cluster import Setup
 
 SMALL_MAX = 8
-"""Maximum cluster size for printing every view change instead of only the first and last."""
+"""Maximum cluster size for showing the table."""
 WIDE = 80
 """Minimum terminal width, in columns, for showing addresses in the table."""
 STATUS_WIDTH = len("suspect")
+QUERY_TIMEOUT = 2.0
+"""Seconds to wait for the answer to the demo's HTTP query."""
 EXPLANATIONS: Mapping[str, str] = {
-    "kill": "The process dies without warning. Probes go unanswered, so it is marked suspect, and "
-    "then failed unless it refutes the suspicion in time. If it was the leader, the others elect "
-    "a new one.",
-    "pause": "A paused process keeps its sockets open but does not respond, so it looks dead.",
-    "resume": "The process reads the messages that queued up, and refutes any suspicion.",
-    "force-leave": "An operator tells one agent that a failed member will not return. Gossip "
-    "spreads the change, and every node marks the member as left.",
-    "prune": "An operator tells one agent to remove a member. Gossip spreads the change.",
-    "leave": "The agent announces that it is leaving, so it is marked left and never suspected.",
-    "restart": "The agent starts again. If the others list it as failed or left, it rejoins "
-    "with a higher incarnation number and is marked alive.",
-    "partition": "The two sides cannot communicate. Each side marks the other as failed.",
-    "loss": "Lost probes are retried through other nodes and over TCP.",
-    "stall": "No packets get through for a while. A member that is marked failed during the stall, "
-    "or soon after it, is a false positive.",
-    "heal": "Connectivity is restored, and members that were marked failed rejoin.",
+    "kill": "the process dies without warning, so its peers' probes fail",
+    "pause": "its sockets stay open, but it does not answer",
+    "resume": "it reads the queued packets, and refutes any suspicion",
+    "force-leave": "an operator declares that it will not return",
+    "prune": "one agent removes it, and gossip spreads the change",
+    "leave": "it announces this, so no peer suspects it",
+    "restart": "it overrides its old status with a higher incarnation",
+    "partition": "each side will mark the other failed",
+    "loss": "lost probes are retried through peers and over TCP",
+    "stall": "marking a node failed now is a false positive",
+    "heal": "members that were marked failed can rejoin",
 }
-"""Explanations for newcomers, each printed before the first step of its type."""
+"""Explanations for newcomers, each appended to the first step of its type."""
 
 
 class Narrator:
@@ -79,6 +79,8 @@ class Narrator:
         self._console = console
         self._live: Live | None = None
         self._explained: set[str] = set()
+        self._announced: set[str] = set()
+        """The descriptions of the steps that have started."""
         self._is_in_step = False
         self._has_failed = False
         """Whether a step has failed, which ends the run."""
@@ -100,20 +102,17 @@ class Narrator:
                 self._start(scenario, backend)
             case RunClosed() if self._live is not None:
                 self._live.stop()
-            case StepStarted(now, word):
-                self._is_in_step = True
-                if word in EXPLANATIONS and word not in self._explained:
-                    self._explained.add(word)
-                    self._print(now, f"{word}: {EXPLANATIONS[word]}", "bold")
+            case StepStarted(now, word, text):
+                self._show_step(now, word, text)
             case StepDone(time=now, text=text):
                 self._is_in_step = False
-                if not self._has_failed:
-                    # The event has the step's start time; keep the timestamps in order.
-                    self._print(max(now, self._latest), f"done: {text}", "magenta")
-            case CheckDecided(now, result):
+                # The nodes behind a target such as `leader` are known only now.
+                if text not in self._announced and not self._has_failed:
+                    self._print(now, f"done: {text}", "magenta")
+            case CheckDecided(now, result) if not result.passed:
                 self._has_failed |= self._is_in_step  # Only a failing step reports a check.
                 for line in check_lines(result):
-                    self._print(now, line, "green" if result.passed else "bold red")
+                    self._print(now, line, "bold red")
             case NetworkStalled(time=now, text=text, until=until):
                 self._print(now, f"the network stalls for {until - now:.3g} s: {text}", "yellow")
             case FaultEnded(now, step):
@@ -130,8 +129,9 @@ class Narrator:
             case LifeChanged(now, node, region, life):
                 self._show_life(now, node, region, life)
             case ApiListening(node, url):
+                if not self._urls:
+                    self._print(0.0, f"{node} serves its HTTP API at {url}")
                 self._urls[node] = url
-                self._print(0.0, f"{node} listens on {url}")
             case IsolationChanged(now, isolated):
                 before, self._isolated = self._isolated, isolated
                 if new := [node for node in isolated if node not in before]:
@@ -142,7 +142,9 @@ class Narrator:
                 for observer in nodes:
                     self._views[observer] = {node: "alive" for node in nodes if node != observer}
                 self._counts.update({(node, "alive"): len(nodes) - 1 for node in nodes})
-                self._print(now, f"all {len(nodes)} nodes see each other as alive")
+                self._print(now, f"{all_of(len(nodes), 'node')} see each other as alive")
+            case ClaimRefuted(now, node, _, accuser, incarnation) if accuser == node:
+                self._print(now, f"{node} rejoins with incarnation {incarnation}")
             case ClaimRefuted(time=now, node=node, claim=claim, incarnation=incarnation):
                 what = "an outdated claim" if claim == "alive" else f"that it is {claim}"
                 self._print(now, f"{node} refutes {what} (incarnation {incarnation})")
@@ -160,7 +162,17 @@ class Narrator:
             # Refresh manually: Rich's refresh thread would read the views while they change.
             self._live = Live(get_renderable=self._table, console=self._console, auto_refresh=False)
             self._live.start()
-        self._print(0.0, f"{scenario.description or scenario.name} {count} nodes start.", "bold")
+        self._console.print(Text(printable(scenario.description or scenario.name), "bold"))
+        self._print(0.0, f"starting {plural(count, 'node')}")
+
+    def _show_step(self, now: float, word: str, text: str) -> None:
+        """Print a step when it starts, so that it comes before its effects."""
+        self._is_in_step = True
+        self._announced.add(text)
+        if word in EXPLANATIONS and word not in self._explained:
+            self._explained.add(word)
+            text += f": {EXPLANATIONS[word]}"
+        self._print(now, text, "bold")
 
     def _show_life(self, now: float, node: str, region: str, life: Life) -> None:
         is_news = node in self._lives and not self._is_in_step  # A step describes its own effect.
@@ -173,28 +185,29 @@ class Narrator:
             self._print(now, f"{node} has left" if life == "left" else f"{node} is {life}")
 
     def _show_view(self, now: float, observer: str, subject: str, seen: str) -> None:
-        """Print a view change. In a large cluster, print only the first and last node to see it."""
+        """Print when the first peer sees a member's new status, and when all peers do."""
         before = self._views.setdefault(observer, {}).get(subject)
         if before == seen:
             return
         self._views[observer][subject] = seen
         self._counts[subject, seen] += 1
-        if before is not None:
-            self._counts[subject, before] -= 1
-        if len(self._lives) <= SMALL_MAX:
-            change = seen if before is None else f"{before} -> {seen}"
-            self._print(now, f"{observer} sees {subject}: {change}")
+        running = [node for node, life in self._lives.items() if life == "running"]
+        if before is None:  # While nodes join, only the end of it is worth a line.
+            counts = (self._counts[node, "alive"] for node in running)
+            if seen == "alive" and all(count >= len(running) - 1 for count in counts):
+                self._print(now, f"{all_of(len(running), 'node')} see each other as alive")
             return
-        count = self._counts[subject, seen]
-        others = sum(life == "running" for node, life in self._lives.items() if node != subject)
-        if count >= others:
-            self._print(now, f"all {others} others see {subject}: {seen}")
-        elif count == 1 and before is not None:
-            self._print(now, f"{observer} sees {subject} first: {before} -> {seen}")
+        self._counts[subject, before] -= 1
+        count, peers = self._counts[subject, seen], len(running) - (subject in running)
+        if count == 1:
+            self._print(now, f"{observer} sees {subject} as {seen}")
+        elif count >= peers:
+            self._print(now, f"{all_of(count, 'peer')} see {subject} as {seen}")
 
     def _print(self, now: float, text: str, style: str = "") -> None:
-        self._latest = now
-        time = (f"{max(now, 0.0):6.2f} s  ", "dim")
+        # Real agents report with different delays, and a finished step has its start time.
+        self._latest = max(now, self._latest)
+        time = (f"{self._latest:6.2f} s  ", "dim")
         self._console.print(Text.assemble(time, (printable(text), style)))
         if self._live is not None:
             self._live.refresh()
@@ -220,3 +233,25 @@ class Narrator:
             row.append(Text("yes" if observer in self._leaders.values() else ""))
             table.add_row(*row)
         return table
+
+
+class DemoNarrator(Narrator):
+    """A narrator that also queries an agent's HTTP API, once the killed node is marked failed."""
+
+    def _show_step(self, now: float, word: str, text: str) -> None:
+        if word == word_of(ForceLeaveStep):
+            self._show_members(now, f"{self._urls['s1']}/v1/agent/members")
+        super()._show_step(now, word, text)
+
+    def _show_members(self, now: float, url: str) -> None:
+        import httpx
+
+        try:
+            answer = httpx.get(url, timeout=QUERY_TIMEOUT, trust_env=False).raise_for_status()
+        except httpx.HTTPError as error:
+            self._print(now, f"GET {url} failed: {error}", "red")
+            return
+        self._print(now, f"GET {url} returns these Members:", "cyan")
+        for member in sorted(answer.json()["Members"], key=lambda member: member["Name"]):
+            fields = json.dumps({key: member[key] for key in ("Name", "Addr", "Status")})
+            self._console.print(Text(f"{'':12}{fields.removesuffix('}')}, …}}", "cyan"))

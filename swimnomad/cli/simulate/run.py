@@ -274,6 +274,7 @@ class Runs:
     narrate: bool = False
     cluster: str | None = None
     base: str | None = None
+    """The first address of the demo's agents; None for any other run."""
     verbose: bool = False
     logs: Path | None = None
     programs: ProgramChoice = field(default_factory=ProgramChoice)
@@ -339,7 +340,7 @@ class Runs:
         if not self.is_quiet:
             if self.narrate:
                 click.echo()
-            print_report(result, console(), verbose=self.verbose, narrated=self.narrate)
+            print_report(result, console(), verbose=self.verbose)
         if directory is not None:
             self._save(directory, result)
             if (directory / PAGE_NAME).exists():
@@ -477,9 +478,9 @@ class Runs:
         observers: list[RunObserver] = []
         if self.narrate:
             from swimnomad.cli.common.output import console
-            from swimnomad.cli.simulate.narrator import Narrator
+            from swimnomad.cli.simulate.narrator import DemoNarrator, Narrator
 
-            observers.append(Narrator(console()))
+            observers.append((DemoNarrator if self.base else Narrator)(console()))
         recording: AbstractContextManager[RunObserver | None] = nullcontext()
         if directory is not None:
             recording = recorded(directory, self._unwritten)

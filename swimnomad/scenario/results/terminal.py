@@ -28,20 +28,17 @@ _DURATION = re.compile(r"[\d.]+ (?:ms|s|min|h)\b")
 _NO_BREAK = "\N{NO-BREAK SPACE}"
 
 
-def print_report(
-    result: Result, console: Console | None = None, *, verbose: bool = False, narrated: bool = False
-) -> None:
+def print_report(result: Result, console: Console | None = None, *, verbose: bool = False) -> None:
     """Print the summary, the checks and the figures of a run.
 
     `verbose` adds the main counts, detection percentiles, traffic totals and the journal's hash.
-    `narrated` omits the checks that passed, which the narration has shown.
     """
     # Importing rich takes longer than everything else that a small command does.
     from rich.console import Console
     from rich.text import Text
 
     console = console or Console()
-    lines = report_lines(result, min(console.width, WIDTH), verbose=verbose, narrated=narrated)
+    lines = report_lines(result, min(console.width, WIDTH), verbose=verbose)
     headline_end = lines.index("") if result.headline else 0
     for number, line in enumerate(lines):
         # Names may contain what rich would read as markup.
@@ -51,9 +48,7 @@ def print_report(
         console.print(text, soft_wrap=True)
 
 
-def report_lines(
-    result: Result, width: int = WIDTH, *, verbose: bool = False, narrated: bool = False
-) -> list[str]:
+def report_lines(result: Result, width: int = WIDTH, *, verbose: bool = False) -> list[str]:
     """Return the lines that `print_report` prints, wrapped at `width` columns."""
 
     def wrap(texts: Iterable[str], indent: str = "") -> list[str]:
@@ -67,7 +62,7 @@ def report_lines(
         wrap(rows, " " * column),
         # A result that was stored before version 0.4.0 has only `summary`.
         wrap(result.notes or result.summary),
-        wrap(_check_list(result, narrated), INDENT),
+        wrap(_check_list(result), INDENT),
         _traceback(result),
         wrap(_flap_table(result), INDENT),
         wrap(_warning_list(result), INDENT + "  "),
@@ -96,7 +91,7 @@ def _wrap(text: str, width: int, indent: str) -> list[str]:
     return [line.replace(_NO_BREAK, " ") for line in lines]
 
 
-def _check_list(result: Result, narrated: bool) -> Iterator[str]:
+def _check_list(result: Result) -> Iterator[str]:
     """Yield the lines of the checks, without the times that the summary has stated."""
     summary = " ".join([result.headline, *(result.facts or {}).values()])
     stated = set(_DURATION.findall(summary))
@@ -104,8 +99,7 @@ def _check_list(result: Result, narrated: bool) -> Iterator[str]:
         time = show_seconds(check.after_s or 0.0)
         if check.passed and time in stated:
             check = replace(check, measured=check.measured.replace(f" after {time}", " in time"))
-        if not (check.passed and narrated):
-            yield from check_lines(check)
+        yield from check_lines(check)
 
 
 def _traceback(result: Result) -> list[str]:

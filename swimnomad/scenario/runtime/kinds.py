@@ -351,6 +351,11 @@ class TimedStep(Value, frozen=True):
         text, length = self.args.text(some_names(nodes)), self.args.length
         return f"{text} for {show_short(length)}" if length else text
 
+    def planned_text(self) -> str:
+        """Describe the step before it runs, with its targets as the file names them."""
+        targets = getattr(self.args, "target", None) or getattr(self.args, "side", None) or ()
+        return self.text((targets,) if isinstance(targets, str) else targets)
+
     def waiting(self, title: str) -> str:
         """Describe what the step waits for; return an empty string if it runs immediately."""
         match self.after:

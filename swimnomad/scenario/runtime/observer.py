@@ -62,6 +62,7 @@ class StepStarted(RunEvent, frozen=True):
 
     time: float
     word: str
+    text: str
 
 
 class NetworkStalled(RunEvent, frozen=True):

@@ -27,7 +27,7 @@ from swimnomad.scenario.runtime.kinds import Expectation, Scenario
 from swimnomad.scenario.runtime.observer import CheckDecided
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.tools.lab.sim_stage import MOMENT, SLICE
-from swimnomad.tools.lab.stage import Stage, describe_step
+from swimnomad.tools.lab.stage import Stage
 
 LIMIT_FACTOR = 2.0
 """Ratio of a saved time limit to the observed time, which allows for slower real agents."""
@@ -69,7 +69,7 @@ async def save(stage: Stage, name: str = "") -> str:
     comment += " --allow-commands" if scenario.cluster.runs_own_code else ""
     for action in stage.actions:
         if action.problem and action.ended > action.at:  # it failed midway, which would abort a run
-            comment += f"\nOmitted because it failed: {printable(describe_step(action.step))}"
+            comment += f"\nOmitted because it failed: {printable(action.step.planned_text())}"
     return to_yaml(msgspec.structs.replace(scenario, expect=tuple(kept)), comment)
 
 

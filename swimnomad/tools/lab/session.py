@@ -15,7 +15,7 @@ from swimnomad.tools.lab.details import NodeDetails
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.settings import describe_settings
-from swimnomad.tools.lab.stage import Action, Stage, describe_step
+from swimnomad.tools.lab.stage import Action, Stage
 
 Json = dict[str, Any]
 TICK = 0.04
@@ -177,7 +177,7 @@ class LabSession(ABC):
         if action.problem:
             raise UsageError(action.problem)
         action.is_answered = True
-        return action.text or describe_step(read)
+        return action.text or read.planned_text()
 
     def _record_change(self, kind: str) -> None:
         """Record that the user ran a step of this kind or applied `settings`."""

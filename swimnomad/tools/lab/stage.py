@@ -59,7 +59,7 @@ class Action:
         return {
             "at": self.at,
             "word": self.step.word,
-            "text": self.text or describe_step(self.step),
+            "text": self.text or self.step.planned_text(),
             "step": self.name,
             "ends": round(_last_effect(self), 3) if length else None,
             "is_planned": self.is_planned,
@@ -116,7 +116,7 @@ class Stage:
             {
                 "at": step.at,
                 "word": step.word,
-                "text": describe_step(step),
+                "text": step.planned_text(),
                 "waits": step.waiting("it"),
             }
             for step in self.scenario.steps[self._next_step :]
@@ -245,10 +245,3 @@ def _last_effect(action: Action) -> float:
     """Return the time of an action's last effect, such as `churn` restarting its last node."""
     args = action.step.args
     return action.at + (args.injections(0.0) - 1) * args.period + args.span
-
-
-def describe_step(step: TimedStep) -> str:
-    """Return a short description of a planned step, whose targets may not be resolved yet."""
-    args = step.args
-    targets = getattr(args, "target", None) or getattr(args, "side", None) or ()
-    return step.text((targets,) if isinstance(targets, str) else targets)

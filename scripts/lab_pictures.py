@@ -20,8 +20,8 @@ from tests.tools.lab.student import fill_in_settings, reach
 LIMIT = 180.0
 """Seconds for all images."""
 NODES = 20
-FADE_OUT = 5.0
-"""Seconds for the packets in flight to land, fade and leave the legend."""
+FADE_OUT = 3.0
+"""Seconds for earlier packets to leave the legend."""
 
 
 def main() -> None:

@@ -267,7 +267,6 @@ async def test_lab_shows_the_messages_of_a_running_application(tmp_path):
     with trio.fail_after(LIMIT):
         async with open_lab(3, tmp_path, scenario=load_text(PARTITION)) as lab:
             await lab.advance(3)
-            await lab.tab.until(f"!{select('#kinds .kind-app')}.parentElement.hidden")
             await lab.click_node("node-1")
             await lab.reads("#details", f"node-2 → node-1, UDP, 29 B{GREETING} node-2")
             await lab.reads("#details", f"node-1 → node-3, UDP, 29 B, lost{GREETING} node-1")
@@ -275,6 +274,8 @@ async def test_lab_shows_the_messages_of_a_running_application(tmp_path):
             assert not await lab.tab.evaluate("document.querySelectorAll('main script').length")
             await lab.reads("#details h2", "node-1: running")
             await lab.reads("#details p", "The process reports only its member list.")
+            await lab.play()
+            await lab.tab.until(f"!{select('#kinds .kind-app')}.parentElement.hidden")
 
 
 @pytest.mark.live

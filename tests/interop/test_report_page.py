@@ -262,3 +262,26 @@ async def test_missing_summary_is_computed_from_events(tmp_path: Path) -> None:
             await open_page_of(tab, record)
             assert await text_of(tab, "#outcome") == "INCOMPLETE the record stops at 10.00 s"
             assert not tab.complaints
+
+
+CLAIMS_BEFORE_THEIR_CAUSE = """(() => {
+  const notes = [...document.querySelectorAll("#messages .conclusion .seen-suspect")];
+  const arrows = [...document.querySelectorAll("#messages .packet .path")].filter((arrow) =>
+    / suspect /.test(arrow.parentElement.textContent));
+  const at = (element, name) => Number(element.getAttribute(name));
+  return notes.map((note) => {
+    const isOnLine = (x) => Math.abs(x - at(note, "cx")) < 5;
+    const ends = (x, y) => arrows.filter((one) => isOnLine(at(one, x))).map((one) => at(one, y));
+    const isSentEarly = ends("x1", "y1").some((y) => y < at(note, "cy"));
+    const isReceived = ends("x2", "y2").some((y) => y < at(note, "cy"));
+    return isSentEarly ? "sent too early" : isReceived ? "received" : "own";
+  });
+})()"""
+
+
+async def test_suspicion_is_drawn_between_its_cause_and_its_gossip(tmp_path: Path) -> None:
+    record = record_of("kill-one", tmp_path)
+    with trio.fail_after(LIMIT):
+        async with open_tab("about:blank", tmp_path / "browser") as tab:
+            await open_page_of(tab, record)
+            assert await tab.evaluate(CLAIMS_BEFORE_THEIR_CAUSE) == ["own", "received"]

@@ -74,8 +74,12 @@ def crashes(run: ObservedRun) -> Clauses:
         return
     topic = Topic.CRASH if count == 1 else Topic.CRASHES
     if detection.p50_s is None or detection.max_s is None:
-        what = f"the crash of {killed[0]}" if count == 1 else f"any of the {count:,} crashes"
-        yield topic, f"no peer {'detected' if run.is_over else 'has detected'} {what}"
+        if run.is_over:
+            what = f"the crash of {killed[0]}" if count == 1 else f"any of the {count:,} crashes"
+            yield topic, f"no peer detected {what}"
+        else:  # Peers may already suspect it.
+            who = killed[0] if count == 1 else f"any of the {count:,} killed nodes"
+            yield topic, f"no peer has marked {who} failed"
         return
     median, longest = show_seconds(detection.p50_s), show_seconds(detection.max_s)
     after = f"after {longest}" if median == longest else f"within {longest} (median {median})"
@@ -119,7 +123,8 @@ def convergence(run: ObservedRun) -> Clauses:
             yield Topic.DIVERGED, "membership had not converged yet when the run ended"
         else:
             yield Topic.DIVERGED, "membership did not converge"
-        if views := wrong_views(facts.converged, facts):
+        # Member lists show a suspect as alive, but the pages tell the two apart.
+        if views := wrong_views(facts.converged, facts, alive="alive or suspect"):
             yield Topic.WRONG_VIEWS, views
     # A paused node has no correct status, so it does not count against convergence.
     elif paused := [name for name, life in facts.lives.items() if life == "paused"]:

@@ -112,10 +112,10 @@ def since_text(seconds: float) -> str:
     return f"after {show_seconds(seconds)}" if seconds > 0 else "throughout"
 
 
-def wrong_views(watch: PairWatch, facts: Facts) -> str:
-    """Describe the first few views that a watch does not allow."""
+def wrong_views(watch: PairWatch, facts: Facts, *, alive: str = "alive") -> str:
+    """Describe the first few views that a watch does not allow. `alive` names that status."""
     wrong = [
-        (observer, _with_life(subject, facts), _status_text(observer, subject, seen, facts))
+        (observer, _with_life(subject, facts), _status_text(observer, subject, seen, facts, alive))
         for observer, subject, seen in watch.differences(facts.lives)
     ]
     listed = grouped([one for one in wrong if one[2]], "{} lists {}{}", "{} list {}{}")
@@ -129,11 +129,12 @@ def _with_life(name: str, facts: Facts) -> str:
     return name if life == "running" else f"{name} ({life})"
 
 
-def _status_text(observer: str, subject: str, seen: str, facts: Facts) -> str:
+def _status_text(observer: str, subject: str, seen: str, facts: Facts, alive: str) -> str:
     if seen == "none":
         return ""
-    at = " at an outdated address" if facts.has_wrong_address(observer, subject) else ""
-    return f" as {seen}{at}"
+    if facts.has_wrong_address(observer, subject):
+        return f" as {seen} at an outdated address"
+    return f" as {alive if seen == 'alive' else seen}"
 
 
 def named(targets: Sequence[str], facts: Facts, everyone: str = "all nodes") -> str:

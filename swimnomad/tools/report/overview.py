@@ -118,8 +118,8 @@ def scenarios_page(sets: Sequence[RunSet], addresses: Sequence[str]) -> str:
             (
                 tag("a", runs.name, href=address),
                 tag("span", outcome, class_="passed" if has_all_passed else "failed"),
-                _total([result.flaps for result in runs.results]),
-                _total([result.false_positives for result in runs.results]),
+                _errors([result.flaps for result in runs.results]),
+                _errors([result.false_positives for result in runs.results]),
                 _longest(result.detection.max_s for result in runs.results),
                 _nearest(runs.results),
                 _what_failed(first_failed) if first_failed else runs.description,
@@ -146,9 +146,9 @@ def _figures(runs: RunSet) -> Element:
     pairs = [("Passed", tag("dd", rate, class_="passed" if passed == count else "failed"))]
     if count < runs.total:
         pairs.append(("Interrupted", tag("dd", f"after {count} of {runs.total} runs")))
-    pairs.append(("Flaps", tag("dd", _total([result.flaps for result in runs.results]))))
+    pairs.append(("Flaps", tag("dd", _errors([result.flaps for result in runs.results]))))
     false_positives = [result.false_positives for result in runs.results]
-    pairs.append(("False positives", tag("dd", _total(false_positives))))
+    pairs.append(("False positives", tag("dd", _errors(false_positives))))
     if any(result.close_calls is not None for result in runs.results):
         calls = sum(result.close_calls or 0 for result in runs.results)
         hit = sum(bool(result.close_calls) for result in runs.results)
@@ -159,7 +159,7 @@ def _figures(runs: RunSet) -> Element:
     return tag("dl", *(tag("div", tag("dt", name), value) for name, value in pairs))
 
 
-def _availability(results: Sequence[Result]) -> Iterator[tuple[str, Element | str]]:
+def _availability(results: Sequence[Result]) -> Iterator[tuple[str, str]]:
     """Yield the name and value of each availability figure that was observed."""
     if any(run.leader_changes is not None for run in results):
         yield "Leader changes", _total([run.leader_changes or 0 for run in results])
@@ -172,13 +172,18 @@ def _availability(results: Sequence[Result]) -> Iterator[tuple[str, Element | st
         yield "Failed members at the end", _total([run.failed_members or 0 for run in results])
 
 
-def _total(counts: Sequence[int]) -> Element | str:
-    """Return the total of an error count across runs, and the number of affected runs."""
+def _errors(counts: Sequence[int]) -> Element:
+    """Return a total in red, for what no scenario intends. A killed node is meant to fail."""
+    return tag("span", _total(counts), class_="failed" if any(counts) else None)
+
+
+def _total(counts: Sequence[int]) -> str:
+    """Return the total of a count across runs, and the number of affected runs."""
     total = sum(counts)
     if not total:
         return "none"
     runs = "" if len(counts) == 1 else f" in {plural(sum(map(bool, counts)), 'run')}"
-    return tag("span", f"{total}{runs}", class_="failed")
+    return f"{total}{runs}"
 
 
 def _flaps(results: Sequence[Result]) -> Iterator[Element]:

@@ -185,6 +185,7 @@ async def test_saved_session_replays_identically(tmp_path: Path) -> None:
     assert " ".join(summary.split()) == result.headline + facts + " ".join(result.notes)
     assert result.flaps > 0
     assert [int(word) for word in counts.split() if word.isdigit()] == [
+        0,  # No node is a suspect at the end.
         result.flaps,
         result.close_calls,
     ]

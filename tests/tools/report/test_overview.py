@@ -153,3 +153,11 @@ def test_scenario_list_shows_failures() -> None:
     assert "1 of 2 passed" in page.text
     assert "measured too late" in page.text
     assert [one["href"] for one in page.named("a")] == ["good/seed-1/report.html", "bad/index.html"]
+
+
+def test_intended_effects_of_a_kill_are_not_red() -> None:
+    killed = replace(result(1), failed_members=1, leader_changes=1)
+    page = overview_page(run_set([killed, replace(killed, seed=2)]))
+    assert page.count("<dd>2 in 2 runs</dd>") == 2
+    flapped = overview_page(run_set([replace(killed, flaps=3)]))
+    assert '<span class="failed">3</span>' in flapped

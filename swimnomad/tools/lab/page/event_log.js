@@ -30,9 +30,12 @@ export class EventLog {
       const time = html("time", {}, clock(at, 1));
       const entry = html("li", { "data-at": at }, time, html("span", { class: style }, text));
       // A step that takes time, such as a leave, is reported only when it has finished.
-      let older = this.list.firstChild;
-      while (older && Number(older.dataset.at) > at) older = older.nextSibling;
-      this.list.insertBefore(entry, older);
+      // It goes below its effects, including those of the same millisecond.
+      const isEffect = (other) => style === "action" && !other.querySelector(".action");
+      const older = [...this.list.children].find(
+        (other) => Number(other.dataset.at) <= at - (isEffect(other) ? JUST_BEFORE : 0),
+      );
+      this.list.insertBefore(entry, older ?? null);
     }
     while (this.list.children.length > MAX_ENTRIES) this.list.lastChild.remove();
   }
@@ -107,7 +110,7 @@ export class EventLog {
       return event("good", `${who} sees {} alive again`);
     }
     if (state !== "suspect" || !logged) this.states.set(subject, state);
-    const style = state === "failed" ? "bad" : null;
+    const style = state === "failed" && !isGoneAt(node, at) ? "bad" : null;
     const peers = run.nodes.filter((one) => one !== node && stateAt(one, at) === "running").length;
     if (peers > 1 && now[state] >= peers && before[state] < peers) {
       return event(style, `${peers === 2 ? "both" : `all ${peers}`} peers ${VERBS[state].all}`);

@@ -1,15 +1,18 @@
-// Animates packets between nodes as dots on a canvas overlay.
+// Animates packets between nodes as arrows on a canvas overlay.
 
+import { fit } from "./draw.js";
 import { visible } from "./record.js";
 
 const QUICKEST = 0.45; // s; minimum animation time, since real latency is too short to see
 const FADES = 0.7; // s; fade-out time of a lost packet, or of any packet at low speed
 const REPLY = 0.002; // s; a packet sent this soon after an arrival counts as its reply
 const MOST = 1000; // maximum number of packets in flight
-const SIZE = 3.2; // px
+const SIZE = 5; // px; half the length of an arrowhead
+const LANE = 4; // px between a path and the centre line, so that a reply has its own path
 const SLOW = 0.05; // maximum speed at which packets are labelled
 const READABLE = 12; // maximum number of labelled packets
-const LABEL_MAX = 70; // characters of an application's message
+const LINE = 15; // px; height of a label
+const SHIFTS = [0, 1, -1, 2, -2, 3, -3, 4, -4, 5, -5]; // lines by which a label can avoid others
 const LINGERS = 2000; // ms that a kind of packet stays in the legend, which would flicker otherwise
 
 export class Flights {
@@ -42,15 +45,15 @@ export class Flights {
     for (const [sent, arrived, from, to, kind, text] of packets) {
       if (this.flying.length >= MOST) break;
       const flight = { sent, arrived, from, to, kind, text, done: 0, age: 0 };
-      flight.after = this.causeOf(flight);
+      flight.causes = this.causesOf(flight);
       this.flying.push(flight);
     }
   }
 
-  /** Return the packet that this one replies to, whose animation must finish first. */
-  causeOf({ sent, from }) {
-    return this.flying.findLast(
-      (one) => one.to === from && one.arrived !== null && Math.abs(sent - one.arrived) < REPLY,
+  /** Return the packets that this one may reply to, whose animations must finish first. */
+  causesOf({ sent, from }) {
+    return this.flying.filter(
+      ({ to, arrived }) => to === from && arrived && arrived <= sent && sent - arrived < REPLY,
     );
   }
 
@@ -68,7 +71,9 @@ export class Flights {
     const { brush, canvas } = this;
     brush.clearRect(0, 0, canvas.width, canvas.height);
     this.isClear = !this.flying.length;
-    this.flying = this.flying.filter((one) => this.move(one, seconds, at));
+    this.flying = this.flying.filter((one) =>
+      this.world.isPaused ? this.hold(one, at) : this.move(one, seconds, at),
+    );
     const kinds = Map.groupBy(this.flying, ({ kind }) => kind);
     for (const [kind, flights] of kinds) this.drawKind(this.styleOf(kind), flights);
     if (this.isSlow()) this.drawTexts();
@@ -84,41 +89,63 @@ export class Flights {
     return this.world.isPaused || this.world.pace <= SLOW;
   }
 
-  /** Draw a label with its contents next to each packet. */
+  /** Label the latest packets near their senders, clear of the nodes and of each other. */
   drawTexts() {
     const { brush, ring } = this;
     const shown = this.flying.filter((flight) => flight.done && this.placeOf(flight));
-    if (shown.length > READABLE) return;
     const { color, backgroundColor } = getComputedStyle(document.body);
+    const taken = ring.boxes();
     brush.font = "12px system-ui, sans-serif";
-    brush.lineWidth = 4;
-    brush.strokeStyle = backgroundColor;
-    brush.fillStyle = color;
-    for (const flight of shown) {
-      const { x, y } = this.placeOf(flight);
-      const words = labelOf(flight);
-      const left = Math.min(x + 8, Math.max(ring.width - brush.measureText(words).width - 4, 0));
-      brush.strokeText(words, left, y - 6);
-      brush.fillText(words, left, y - 6);
+    for (const flight of shown.slice(-READABLE)) {
+      const { x, y } = this.placeOf(flight, 0.3);
+      const words = fit(labelOf(flight), ring.width - 8, 12);
+      const width = brush.measureText(words).width + 4;
+      const lefts = [x - width / 2, x, x - width].map((left) =>
+        Math.max(Math.min(left, ring.width - width), 0),
+      );
+      const boxes = SHIFTS.flatMap((shift) =>
+        lefts.map((left) => new DOMRect(left, y + (shift - 1.3) * LINE, width, LINE)),
+      );
+      const box = boxes.find((one) => one.top >= 0 && !taken.some((other) => overlap(one, other)));
+      if (!box) continue;
+      taken.push(box);
+      brush.lineWidth = 4;
+      brush.strokeStyle = backgroundColor;
+      brush.fillStyle = color;
+      brush.strokeText(words, box.left + 2, box.bottom - 4);
+      brush.fillText(words, box.left + 2, box.bottom - 4);
     }
     brush.lineWidth = 1;
   }
 
-  /** Return a packet's position between the edges of its source and destination nodes. */
-  placeOf({ from, to, done }) {
+  /** Return the point at a fraction of a packet's path, and the direction as a unit vector. */
+  placeOf({ from, to }, fraction = 0) {
     const { places, size } = this.ring;
     const [start, end] = [places[from], places[to]];
     if (!start || !end || from === to) return null;
-    const [across, down] = [end.x - start.x, end.y - start.y];
-    const rim = size / Math.hypot(across, down);
-    const share = rim + (1 - 2 * rim) * done;
-    return { x: start.x + across * share, y: start.y + down * share };
+    const length = Math.hypot(end.x - start.x, end.y - start.y);
+    const [dx, dy] = [(end.x - start.x) / length, (end.y - start.y) / length];
+    const along = size + (length - 2 * size - SIZE) * fraction;
+    return { x: start.x + dx * along - dy * LANE, y: start.y + dy * along + dx * LANE, dx, dy };
+  }
+
+  /**
+   * Place a packet where it is at the stopped clock, and return whether it is visible. Unlike an
+   * animation, this never shows an effect on the ring before the packet that caused it arrives.
+   */
+  hold(flight, at) {
+    const { sent, arrived } = flight;
+    flight.causes = [];
+    flight.hasLanded = arrived !== null && arrived <= at;
+    flight.done = flight.hasLanded ? 1 : 0.5;
+    flight.age = 0;
+    return at < (arrived ?? sent) + REPLY;
   }
 
   /** Advance a packet, and return whether it is still visible. */
   move(flight, seconds, at) {
-    if (flight.after && !flight.after.hasLanded) return true;
-    flight.after = null;
+    if (flight.causes.some((cause) => !cause.hasLanded)) return true;
+    flight.causes = [];
     if (at < flight.sent) return true;
     const isLost = flight.arrived === null;
     if (!isLost) this.usual = flight.arrived - flight.sent;
@@ -133,28 +160,22 @@ export class Flights {
 
   drawKind({ mark, colour }, flights) {
     const { brush } = this;
-    const { places } = this.ring;
-    brush.fillStyle = brush.strokeStyle = colour;
-    const lost = [];
     const now = performance.now();
-    brush.beginPath();
+    const hasTrail = this.isSlow() || this.still.matches;
+    brush.fillStyle = brush.strokeStyle = colour;
     for (const flight of flights) {
-      if (!flight.done) continue;
-      const place = this.placeOf(flight);
+      const isLost = flight.arrived === null;
+      // For users who prefer reduced motion, a packet appears at the end of its path.
+      const end = isLost ? 0.5 : 1;
+      const place = flight.done && this.placeOf(flight, this.still.matches ? end : flight.done);
       if (!place) continue;
-      const { x, y } = place;
       this.lastDrawn.set(mark, now);
-      if (flight.age && flight.arrived === null) lost.push([x, y, flight.age]);
-      else if (this.still.matches) drawPath(brush, places[flight.from], places[flight.to]);
-      else {
-        brush.moveTo(x + SIZE, y);
-        brush.arc(x, y, SIZE, 0, 2 * Math.PI);
-      }
+      if (hasTrail) drawLine(brush, this.placeOf(flight), place);
+      if (isLost && flight.done >= end) {
+        drawCross(brush, place, flight.age);
+        this.lastDrawn.set("lost", now);
+      } else drawHead(brush, place);
     }
-    if (this.still.matches) brush.stroke();
-    else brush.fill();
-    for (const place of lost) drawCross(brush, place);
-    if (lost.length) this.lastDrawn.set("lost", now);
   }
 
   /** Return the legend's key, and its colour for the current light or dark theme. */
@@ -169,19 +190,29 @@ export class Flights {
   }
 }
 
-function labelOf({ kind, text }) {
-  if (kind !== "app") return visible(text).replace(/ \(incarnation \d+\)/g, "");
-  const words = visible(text).replace(/^app /, "");
-  return words.length > LABEL_MAX ? `${words.slice(0, LABEL_MAX)}…` : words;
-}
+const labelOf = ({ kind, text }) =>
+  visible(text).replace(kind === "app" ? /^app / : / \(incarnation \d+\)/g, "");
 
-/** Draw a static line, for users who prefer reduced motion. */
-function drawPath(brush, from, to) {
+const overlap = (a, b) =>
+  a.left < b.right && b.left < a.right && a.top < b.bottom - 0.5 && b.top < a.bottom - 0.5;
+
+function drawLine(brush, from, to) {
+  brush.beginPath();
   brush.moveTo(from.x, from.y);
   brush.lineTo(to.x, to.y);
+  brush.stroke();
 }
 
-function drawCross(brush, [x, y, age]) {
+function drawHead(brush, { x, y, dx, dy }) {
+  brush.beginPath();
+  brush.moveTo(x + dx * SIZE, y + dy * SIZE);
+  for (const side of [-0.8, 0.8]) {
+    brush.lineTo(x - (dx + dy * side) * SIZE, y - (dy - dx * side) * SIZE);
+  }
+  brush.fill();
+}
+
+function drawCross(brush, { x, y }, age) {
   brush.globalAlpha = 1 - age / FADES;
   brush.lineWidth = 2;
   brush.beginPath();

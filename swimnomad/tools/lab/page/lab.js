@@ -10,12 +10,13 @@ import { Lessons } from "./lessons.js";
 import { NodeDetails } from "./node_details.js";
 import { LiveMatrix, LiveTimeline } from "./panels.js";
 import { visible } from "./record.js";
+import { showResultSummary } from "./result_summary.js";
 import { Ring } from "./ring.js";
 import { Save } from "./save.js";
 import { NodeSelection } from "./selection.js";
 import { ask, listen, tell } from "./server.js";
 import { Settings } from "./settings.js";
-import { showSummary } from "./summary.js";
+import { showCounts } from "./summary.js";
 import { TimeControls } from "./time_controls.js";
 import { count } from "./words.js";
 import { World } from "./world.js";
@@ -178,6 +179,7 @@ function drawOnResize() {
 // --- the server ----------------------------------------------------------------------------------
 
 let scenarioName = null;
+let summary = null;
 world.on(
   "begin",
   ({ head: { scenario, nodes, backend }, settings: { can_go_back: canReplay } }) => {
@@ -193,13 +195,18 @@ world.on(
 );
 world.on("lines", ({ lines }) => {
   showCluster();
+  if (summary && lines.length) showCounts($("counts"), summary, world);
   drawChartsIfDue(lines.length > 0);
 });
 world.on("partitions", ({ groups }) => {
   ring.groups = groups;
   drawRing();
 });
-world.on("summary", (summary) => showSummary($("counts"), $("sentences"), summary));
+world.on("summary", (latest) => {
+  summary = latest;
+  showCounts($("counts"), summary, world);
+  showResultSummary($("sentences"), summary);
+});
 world.on("progress", ({ share }) => {
   $("progress").hidden = share === null;
   $("progress").value = share ?? 0;

@@ -197,6 +197,15 @@ export class Ring {
     });
   }
 
+  /** Return the bounding box of each node and of each name, relative to the picture. */
+  boxes() {
+    const origin = this.picture.getBoundingClientRect();
+    return [...this.picture.querySelectorAll(".halo, text")].map((part) => {
+      const { x, y, width, height } = part.getBoundingClientRect();
+      return new DOMRect(x - origin.x, y - origin.y, width, height);
+    });
+  }
+
   /** Return the legend's keys for the states and views that are drawn. */
   marks() {
     return this.members.flatMap(({ marks }) => marks);

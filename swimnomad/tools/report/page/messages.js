@@ -1,7 +1,7 @@
 // A space-time diagram of a few seconds of packets: one line per node, time running downward.
 
 import { fit, fitName, html, line, picture, round, svg, text, textWidth } from "./draw.js";
-import { columnsOf, findWindows, packetsAbout, spread, wordings } from "./packets.js";
+import { columnsOf, findWindows, inCausalOrder, packetsAbout, spread, wordings } from "./packets.js";
 import { isCutAt, nameOf, stateAt } from "./record.js";
 import { makeTable } from "./table.js";
 import { clock, count, duration, refutation } from "./words.js";
@@ -277,7 +277,7 @@ export class Messages {
         ...(arrives ? [{ kind: "arrive", at: packet.arrived, packet }] : []),
       ];
     });
-    const { places, gaps, bottom } = spread([...points, ...notes], 30);
+    const { places, gaps, bottom } = spread(inCausalOrder(points, notes, node), 30);
     const height = bottom + 26;
     const arrows = new Map();
     for (const [point, y] of places) {

@@ -77,20 +77,51 @@ export function columnsOf(packets, node, accuser, most) {
   return [...(hasAccuser ? [accuser] : []), ...others, node.number];
 }
 
+const NEAR = 0.005; // s between a change of status and a packet that belongs to it
+const CLAIMS = { suspect: "suspect", failed: "dead", left: "dead", alive: "alive" };
+
+/** Return whether a point is a packet that caused a note's change of status, or that spreads it. */
+function belongsTo({ on, at, state }, { kind, at: time, packet }, name) {
+  if (!packet || Math.abs(time - at) > NEAR) return false;
+  if ((kind === "send" ? packet.from : packet.to) !== on) return false;
+  const refuting = kind === "send" ? ["alive"] : ["suspect", "dead"];
+  const claims = state === "refutes" ? refuting : [CLAIMS[state]];
+  return packet.contents.some((words) => {
+    const [claim, subject] = words.split(" ");
+    return claims.includes(claim) && name.test(subject);
+  });
+}
+
+/**
+ * Return the points of packets and the notes on a member, with each cause before its effect. Times
+ * alone do not give that order, because those of notes are rounded to milliseconds.
+ */
+export function inCausalOrder(points, notes, node) {
+  const byTime = (one, other) => one.at - other.at;
+  const ordered = points.toSorted(byTime);
+  for (const note of notes) {
+    const place = ordered.findIndex((point) => belongsTo(note, point, namesOf(node)));
+    const { at, kind } = ordered[place] ?? note;
+    const index = place < 0 ? ordered.length : place + Number(kind === "arrive");
+    ordered.splice(index, 0, Object.assign(note, { at }));
+  }
+  return ordered.sort(byTime);
+}
+
 const LEAST = { send: 20, arrive: 7, note: 18 }; // px; minimum distance from the previous event
 const MOST = 44; // px; maximum height of an idle period
 const PACE = 250; // px per second
 
 /**
- * Assign y positions to events, compressing idle periods and spreading simultaneous events so that
- * every packet is legible. Return the positions and the idle periods.
+ * Assign y positions to ordered events, compressing idle periods and spreading simultaneous ones so
+ * that every packet is legible. Return the positions and the idle periods.
  */
 export function spread(points, top) {
   const places = new Map();
   const gaps = [];
   let y = top;
   let before = null;
-  for (const point of [...points].sort((one, other) => one.at - other.at)) {
+  for (const point of points) {
     const passed = before === null ? 0 : point.at - before;
     const wanted = passed * PACE;
     const step = Math.max(LEAST[point.kind], Math.min(wanted, MOST));

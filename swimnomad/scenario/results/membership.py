@@ -212,14 +212,23 @@ def _converged(run: ObservedRun, since: float) -> Clause:
     changes = sorted(change for change in _changes(run) if change.time <= since + EPSILON)
     episodes = run.result.flap_episodes
     has_flapped = any(flap.start_s <= since and not flap.across_partition for flap in episodes)
-    if not changes and not has_flapped:
-        if run.steps:
-            return Topic.CONVERGED, "membership stayed converged throughout"
-        return Topic.CONVERGED, f"membership was converged from {show_seconds(since)} on"
-    active = [fault for fault in run.facts.faults.all if fault.start <= since < fault.end]
-    if not changes or (has_flapped and any(fault.kind.hinders_live_nodes for fault in active)):
+    if has_flapped and (not changes or _is_hindered(run, since)):
         length = show_seconds(run.now - since)
         return Topic.RECOVERED, f"membership was converged for the last {length}"
+    if changes:
+        return _converged_after(run, since, changes)
+    if run.steps:
+        return Topic.CONVERGED, "membership stayed converged throughout"
+    return Topic.CONVERGED, f"membership was converged from {show_seconds(since)} on"
+
+
+def _is_hindered(run: ObservedRun, time: float) -> bool:
+    faults = run.facts.faults.all
+    return any(one.start <= time < one.end and one.kind.hinders_live_nodes for one in faults)
+
+
+def _converged_after(run: ObservedRun, since: float, changes: Sequence[_Change]) -> Clause:
+    """Return the clause that relates convergence to the change that it followed."""
     # If the detection of a crash came last, a fault that ended in the meantime was not the cause.
     crashed_at = since - (run.result.detection.max_s or math.inf)
     detected = (one for one in changes if one.stopped_by and abs(one.time - crashed_at) < EPSILON)

@@ -212,6 +212,11 @@ def diagnose_logs(
         state = _only_state(state, saved)
     if history is not None:
         all_logs = [with_history(product_logs, history) for product_logs in all_logs]
+    return _examine_all(all_logs, state, problem)
+
+
+def _examine_all(all_logs: Sequence[Logs], state: ClusterState | None, problem: str) -> Diagnosis:
+    """Judge the inputs that have been read. `problem` is why the logs could not be used."""
     clusters = [DiagnosedLogs(one, *examine(one, has_state=bool(state))) for one in all_logs]
     if state is not None and state.kubernetes is not None:
         clusters = [_without_unwitnessed_outages(one, state.kubernetes) for one in clusters]

@@ -258,40 +258,47 @@ def _fault(
     target = {"target": nodes} if nodes else {}
     paths = {"target": sides[0], "peers": sides[1]} if len(sides) > 1 else target
     lasting = {} if seconds is None else {"for": f"{seconds:.1f}s"}
-    step: Step
-    match finding.cause:
-        case "crash" | "pause" if nodes:
-            step = {"kill" if finding.cause == "crash" else "pause": {**target, **lasting}}
-        case "udp-blocked":
-            step = {"block": {**paths, "transport": "udp", **lasting}}
-        case "inbound-blocked" if nodes:
-            step = {"block": {**target, "direction": "in", **lasting}}
-        case "partition" if nodes or sides:
-            step = {"partition": {"side": sides[0] if sides else nodes, **lasting}}
-        case "cluster-wide" if fault.loss in (None, 1.0):
-            step = {"stall": {"for": f"{seconds or remaining:.1f}s"}}
-        case "packet-loss" | "cluster-wide":
-            rate = f"{min(max(round(100 * (fault.loss or _DEFAULT_LOSS)), 1), 99)}%"
-            transport = "udp" if fault.is_udp_only else "both"
-            step = {"loss": {"rate": rate, "transport": transport, **paths, **lasting}}
-        case "name-conflict" if nodes:
-            step = {"conflict": {"target": nodes[0], **lasting}}
-        case "address-change" if nodes:
-            return _moves(nodes, min(seconds or 1.0, remaining - 1))
-        case "wrong-key" | "bad-advertise-address" if nodes:
-            host = next(filter(_IPV4.fullmatch, fault.addresses), _UNREACHABLE)
-            is_key = finding.cause == "wrong-key"
-            overrides = {"encrypt": _OTHER_KEY} if is_key else {"advertise_addr": host}
-            restart: Step = {"restart": {**target, "data": "empty", "overrides": overrides}}
-            has_failed = any(event.kind is MessageKind.FAILED for event in finding.evidence)
-            stop: Step = {"kill" if is_key and has_failed else "leave": target}
-            return [(-_LEAVE_SECONDS, stop), (0.0, restart)]
-        case "foreign-cluster" if nodes:
-            restart = {"restart": {**target, "label": "other", "join": False}}
-            return [(0.0, {"kill": target}), (0.5, restart)]
-        case _:
-            raise UsageError(f"no scenario step can inject {blame(finding.cause, finding.nodes)}")
-    return [(0.0, step)]
+    cause = finding.cause
+    if cause == "cluster-wide" and fault.loss in (None, 1.0):
+        return [(0.0, {"stall": {"for": f"{seconds or remaining:.1f}s"}})]
+    if cause in ("packet-loss", "cluster-wide"):
+        rate = f"{min(max(round(100 * (fault.loss or _DEFAULT_LOSS)), 1), 99)}%"
+        transport = "udp" if fault.is_udp_only else "both"
+        return [(0.0, {"loss": {"rate": rate, "transport": transport, **paths, **lasting}})]
+    if cause == "udp-blocked":
+        return [(0.0, {"block": {**paths, "transport": "udp", **lasting}})]
+    if cause == "partition" and (nodes or sides):
+        return [(0.0, {"partition": {"side": sides[0] if sides else nodes, **lasting}})]
+    length = min(seconds or 1.0, remaining - 1)
+    if nodes and (steps := _node_fault(finding, nodes, lasting, length)):
+        return steps
+    raise UsageError(f"no scenario step can inject {blame(cause, finding.nodes)}")
+
+
+def _node_fault(
+    finding: Finding, nodes: list[str], lasting: Mapping[str, str], seconds: float
+) -> list[tuple[float, Step]] | None:
+    """Return the steps of a fault on certain nodes, if the finding's cause has any."""
+    target = {"target": nodes}
+    host = next(filter(_IPV4.fullmatch, finding.fault.addresses), _UNREACHABLE)
+    has_failed = any(event.kind is MessageKind.FAILED for event in finding.evidence)
+
+    def misconfigure(stop: str, **overrides: str) -> list[tuple[float, Step]]:
+        restart = {**target, "data": "empty", "overrides": overrides}
+        return [(-_LEAVE_SECONDS, {stop: target}), (0.0, {"restart": restart})]
+
+    relabel: Step = {"restart": {**target, "label": "other", "join": False}}
+    by_cause: dict[str, list[tuple[float, Step]]] = {
+        "crash": [(0.0, {"kill": {**target, **lasting}})],
+        "pause": [(0.0, {"pause": {**target, **lasting}})],
+        "inbound-blocked": [(0.0, {"block": {**target, "direction": "in", **lasting}})],
+        "name-conflict": [(0.0, {"conflict": {"target": nodes[0], **lasting}})],
+        "address-change": _moves(nodes, seconds),
+        "wrong-key": misconfigure("kill" if has_failed else "leave", encrypt=_OTHER_KEY),
+        "bad-advertise-address": misconfigure("leave", advertise_addr=host),
+        "foreign-cluster": [(0.0, {"kill": target}), (0.5, relabel)],
+    }
+    return by_cause.get(finding.cause)
 
 
 def _moves(nodes: Sequence[str], seconds: float) -> list[tuple[float, Step]]:

@@ -395,15 +395,18 @@ class Analysis:
             blamed = () if is_everywhere and len(names) > 1 else names
             self._add(case, blamed, evidence, size=size, mtu=nodes[0].mtu)
 
+    def _tcp_failures_explained(self, nodes: list[SurveyedNode]) -> set[str]:
+        """Return the members with packet loss or stalls, which break TCP too."""
+        explained = {*self.stalls, *self._late, *self._absent}
+        explained.update(*(loss.nodes for loss in self.losses))
+        if self.losses[-1].nacks > _TCP_LOSS * self.losses[-1].answered > 1:
+            explained |= {node.name for node in nodes if node.tcp in ("timeout", "silent")}
+        return explained
+
     def _check_tcp(self) -> None:
         """Report nodes that answer pings but no request over TCP."""
         nodes = [node for node in self.survey.nodes if self.survey.answers(node)]
-        # Loss, stalls and a low MTU break TCP too.
-        explained = {*self.stalls, *self._late, *self._absent}
-        explained.update(name for loss in self.losses for name in loss.nodes)
-        tolerated = _TCP_LOSS * self.losses[-1].answered
-        if tolerated > 1 and self.losses[-1].nacks > tolerated:
-            explained |= {node.name for node in nodes if node.tcp in ("timeout", "silent")}
+        explained = self._tcp_failures_explained(nodes)
         failed = {
             node: node.reply
             for node in nodes
@@ -424,12 +427,16 @@ class Analysis:
             case = "no-tcp" if reply.kind in _BLOCKED else "no-reply"
             self._add(case, [node.label], self._node_evidence(node), problem=_reply_text(reply))
 
-    def _check_views(self) -> None:
-        """Report lists that differ in both of two readings, unless a node's fault explains it."""
+    def _faulty_members(self) -> set[str]:
+        """Return the members whose fault explains why lists differ about them."""
         # A low MTU or blocked TCP may be why a list is stale, but the user must know that it is.
         faults = (fault for fault in self.findings if fault.cause not in ("mtu", "tcp-blocked"))
-        known = {name for fault in faults for name in fault.nodes}
-        known |= {str(node.found_at) for node in self.survey.nodes if node.found_at}
+        moved = {str(node.found_at) for node in self.survey.nodes if node.found_at}
+        return moved.union(*(fault.nodes for fault in faults))
+
+    def _check_views(self) -> None:
+        """Report lists that differ in both of two readings, unless a node's fault explains it."""
+        known = self._faulty_members()
         lists = {
             node: (live_members(node.view), live_members(node.earlier))
             for node in self.survey.nodes

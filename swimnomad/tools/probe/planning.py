@@ -6,6 +6,7 @@ import ipaddress
 import random
 from collections.abc import Sequence
 from itertools import combinations, product
+from operator import attrgetter
 from typing import Final
 
 from swimnomad.base.names import Address
@@ -45,20 +46,29 @@ def why_forbidden(address: Address, *, allows_loopback: bool) -> str:
     return next((kind for kind, applies in kinds.items() if applies), "")
 
 
-def update_members(survey: ClusterSurvey, request: ProbeRequest) -> None:
-    """Take the members from the lists of the given addresses, and from no other list."""
+def _listed_members(survey: ClusterSurvey) -> dict[str, SurveyedNode]:
+    """Merge the lists of the given addresses. A name's first address and newest entry win."""
     listed: dict[str, SurveyedNode] = {}
     for seed in survey.seeds:
         for name, entry in seed.view.items():
-            node = listed.get(name) or survey.members.get(name)
-            if node is None or (node.address != entry.address and name not in listed):
-                node = _seed_of(survey, name, entry) or SurveyedNode(entry.address)
+            if name not in listed:
+                node = survey.members.get(name)
+                if node is None or node.address != entry.address:
+                    node = _seed_of(survey, name, entry) or SurveyedNode(entry.address)
+                if node.address != entry.address:
+                    continue
+                node.entry, listed[name] = entry, node
+            node = listed[name]
             if node.address == entry.address:
-                known = node.entry if name in listed else None
-                if not known or (entry.incarnation, entry.state) > (known.incarnation, known.state):
-                    node.entry = entry
-                node.name, listed[name] = name, node
+                node.name = name
+                node.entry = max(node.entry or entry, entry, key=attrgetter("incarnation", "state"))
                 node.listed_by.add(seed.address)
+    return listed
+
+
+def update_members(survey: ClusterSurvey, request: ProbeRequest) -> None:
+    """Take the members from the lists of the given addresses, and from no other list."""
+    listed = _listed_members(survey)
     if not listed:  # No given address answers at the moment.
         return
     for node in survey.members.values():

@@ -318,22 +318,28 @@ class _Prober:
 
         await _for_each(test, pairs)
 
+    async def _read_again(self, node: SurveyedNode, *, wants_list: bool) -> None:
+        """Read a node that has answered before. One lost connection then proves nothing."""
+        before = node.reply
+        await self._read(node, wants_list=wants_list)
+        if not node.view and self._survey.answers(node):
+            node.earlier, node.reply = {}, before
+
     async def _confirm(self, listing: set[SurveyedNode], *, is_due: bool) -> None:
         """Repeat what failed, and read lists that differ again, to rule out passing effects."""
         survey, nodes = self._survey, self._contacted()
         cut = members_on(survey.link_states(), working=False)
-        lists = {frozenset(live_members(node.view)) for node in nodes if node.view}
+        do_differ = len({frozenset(live_members(node.view)) for node in nodes if node.view}) > 1
 
         async def read(node: SurveyedNode) -> None:
-            is_garbled = node.name and node.tcp in ("closed", "unknown")
-            is_failed = node.tcp in NO_ANSWER or is_garbled
-            if node.view and len(lists) > 1:
+            is_failed = node.tcp in NO_ANSWER or (node.name and node.tcp in ("closed", "unknown"))
+            if node.view and do_differ:
                 await trio.sleep(_SETTLE)
-            if is_failed or (node.view and (len(lists) > 1 or node.name in cut)):
-                before = node.reply
-                await self._read(node, wants_list=bool(node.given) or node in listing)
-                if not (is_failed or node.view) and survey.answers(node):
-                    node.earlier, node.reply = {}, before  # One lost connection proves nothing.
+            wants_list = bool(node.given) or node in listing
+            if is_failed:
+                await self._read(node, wants_list=wants_list)
+            elif node.view and (do_differ or node.name in cut):
+                await self._read_again(node, wants_list=wants_list)
 
         async with trio.open_nursery() as nursery:
             due = [node for node in nodes if is_due or node.name in cut]

@@ -23,6 +23,8 @@ from swimnomad.products.product import Product
 from swimnomad.tools.diagnose.facts.record import NodeFacts, Statement
 
 _Setting = tuple[str, Statement]
+_Mounts = dict[Path, dict[int, Path]]
+"""The documents that mounting a file or a directory provides: their paths, by index."""
 """A dotted key, a flag with one dash or an environment variable, in lower case, with its value."""
 _COMMANDS = ("command", "entrypoint", "args", "extraargs")
 _NAMES = ("hostname", "container_name", "aliases", "ipv4_address")
@@ -160,11 +162,10 @@ def _services(
     aliases = (entry.value for entry in chain(*services.values()) if entry.path[-1] in _NAMES)
     neighbours = frozenset({*services, *aliases})
     lines = compose.text.split("\n")
-    paths = [Path(os.path.abspath(document.path)) for document in documents]
-    by_mount: dict[Path, list[int]] = defaultdict(list)  # A volume is a file or its directory.
-    for index, path in enumerate(paths):
-        by_mount[path].append(index)
-        by_mount[path.parent].append(index)
+    by_mount: _Mounts = defaultdict(dict)
+    for index, document in enumerate(documents):
+        path = Path(os.path.abspath(document.path))
+        by_mount[path][index] = by_mount[path.parent][index] = path
     for name, entries in services.items():
         settings = list(_settings([*entries, *_long_ports(entries, lines)], compose.path))
         image = dict(settings).get("image", Statement("", ""))
@@ -175,25 +176,31 @@ def _services(
             continue
         product = BY_NAME[program]
         volumes = [setting.value for key, setting in settings if key.startswith("volumes")]
-        host_paths = (compose.path.parent / volume.partition(":")[0] for volume in volumes)
-        sources = {Path(os.path.abspath(path)) for path in host_paths}
-        config_paths = (
-            Path(setting.value) for key, setting in settings if key in product.joining.config_at
-        )
-        config_names = {path.name for path in config_paths if path.suffix not in ("", ".d")}
+        config_paths = [setting for key, setting in settings if key in product.joining.config_at]
         mounted: list[_Setting] = []
-        for index in sorted({index for source in sources for index in by_mount[source]}):
-            document, path = documents[index], paths[index]
-            is_read = path.parent in sources and (path.name in config_names or not config_names)
-            if document is not compose and (path in sources or is_read):
+        for index in _mounted_files(compose, volumes, config_paths, by_mount):
+            if (document := documents[index]) is not compose:
                 used.add(document.path)
                 mounted += _settings(document.entries, document.path)
         node = _node(name, product, [*mounted, *settings])
         node.read({Fact.VERSION: [image._replace(value=tag)]})
         node.name, node.project, node.neighbours = name, str(compose.path), neighbours
         has_files = any("data" not in volume for volume in volumes) and product.joining.config_at
-        node.is_complete = not has_files and not any(
-            key.partition(".")[0] in _HIDDEN or key in product.joining.config_at
-            for key, _ in settings
-        )
+        has_hidden = any(key.partition(".")[0] in _HIDDEN for key, _ in settings)
+        node.is_complete = not (has_files or has_hidden or config_paths)
         yield node
+
+
+def _mounted_files(
+    compose: ConfigDocument, volumes: Sequence[str], configs: Sequence[Statement], by_mount: _Mounts
+) -> list[int]:
+    """Return the indexes of the mounted documents. In a directory, `configs` selects the files."""
+    paths = (Path(config.value) for config in configs)
+    names = {path.name for path in paths if path.suffix not in ("", ".d")}
+    found: set[int] = set()
+    for volume in volumes:
+        source = Path(os.path.abspath(compose.path.parent / volume.partition(":")[0]))
+        for index, path in by_mount[source].items():
+            if path == source or path.name in names or not names:
+                found.add(index)
+    return sorted(found)

@@ -255,6 +255,17 @@ def _events(group: Sequence[Life], name: str, index: int) -> list[LogEvent]:
     return events
 
 
+def _stop_times(name: str, events: Sequence[LogEvent]) -> list[float]:
+    """Return when each shutdown of a node started. One shutdown logs several lines."""
+    stops = sorted(
+        event.time
+        for event in events
+        if event.kind is MessageKind.STOPPING
+        or (event.kind, event.subject, event.pool) == (MessageKind.LEFT, name, "lan")
+    )
+    return stops[:1] + [later for earlier, later in pairwise(stops) if later - earlier > 5]
+
+
 def _node_log(
     group: Sequence[Life], name: str, events: Sequence[LogEvent], members: writers.Members
 ) -> NodeLog:
@@ -265,13 +276,6 @@ def _node_log(
     named = bool(group[0].name)
     known = members.get(name, ()) if named else ()
     address = next((life.address for life in group if life.address), "")
-    stops = [
-        event.time
-        for event in events
-        if event.kind is MessageKind.STOPPING
-        or (event.kind is MessageKind.LEFT and event.subject == name and event.pool == "lan")
-    ]
-    stops.sort()
     skew = group[0].skew
     has_fractions = any(round(time + skew, 3) % 1 for time in times[:100])
     return NodeLog(
@@ -284,17 +288,17 @@ def _node_log(
         last=times[-1],
         times=times,
         starts=sorted(event.time for event in events if event.kind is MessageKind.STARTED),
-        stops=stops[:1] + [later for earlier, later in pairwise(stops) if later - earlier > 5],
+        stops=_stop_times(name, events),
         debug=any(stream.debug for stream in streams),
         resolution=0.001 if has_fractions else 1.0,
         skew=skew,
-        gossip_lines=sum(
-            life.stream.gossip_lines
-            if len(life.records) == len(life.stream.records)
-            else count_gossip(life.records)
-            for life in group
-        ),
+        gossip_lines=sum(map(_gossip_lines, group)),
     )
+
+
+def _gossip_lines(life: Life) -> int:
+    is_whole_stream = len(life.records) == len(life.stream.records)
+    return life.stream.gossip_lines if is_whole_stream else count_gossip(life.records)
 
 
 def _cut_lines(events: Sequence[LogEvent]) -> list[str]:

@@ -203,30 +203,30 @@ def _anchors(group: Sequence[Life]) -> Anchors:
     return anchors
 
 
+def _shows_earlier_life(event: LogEvent) -> bool:
+    return event.kind in _KNOWN_BEFORE or (event.startup and event.kind is MessageKind.REFUTED)
+
+
 def _shared_events(life: Life) -> Iterator[tuple[MessageKind, str, LogEvent, bool]]:
     """Yield the events that other nodes log at the same time. A first join counts as a start."""
     timers: dict[tuple[str, str], float] = {}
     seen: set[tuple[str, str]] = set()
     joined: dict[str, float] = {}
-    is_new = not any(
-        event.kind in _KNOWN_BEFORE or (event.startup and event.kind is MessageKind.REFUTED)
-        for event in life.events
-    )
+    is_new = not any(map(_shows_earlier_life, life.events))
+    has_pairs = is_new and life.start and life.name
     for event in life.events:
         member = event.subject, event.pool
         if event.kind is MessageKind.MARKED_FAILED:
             timers[member] = event.time
         if event.kind is MessageKind.REFUTED and life.name and not event.startup:
             yield MessageKind.JOINED, life.name, event, True  # If it had failed, it is back now.
-        if (
-            event.kind not in MEMBER_CHANGES
-            or event.subject == life.name
-            or event.detail == "forced"
-        ):
+        is_change = event.kind in MEMBER_CHANGES and event.detail != "forced"
+        if not is_change or event.subject == life.name:
             continue
-        if event.kind is not MessageKind.JOINED or member in seen:
-            is_own = event.kind is not MessageKind.JOINED and event.time < timers.get(member, 0) + 2
-            yield event.kind, event.subject, event, is_own
+        if event.kind is not MessageKind.JOINED:
+            yield event.kind, event.subject, event, event.time < timers.get(member, 0) + 2
+        elif member in seen:
+            yield event.kind, event.subject, event, False
         elif life.start is not None and event.pool not in joined:
             # A new node learns of old members late, but just when they learn of it.
             joined[event.pool] = event.time
@@ -236,8 +236,7 @@ def _shared_events(life: Life) -> Iterator[tuple[MessageKind, str, LogEvent, boo
             yield MessageKind.STARTED, event.subject, event, False
         # Whichever of two nodes started later, they first see each other at the same time.
         # Later joins count too, because the peer's log may begin at a restart.
-        is_paired = is_new and life.start and life.name and len(seen) < _PAIRS_MAX
-        if is_paired and event.kind is MessageKind.JOINED:
+        if has_pairs and len(seen) < _PAIRS_MAX and event.kind is MessageKind.JOINED:
             yield MessageKind.STARTED, " ".join(sorted((life.name, event.subject))), event, False
         seen.add(member)
 

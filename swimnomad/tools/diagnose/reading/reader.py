@@ -123,6 +123,18 @@ def _listed(problems: Sequence[str]) -> str:
     return "; ".join(problems[:_LISTED_MAX]) + (f"; and {more} more" if more > 0 else "")
 
 
+def _node_facts(
+    logs: Logs, by_product: Mapping[str, Sequence[LogStream]], configured: Sequence[NodeFacts]
+) -> list[NodeFacts]:
+    """Merge what the startup lines and the configuration files say about a cluster's nodes."""
+    alike = (by_product[name] for name in by_product if _is_alike(name, logs.product))
+    records = list(_starts(chain(*alike)))
+    records += (node for node in configured if _is_alike(node.product, logs.product))
+    if logs.logs:
+        records = [replace(record, product=logs.product) for record in records]
+    return merge_by_node(records)
+
+
 def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Logs]:
     nodes = configured_nodes(collector.documents, product)
     configs = {file for node in nodes for file in node.files}
@@ -148,12 +160,7 @@ def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Lo
     if not clusters:
         raise UsageError(f"{inputs}: found nothing about {product}")
     for logs in clusters:
-        alike = (by_product[name] for name in by_product if _is_alike(name, logs.product))
-        records = list(_starts(chain(*alike)))
-        records += (node for node in nodes if _is_alike(node.product, logs.product))
-        if logs.logs:
-            records = [replace(record, product=logs.product) for record in records]
-        logs.nodes = merge_by_node(records)
+        logs.nodes = _node_facts(logs, by_product, nodes)
     used = list(chain(*by_product.values()))
     clusters[0].notes = [*_notes(collector, used, foreign), *clusters[0].notes]
     return clusters

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from swimnomad.base.prose import plural
 from swimnomad.products.logs.messages import MessageKind
@@ -96,6 +96,18 @@ def _causes_of_ring_errors(case: PoolCase, errors: Sequence[LogEvent]) -> list[E
     return [incident for incident in current if incident.fit >= Fit.LIKELY] or current
 
 
+def _writers(periods: Iterable[Leaderless]) -> list[str]:
+    return list(dict.fromkeys(writer for period in periods for writer in period.writers))
+
+
+def _without_leader(case: PoolCase, outages: Sequence[Leaderless], seconds: float) -> str:
+    writers = _writers(outages)
+    is_partial = len(writers) == 1 and not any(outage.elected for outage in outages)
+    who = nodes_text(case, writers) if is_partial else "The cluster"
+    is_cut = any(_is_partly_logged(case, outage) for outage in outages)
+    return f"{who} had no leader{lasting(case, seconds, is_minimum=is_cut)}"
+
+
 def _impact(
     case: PoolCase, periods: Sequence[Leaderless], ring_errors: Sequence[LogEvent]
 ) -> Impact | None:
@@ -106,16 +118,11 @@ def _impact(
     seconds = sum(outage.end - _start(case, outage) for outage in outages)
     is_ongoing = len(ended) < len(outages)
     if outages:
-        writers = list(dict.fromkeys(writer for outage in outages for writer in outage.writers))
-        is_partial = len(writers) == 1 and not any(outage.elected for outage in outages)
-        text = f"{nodes_text(case, writers) if is_partial else 'The cluster'} had no leader"
-        is_cut = any(_is_partly_logged(case, outage) for outage in outages)
-        text += lasting(case, seconds, is_minimum=is_cut)
+        text = _without_leader(case, outages, seconds)
         text += f" ({plural(elections, 'election')})" if elections else ""
         sentences.append(text + (", and still has none when the logs end" if is_ongoing else ""))
-    if cut_off := [writer for period in periods if period.is_local for writer in period.writers]:
-        names = nodes_text(case, list(dict.fromkeys(cut_off)))
-        sentences.append(f"{names} had no contact with the leader")
+    if cut_off := _writers(period for period in periods if period.is_local):
+        sentences.append(f"{nodes_text(case, cut_off)} had no contact with the leader")
     count = sum(event.count for event in ring_errors)
     if count:
         end = last_time(ring_errors)

@@ -93,7 +93,13 @@ def judge(trouble: Trouble) -> Assessment | None:
         return Assessment(Fit.LIKELY, summary, InferredFault(trouble.periods), is_shown=False)
     if not hosts or trouble.is_hung or len(trouble.inbound(Sign.TCP_ONLY)) > 1:
         return None
-    host, others = hosts[-1], _hosts_of_others(case, node)
+    return _judge_address(trouble, hosts[-1])
+
+
+def _judge_address(trouble: Trouble, host: str) -> Assessment | None:
+    """Rate the advertised host by its kind, its network, and how soon its probes failed."""
+    case, node = trouble.case, trouble.node
+    others = _hosts_of_others(case, node)
     kind = _unrouted_kind(host)
     is_unspecified = kind is AddressKind.UNSPECIFIED
     all_joins = case.about(node, MessageKind.JOINED)

@@ -95,6 +95,12 @@ def _judge_outage(trouble: Trouble, fault: InferredFault) -> Assessment:
         is_shown = len(witnesses) > 1 and not trouble.has_accused
         fit = Fit.CERTAIN if is_shown or trouble.is_refused else Fit.PLAUSIBLE
         return Assessment(fit, f"{happened}; its own log ends then, so it crashed", fault)
+    return _judge_by_peers(trouble, happened, fault)
+
+
+def _judge_by_peers(trouble: Trouble, happened: str, fault: InferredFault) -> Assessment:
+    """Rate an outage that the node's own log does not explain."""
+    log = trouble.log
     if trouble.is_refused and not trouble.outbound(Sign.REFUTED):
         summary = f"{happened}; its host refused connections, so the process was stopped or crashed"
         # If it never passed a probe, the refusals may come from a wrongly advertised address.

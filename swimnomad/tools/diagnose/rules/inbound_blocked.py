@@ -19,7 +19,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether traffic to the node is blocked."""
     case, name = trouble.case, trouble.name
     accused = targets(trouble.outbound(Sign.SUSPECT))
-    suspicions, heard = trouble.inbound(Sign.SUSPECT), trouble.heard_accusations
+    suspicions = trouble.inbound(Sign.SUSPECT)
     if trouble.is_hung or trouble.cannot_send:
         return None
     fault = InferredFault(intervals=trouble.periods)
@@ -33,22 +33,8 @@ def judge(trouble: Trouble) -> Assessment | None:
     # Another incident may have taken the refutations that show that the node receives.
     nearby = case.symptoms_between(trouble.start, trouble.end + case.gap, trouble.node)
     has_refuted = bool(about(nearby, trouble.node, Sign.REFUTED))
-    if heard and len(trouble.symptoms) > 1:
-        victims = nodes_text(case, accused or targets(heard))
-        summary = f"{name} accused {victims}, which refuted the suspicion; "
-        if has_refuted or trouble.is_reached_at_times:
-            summary += "it can send, but inbound traffic was blocked at least for a while"
-        else:
-            summary += "it can send but receives nothing, so inbound traffic is blocked"
-        # A node that keeps refuting does receive.
-        is_refuting = len(trouble.inbound(Sign.REFUTED)) > max(MOST * len(heard), 1)
-        if is_refuting or trouble.is_reached_at_times:
-            return Assessment(Fit.PLAUSIBLE, summary, fault)
-        is_clear = len(suspicions) > 1 and not trouble.is_newcomer  # Its address may be wrong.
-        # Without its log, only being marked failed shows that it refuted nothing.
-        is_clear &= trouble.log is not None or bool(trouble.inbound(Sign.FAILED))
-        fit = Fit.CERTAIN if is_clear else Fit.LIKELY
-        return Assessment(fit, summary, fault, is_shown=len(targets(heard)) > 1)
+    if trouble.heard_accusations and len(trouble.symptoms) > 1:
+        return _judge_accusations(trouble, fault, has_refuted=has_refuted)
     if len(accused) > 1:
         # A connection that was accepted shows that the node receives.
         receives = len(trouble.outbound(Sign.UNANSWERED)) >= MOST * len(accused)
@@ -69,6 +55,26 @@ def judge(trouble: Trouble) -> Assessment | None:
     if trouble.log is None and trouble.outages:
         return Assessment(Fit.POSSIBLE, f"Peers cannot reach {name}", fault)
     return None
+
+
+def _judge_accusations(trouble: Trouble, fault: InferredFault, *, has_refuted: bool) -> Assessment:
+    """Rate a node that can send, as its peers refute its accusations."""
+    heard, is_reached = trouble.heard_accusations, trouble.is_reached_at_times
+    victims = nodes_text(trouble.case, targets(trouble.outbound(Sign.SUSPECT)) or targets(heard))
+    summary = f"{trouble.name} accused {victims}, which refuted the suspicion; "
+    if has_refuted or is_reached:
+        summary += "it can send, but inbound traffic was blocked at least for a while"
+    else:
+        summary += "it can send but receives nothing, so inbound traffic is blocked"
+    # A node that keeps refuting does receive.
+    if is_reached or len(trouble.inbound(Sign.REFUTED)) > max(MOST * len(heard), 1):
+        return Assessment(Fit.PLAUSIBLE, summary, fault)
+    # A newcomer's address may be wrong.
+    is_clear = len(trouble.inbound(Sign.SUSPECT)) > 1 and not trouble.is_newcomer
+    # Without its log, only being marked failed shows that it refuted nothing.
+    is_clear &= trouble.log is not None or bool(trouble.inbound(Sign.FAILED))
+    fit = Fit.CERTAIN if is_clear else Fit.LIKELY
+    return Assessment(fit, summary, fault, is_shown=len(targets(heard)) > 1)
 
 
 RULE = Rule(

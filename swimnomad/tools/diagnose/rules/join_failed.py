@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from math import inf
 
 from swimnomad.base.prose import abbreviated
 from swimnomad.products.logs.messages import MessageKind
@@ -57,23 +58,27 @@ _REASONS = {
 """The summary and advice for each error of the catalog, the most specific first."""
 
 
-def search(case: PoolCase) -> Iterator[Explanation]:
-    """Yield the nodes that failed to join, grouped by the reason."""
+def _failed_joins(case: PoolCase) -> list[LogEvent]:
+    """Return the failed attempts in order. dskit's fast join counts only if it was fatal."""
     fast = (line for line in case.open(MessageKind.OTHER) if has_id(line, "dskit-fast-join-failed"))
     fatal = (line for lines in by_writer(fast).values() if lines[-1].is_fatal for line in lines)
-    all_attempts = sorted([*case.open(MessageKind.JOIN_FAILED), *fatal], key=BY_TIME)
+    return sorted([*case.open(MessageKind.JOIN_FAILED), *fatal], key=BY_TIME)
+
+
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield the nodes that failed to join, grouped by the reason."""
     breaking = (incident for incident in case.explanations if incident.breaks_connections)
     blamed = {node for incident in breaking for node in incident.nodes}
     in_contact, gossiping = contacts(case), by_writer(case.of_kind(*_OF_MEMBERS))
     groups: dict[tuple[str, bool], list[LogEvent]] = defaultdict(list)
-    for writer, attempts in by_writer(all_attempts).items():
+    for writer, attempts in by_writer(_failed_joins(case)).items():
         start = attempts[0].time - case.uptime(attempts[0])
-        contact = next((line.time for line in in_contact[writer] if line.time >= start), None)
-        failures = [attempt for attempt in attempts if contact is None or attempt.time < contact]
+        contact = next((line.time for line in in_contact[writer] if line.time >= start), inf)
+        failures = [attempt for attempt in attempts if attempt.time < contact]
         reasons = {_reason(case, event) for event in failures}
         is_member = between(gossiping[writer], start, attempts[-1].time)
         if failures and writer not in blamed and (not is_member or "dns" in reasons):
-            groups[next(key for key in _REASONS if key in reasons), contact is None] += failures
+            groups[next(key for key in _REASONS if key in reasons), contact == inf] += failures
     for (reason, is_lasting), events in groups.items():
         yield _explanation(case, reason, sorted(events, key=BY_TIME), is_lasting)
 

@@ -92,10 +92,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     fault = InferredFault(((start, None if last.is_ongoing else last.end),))
     is_lasting = any(period.duration >= QUIET_ENOUGH for period in periods)
     fit = Fit.LIKELY if is_lasting and case.servers & set(last.writers) else Fit.PLAUSIBLE
-    waiting = case.of_kind(MessageKind.EXPECTING)
-    expected = {event.detail for event in waiting if event.detail.isdecimal()}
-    count = len({event.subject for event in case.of_kind(MessageKind.SERVER_ADDED)})
-    advice: list[str] = []
+    advice: Sequence[str] = (_COMPARE,)
     alone = [event for event in events if event.kind is MessageKind.NO_PEERS]
     if alone and (elections := between(case.of_kind(*ELECTED), -math.inf, alone[-1].time)):
         summary = (
@@ -104,33 +101,43 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             " their data"
         )
         events.append(elections[-1])
-        advice = [fill_template(case, text) for text in (_COMPARE, _RESTART, _RECOVER, _USELESS)]
+        advice = RULE.advice
     elif alone:
-        summary = "Raft was not bootstrapped, or its peers have left"
-        if len(expected) > 1:
-            summary += f": the servers wait for different numbers, {listed(sorted(expected))}"
-        elif expected and 0 < count < int(wanted := expected.pop()):
-            summary += f": {plural(count, 'server')} joined, but `bootstrap_expect` is {wanted}"
-            fit = Fit.CERTAIN if is_lasting else fit
-        advice = [fill_template(case, text) for text in _bootstrap_advice(case.logs.nodes)]
+        detail, is_proved = _bootstrap_problem(case)
+        summary = f"Raft was not bootstrapped, or its peers have left{detail}"
+        fit = Fit.CERTAIN if is_proved and is_lasting else fit
+        advice = _bootstrap_advice(case.logs.nodes)
     elif any(period.having(MessageKind.ELECTION_FAILED) for period in periods):
         summary = "Elections fail again and again, so too few voters are running or reachable"
+        advice = ()
         if len(lost := set(map(case.peer_of, case.of_kind(MessageKind.RAFT_FAILED)))) == 1:
-            fit, advice = Fit.PLAUSIBLE, [fill_template(case, _COMPARE)]
+            fit, advice = Fit.PLAUSIBLE, (_COMPARE,)
             summary = (
                 f"Elections fail again and again. Only {lost.pop()} is unreachable, which does not"
                 " explain that if there are three voters or more. It may also be an old address"
             )
     else:
         summary = "Requests fail because no leader is known; these lines do not show why"
-        advice = [fill_template(case, _COMPARE)]
     stop, lines = stop_before(case, periods[0])
     if stop:
         summary += f". {stop}"
-        advice = [*(advice or [fill_template(case, text) for text in RULE.advice]), _PACE]
+        advice = (*(advice or RULE.advice), _PACE)
     requests = between(case.of_kind(MessageKind.RAFT_FAILED), start, last.end + TIMEOUT_MAX)
     votes = [event for event in requests if has_id(event, "raft-vote-failed")]
-    yield Explanation("no-quorum", (), fit, summary, events + lines + votes, fault, advice=advice)
+    texts = [fill_template(case, text) for text in advice]
+    yield Explanation("no-quorum", (), fit, summary, events + lines + votes, fault, advice=texts)
+
+
+def _bootstrap_problem(case: PoolCase) -> tuple[str, bool]:
+    """Return a clause on `bootstrap_expect`, if any, and whether too few servers have joined."""
+    waiting = case.of_kind(MessageKind.EXPECTING)
+    expected = {event.detail for event in waiting if event.detail.isdecimal()}
+    count = len({event.subject for event in case.of_kind(MessageKind.SERVER_ADDED)})
+    if len(expected) > 1:
+        return f": the servers wait for different numbers, {listed(sorted(expected))}", False
+    if expected and 0 < count < int(wanted := expected.pop()):
+        return f": {plural(count, 'server')} joined, but `bootstrap_expect` is {wanted}", True
+    return "", False
 
 
 def _bootstrap_advice(nodes: Sequence[NodeFacts]) -> list[str]:

@@ -114,21 +114,24 @@ def judge(trouble: Trouble) -> Assessment | None:
         f"{count} to or from {trouble.name} failed{lasting(case, trouble.end - trouble.start)}"
         " while other messages got through, so its link loses or delays packets"
     )
+    is_shown = failures >= SOME and trouble.stands_out
+    return Assessment(_fit(trouble), summary, fault, is_shown=is_shown)
+
+
+def _fit(trouble: Trouble) -> Fit:
+    """Rate how clearly some packets got through while others were lost."""
+    tcp_only, suspicions = len(trouble.both(Sign.TCP_ONLY)), len(trouble.both(Sign.SUSPECT))
+    failures, rate = tcp_only + suspicions, trouble.udp_failure_rate
     # At debug level, the direct pings that indirect ones made up for are logged too.
+    timeouts = trouble.both(Sign.PING_TIMEOUT)
     is_recovered = len(timeouts) > TIMEOUTS_PER_FAILURE * failures + COINCIDENCES
     is_two_way = trouble.inbound(Sign.TCP_ONLY) or not trouble.inbound(Sign.SUSPECT)
-    is_mixed = len(suspicions) > 1
-    fit = Fit.POSSIBLE
-    if len(tcp_only) > 1 and len(tcp_only) >= TCP_ONLY_MIN * len(suspicions) and is_two_way:
-        is_partial = rate is not None and rate < (BLOCKED_RATE if is_mixed else MOST)
-        fit = Fit.CERTAIN if (is_recovered or is_partial) and failures >= PLENTY else Fit.LIKELY
-    elif (
-        (is_recovered and not trouble.inbound(Sign.FAILED))
-        or len(trouble.inbound(Sign.REFUTED)) > 1
-        or trouble.is_reached_at_times
-    ):
-        fit = Fit.LIKELY
-    return Assessment(fit, summary, fault, is_shown=failures >= SOME and trouble.stands_out)
+    if tcp_only > 1 and tcp_only >= TCP_ONLY_MIN * suspicions and is_two_way:
+        is_partial = rate is not None and rate < (BLOCKED_RATE if suspicions > 1 else MOST)
+        return Fit.CERTAIN if (is_recovered or is_partial) and failures >= PLENTY else Fit.LIKELY
+    has_survived = is_recovered and not trouble.inbound(Sign.FAILED)
+    is_reached = len(trouble.inbound(Sign.REFUTED)) > 1 or trouble.is_reached_at_times
+    return Fit.LIKELY if has_survived or is_reached else Fit.POSSIBLE
 
 
 def _loss_for(failure_rate: float) -> float:

@@ -64,7 +64,6 @@ def judge(trouble: Trouble) -> Assessment | None:
     lengths = [end - start for start, end in pauses if end is not None]
     happened = f"{name} stopped responding{f' {times(count)}' if count > 1 else ''}"
     happened += lasting(case, median(lengths)) if lengths else ""
-    unanswered = trouble.inbound(Sign.UNANSWERED)
     # A probe that was under way when the pause began fails when it ends.
     is_quiet = len(trouble.outbound(*PROBE_FAILURES)) <= count
     if trouble.unanswered_rate >= UNANSWERED_LIKELY:
@@ -73,21 +72,29 @@ def judge(trouble: Trouble) -> Assessment | None:
     is_lossy = case.product.packets == "tcp" and len(trouble.both(Sign.UNREACHABLE)) > count
     if trouble.restarts or is_lossy:
         return None
-    is_unaware = bool(refutations) and not trouble.is_gone
-    is_unaware &= not trouble.has_accused
-    if is_unaware and len(accusers(trouble.inbound(Sign.SUSPECT))) > 1 and _is_silent(trouble):
+    return _judge_suspected(trouble, happened, fault, is_quiet=is_quiet)
+
+
+def _judge_suspected(
+    trouble: Trouble, happened: str, fault: InferredFault, *, is_quiet: bool
+) -> Assessment | None:
+    """Rate a node that was suspected, although few TCP pings show that its host was up."""
+    refutations, suspicions = trouble.inbound(Sign.REFUTED), trouble.inbound(Sign.SUSPECT)
+    has_failed = bool(trouble.inbound(Sign.FAILED))
+    is_unaware = refutations and not (trouble.is_gone or trouble.has_accused)
+    if is_unaware and len(accusers(suspicions)) > 1 and _is_silent(trouble):
         # If a whole VM is paused, its kernel accepts no connections either. A running node would
         # have logged failed probes of its own in the time that it takes to be marked failed.
-        is_long = bool(trouble.inbound(Sign.FAILED))
         summary = f"{happened}, but neither restarted nor noticed it, so it was paused"
-        return Assessment(Fit.CERTAIN if is_long else Fit.LIKELY, summary, fault, is_shown=is_long)
-    if case.has_tcp_pings and len(trouble.inbound(Sign.SUSPECT)) > 1 and not unanswered:
+        fit = Fit.CERTAIN if has_failed else Fit.LIKELY
+        return Assessment(fit, summary, fault, is_shown=has_failed)
+    if trouble.case.has_tcp_pings and len(suspicions) > 1 and not trouble.inbound(Sign.UNANSWERED):
         return None
     if not refutations:
-        is_flapping = count > 1 and is_quiet and not trouble.is_gone
-        fit = Fit.LIKELY if is_flapping and trouble.inbound(Sign.FAILED) else Fit.POSSIBLE
+        is_flapping = len(fault.intervals) > 1 and is_quiet and not trouble.is_gone
+        fit = Fit.LIKELY if is_flapping and has_failed else Fit.POSSIBLE
         return Assessment(fit, f"{happened}; {_UNDECIDED}", fault, is_shown=False)
-    summary = f"{name} had to refute {plural(len(refutations), 'suspicion')}"
+    summary = f"{trouble.name} had to refute {plural(len(refutations), 'suspicion')}"
     summary += " and missed acks itself" if trouble.outbound(*PROBE_FAILURES) else ""
     if is_quiet and len(accusers(trouble.symptoms)) > 1:
         fit = Fit.LIKELY

@@ -74,41 +74,39 @@ def _explain(
         return Explanation(
             "bad-advertise-address", [node], Fit.PLAUSIBLE, summary, events, fault, others
         )
-    count = sum(event.count for event in events)
     is_lasting = any(_is_lasting(case, burst) for burst in bursts(events, RETRY_WITHIN))
-    # A long log has the odd broken connection. It is listed with the other warnings.
-    is_candidate = all(has_id(event, "raft-vote-failed") for event in events)
-    if not is_lasting and (
-        is_candidate or case.explanations or case.logs.lines > EXCERPT_LINES or count < SEVERAL
-    ):
+    if not is_lasting and _is_noise(case, events):
         return None
-    refusals = sum(has_id(event, "refused") for event in events)
-    is_refused = refusals >= MOST * len(events)
+    is_refused = sum(has_id(event, "refused") for event in events) >= MOST * len(events)
     is_watched = bool(inbound) and case.knows_members and not case.about(node, MessageKind.FAILED)
-    summary = (
-        f"{plural(count, 'Raft or RPC request')} to or from {name} failed"
-        f"{lasting_between(case, start, end)}"
-    )
+    requests = plural(sum(event.count for event in events), "Raft or RPC request")
+    summary = f"{requests} to or from {name} failed{lasting_between(case, start, end)}"
     summary += ", although gossip did not mark it failed" if is_watched else ""
     summary += "; connections were refused, so nothing listens on that port" if is_refused else ""
-    # A leader that stays in office reaches a majority, so the fault is not on its side.
-    leaders = {
-        event.writer for event in case.of_kind(MessageKind.LEADER_WON) if event.time <= start
-    }
-    leaders -= {
-        event.writer for event in case.of_kind(MessageKind.LEADER_LOST) if event.time >= start
-    }
-    witnesses = {event.writer for event in inbound}
-    alternatives = []
-    if len(witnesses) > 1 or witnesses & leaders:
-        fit = Fit.CERTAIN if len(case.writers) > 1 and is_lasting else Fit.LIKELY
-    else:
-        fit = Fit.PLAUSIBLE
-        alternatives.append(Alternative("rpc-failure" if inbound else "crash", tuple(peers)))
+    others = []
+    if not _is_located(case, inbound, start):
+        others.append(Alternative("rpc-failure" if inbound else "crash", tuple(peers)))
     if inbound and (is_refused or not is_watched) and node not in case.writers:
-        fit = Fit.PLAUSIBLE
-        alternatives.append(Alternative("crash", (node,)))
-    return Explanation("rpc-failure", [node], fit, summary, events, fault, alternatives)
+        others.append(Alternative("crash", (node,)))
+    is_certain = len(case.writers) > 1 and is_lasting
+    fit = Fit.PLAUSIBLE if others else Fit.CERTAIN if is_certain else Fit.LIKELY
+    return Explanation("rpc-failure", [node], fit, summary, events, fault, others)
+
+
+def _is_noise(case: PoolCase, events: Sequence[LogEvent]) -> bool:
+    """Return whether brief errors are only warnings. A long log has the odd broken connection."""
+    is_candidate = all(has_id(event, "raft-vote-failed") for event in events)
+    is_few = sum(event.count for event in events) < SEVERAL
+    return is_candidate or is_few or bool(case.explanations) or case.logs.lines > EXCERPT_LINES
+
+
+def _is_located(case: PoolCase, inbound: Sequence[LogEvent], start: float) -> bool:
+    """Return whether failed requests show that the fault is at their target, not their sender."""
+    # A leader that stays in office reaches a majority, so the fault is not on its side.
+    won = {event.writer for event in case.of_kind(MessageKind.LEADER_WON) if event.time <= start}
+    lost = {event.writer for event in case.of_kind(MessageKind.LEADER_LOST) if event.time >= start}
+    witnesses = {event.writer for event in inbound}
+    return len(witnesses) > 1 or bool(witnesses & (won - lost))
 
 
 def _is_lasting(case: PoolCase, burst: Sequence[LogEvent]) -> bool:

@@ -1,4 +1,4 @@
-"""A node of a running cluster, which is observed in whichever way it allows."""
+"""A node of a running cluster, observed through the interfaces that it offers."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ class AttachedNode(ProgramNode):
         self._values = {"name": name, "port": str(self.port)}
 
     def configure(self, documents: Sequence[ConfigDocument], keys: Sequence[bytes]) -> None:
-        """Take the ports, role, label and, unless `keys` are given, the key from its settings."""
+        """Read the ports, role, label and gossip key from its settings. `keys` override the key."""
         self.documents, joining = documents, self.joining
         for default, places in {self.port: joining.port_at, **joining.other_ports_at}.items():
             self.ports[default] = port_in(last_value(documents, places)) or default
@@ -91,7 +91,7 @@ class AttachedNode(ProgramNode):
         self._values = {**self._values, "binary": self.command.split()[0]}
 
     def take_view(self, view: NodeView) -> None:
-        """Take over the node's latest answers."""
+        """Update the node from the latest replies of its API."""
         self.view, self.condition = view, _CONDITIONS.get(view.contact, "stopped")
         self.is_server = self.is_server or view.peers is not None
         self.is_client = self.is_client or view.known_servers is not None
@@ -177,7 +177,7 @@ class AttachedNode(ProgramNode):
 
     @property
     def logs_members(self) -> bool:
-        """Whether the log has the member list. That of a product may be filtered or turned off."""
+        """Whether the member list can be read from the log. A product's log may be filtered."""
         return bool(self.program.members.log)
 
     async def members(self) -> list[MemberEntry]:

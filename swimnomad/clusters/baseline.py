@@ -30,7 +30,7 @@ class Difference(NamedTuple):
 
 
 class Comparison(NamedTuple):
-    """Whether a cluster was seen to be as it was, and a clause with the details."""
+    """Whether a cluster has returned to its earlier state, and a clause with the details."""
 
     is_same: bool
     text: str
@@ -49,7 +49,7 @@ async def record_baseline(place: ControlledPlace) -> None:
 
 
 async def compare_with_baseline(place: ControlledPlace) -> Comparison | None:
-    """Wait for the state in the ledger, and then remove it there. Return None if there is none."""
+    """Wait until the cluster matches the ledger's baseline, and clear it. None if it has none."""
     if (baseline := place.ledger.read().baseline) is None:
         return None
     deadline, notice = trio.current_time() + RECOVERY_TIME, WaitNotice()

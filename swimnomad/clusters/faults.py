@@ -41,7 +41,7 @@ class Faults:
         self._firewall_lock = trio.Lock()
 
     def start_run(self, clients: Iterable[str]) -> None:
-        """Note that a scenario starts, whose faults reach only the members and these clients."""
+        """Start a run. Its faults can affect only the members and these Nomad clients."""
         self._is_in_run = True
         self._clients = {name: self._nodes[name] for name in clients}
 
@@ -115,7 +115,7 @@ class Faults:
         await self._set_shim_faults(name, self.ledger.read().links.get(name, {}))
 
     async def finish_start(self, name: str) -> None:
-        """Reconnect the sidecars of a node that responds again, and cross out its kill."""
+        """Reconnect a restarted node's sidecars, and remove its kill from the ledger."""
         killed = self.ledger.read().killed.get(name, KilledNode())
         async with self._changing():
             await self.place.reconnect(self._nodes[name], killed.sidecars)
@@ -162,7 +162,7 @@ class Faults:
                 await self.set_fault(name, step, fault)
 
     def _hosts_of(self, names: Sequence[str]) -> dict[str, str]:
-        """Return the addresses of some nodes. That of a stopped container may be unknown."""
+        """Return the addresses of these nodes. A stopped container's address may be unknown."""
         return {name: self._nodes[name].host for name in names if self._nodes[name].host}
 
     async def _update_firewalls(self) -> None:
@@ -278,7 +278,7 @@ class Faults:
         await self.remove_written(after_faults=had_faults)
 
     async def _complete_start(self, node: AttachedNode) -> None:
-        """Complete a restart that was interrupted, or that the user has done."""
+        """Finish an interrupted restart, or clean up after a manual one."""
         await self.place.wait_ready(node)
         await self.finish_start(node.name)
 

@@ -50,7 +50,7 @@ class ProgramFailed(OperationError):
 
 
 class Unparsable(NoAnswer):
-    """A node has replied, but not with what was asked for."""
+    """A node has sent an unexpected reply."""
 
 
 class ProgramNode(ABC):
@@ -110,7 +110,7 @@ class ProgramNode(ABC):
 
     @property
     def addresses(self) -> AgentAddresses:
-        """Its address and gossip port. The other ports are those of Nomad and swimnomad."""
+        """Its host and ports. The HTTP and RPC ports apply only to Nomad and swimnomad."""
         defaults = Ports()
         http, rpc = (self.ports.get(port, port) for port in (defaults.http, defaults.rpc))
         return AgentAddresses(self.host, Ports(http, rpc, self.port))

@@ -1,4 +1,4 @@
-"""The nodes of a cluster, and which of them is behind a name or an address."""
+"""The nodes of a cluster, with lookup by name and by address."""
 
 from __future__ import annotations
 

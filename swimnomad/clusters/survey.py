@@ -1,4 +1,4 @@
-"""Asks the members of a running cluster, as their product allows, who is who and who leads."""
+"""Queries the members of a running cluster for their identities and their leader."""
 
 from __future__ import annotations
 
@@ -165,7 +165,7 @@ class Survey:
 
 
 async def _find_role(node: AttachedNode) -> None:
-    """Ask a node whether it runs Raft. If it does not say, its settings still decide that."""
+    """Ask a node whether it runs Raft. Without an answer, rely on its settings."""
     node.raft_problem = ""
     try:
         view = await node.leader()
@@ -188,7 +188,7 @@ def _ways_to_ask(node: AttachedNode) -> tuple[bool, ...]:
 
 
 def _learn_from(entry: MemberEntry, node: AttachedNode) -> None:
-    """Take a node's member name, and the address that it advertises, from a peer's list."""
+    """Read a node's member name and advertised address from a peer's member list."""
     if entry.status == "alive":
         node.member = entry.name
         if node.datacenter and entry.datacenter:  # Its settings may have been unreadable.

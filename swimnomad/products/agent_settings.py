@@ -25,9 +25,9 @@ RAFT_TYPES: Mapping[str, Any] = MappingProxyType(
 )
 """The type of each setting that only servers use."""
 AUTOPILOT_SETTINGS = ("cleanup_dead_servers", "min_quorum", "server_stabilization_time")
-"""Those of them that are in the `autopilot` block."""
+"""The settings that are in the `autopilot` block."""
 RANGES = {"raft_multiplier": range(1, MULTIPLIER_MAX + 1), "raft_protocol": range(2, 4)}
-"""The valid values of the settings that have few."""
+"""The valid range of each bounded integer setting."""
 HEARTBEAT_TYPES: Mapping[str, Any] = MappingProxyType(
     {
         "heartbeat_grace": float,

@@ -14,7 +14,7 @@ Places = tuple[str, ...]
 
 
 class Fact(enum.StrEnum):
-    """What a node may say about itself. The values name the fields of `diagnose`'s record."""
+    """A property that a node can report. Each value is a field name of `NodeFacts`."""
 
     NODE_NAME = enum.auto()
     NODE_ID = enum.auto()
@@ -76,7 +76,7 @@ class Joining(Value, frozen=True, kw_only=True):
     keyring_file: str = ""
     """The path of the keyring file within that directory."""
     facts_at: Mapping[Fact, Places] = msgspec.field(default_factory=dict)
-    """The places of the facts that have no field above."""
+    """The configuration keys of the facts that have no field above."""
     rejoins_since: tuple[int, ...] = ()
     """The first version in which members look for a lost peer again, if not all do."""
 

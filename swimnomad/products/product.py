@@ -225,7 +225,7 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     oldest_version: str = ""
     """The oldest version that `earlier` describes in full."""
     wan_profile: Profile | None = None
-    """The timings between regions, if those meet in a pool of their own."""
+    """The timings of the WAN pool, if the product has one."""
     drops_protocol_2: str = ""
     """The first version that refuses to start with Raft protocol 2."""
     note: str = ""

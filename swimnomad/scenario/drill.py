@@ -1,4 +1,4 @@
-"""Runs a scenario with `drill: true`: one fault at a time, each with what it cost."""
+"""Runs a scenario with `drill: true`: injects one fault at a time, and measures its cost."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class _Trial:
     leaders: dict[str, str]
     voters: dict[str, list[str]]
     gap_counts: dict[str, int]
-    """The number of earlier leaderless periods. This and the two above are by Raft cluster."""
+    """The number of earlier leaderless periods, by Raft cluster like the two fields above."""
     nodes: tuple[str, ...] = ()
     fault: Fault | None = None
     detected_at: dict[tuple[str, str], float] = field(default_factory=dict)
@@ -113,7 +113,7 @@ class DrillRunner(Runner):
         self._trial: _Trial | None = None
         self._voters: dict[str, list[str]] = {}
         self._raft_wait = "a leader" if self._has_raft else ""
-        """What Raft lacked when it was last read; empty if it was healthy."""
+        """The unmet Raft condition at the last read, such as `a leader`; empty if healthy."""
         self._raft_read_at = self._raft_healthy_since = 0.0
         self._writer = _Writer(backend)
         self._why_no_writes = _why_no_writes(scenario)
@@ -177,7 +177,7 @@ class DrillRunner(Runner):
         await self._wait_for_write()
 
     def _awaited(self) -> str:
-        """Return what the cluster lacks for the next fault; empty if it is healthy."""
+        """Return the condition that the next fault waits for; empty if the cluster is healthy."""
         if (converged_since := self._converged_since()) is None:
             return "membership to converge"
         if self._raft_wait or not self._has_raft:
@@ -187,7 +187,7 @@ class DrillRunner(Runner):
         return ""
 
     async def _wait_for_write(self) -> None:
-        """Wait for a write on a healthy cluster. If none succeeds, faults are not the reason."""
+        """Wait for a write before the first fault, so that later failures are due to faults."""
         start = self._backend.now
         while not self._why_no_writes and self._writer.succeeded_at < start:
             if self._backend.now >= start + WRITE_TIME:
@@ -222,7 +222,7 @@ class DrillRunner(Runner):
             self._raft_wait, self._raft_read_at = awaited, now
 
     def _note_raft(self, views: Mapping[str, RaftInfo]) -> str:
-        """Note the voters, and return what Raft lacks."""
+        """Record the voters. Return the Raft condition that is not met yet, or an empty string."""
         facts, leaders, awaited = self._facts, self._leaders(), ""
         for servers in facts.groups(name for name in facts.current if name in facts.places.servers):
             pool = facts.pool_of(servers[0])
@@ -274,7 +274,7 @@ class DrillRunner(Runner):
 
 
 def _why_no_writes(scenario: Scenario) -> str:
-    """Return why a drill cannot write, as a predicate; empty if it can try."""
+    """Return a phrase that says why a drill cannot write; empty if it can try."""
     cluster, program = scenario.cluster, scenario.cluster.main_program
     if not cluster.raft:
         return "needs Raft"

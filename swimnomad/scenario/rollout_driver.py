@@ -94,7 +94,7 @@ class RolloutDriver:
     # --- waiting ----------------------------------------------------------------------------------
 
     async def _wait_until_available(self, batch: Sequence[str]) -> None:
-        """Wait until nodes have been ready for the whole pause, without an interruption."""
+        """Wait until the nodes have been ready continuously for the length of the pause."""
         args = self._args
         await self._sleep(args.ready_after)
         is_ready = partial(self._are_ready, batch)

@@ -63,7 +63,7 @@ class VoterStates:
         return OutageCause(f"{ELECTION} while {slowed}" if slowed else ELECTION)
 
     def write_cause(self, leader: str | None, agents: Sequence[str]) -> OutageCause | None:
-        """Return what hinders writes through these agents; None if nothing does."""
+        """Return why writes through these agents can fail, or None if there is no reason."""
         if leader is not None and self._facts.lives[leader] == "left":
             return OutageCause(f"the leader {leader} was leaving")
         if leader is None or (self._views.get(leader) and self._spare_votes(leader) < 0):

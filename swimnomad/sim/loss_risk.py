@@ -71,7 +71,7 @@ class LossRisk:
         return self._from_first_loss(failure) / ttl
 
     def _from_first_loss(self, failure: float) -> float:
-        """Scale a probability that holds within a burst by that of entering one."""
+        """Multiply a probability within a burst by the probability that a burst starts."""
         return failure * min(4 * self.loss / self._further, 1.0)
 
 

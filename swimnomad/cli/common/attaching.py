@@ -120,7 +120,7 @@ def read_like(target: str | None) -> Likeness | None:
 
 
 def echo_notes(scenario: Scenario) -> None:
-    """Say on standard error what `--like` has read and assumed."""
+    """Print the notes of `--like` to standard error."""
     from swimnomad.cli.common.output import echo_wrapped
 
     for note in scenario.notes:

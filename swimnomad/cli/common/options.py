@@ -178,7 +178,7 @@ def _printing(command: Callable[..., Iterator[Any]]) -> Callable[..., None]:
 
 
 def print_answers(answers: Iterator[Any], *, as_json: bool) -> None:
-    """Print the first value of a generator as JSON, or else let it print its text."""
+    """Run a command's generator. Print its first value as JSON, or let it print text."""
     for answer in answers:
         if as_json:
             from swimnomad.cli.common.output import json_text

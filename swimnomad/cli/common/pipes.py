@@ -27,7 +27,7 @@ def is_broken_pipe(error: OSError) -> bool:
 
 
 class _Pipe(io.FileIO):
-    """A standard stream that discards output without a reader, if the command has a file option."""
+    """A standard stream that survives a closed pipe, so that output files are still written."""
 
     is_broken = False
 
@@ -56,7 +56,7 @@ def _has_file_option() -> bool:
 
 @contextmanager
 def broken_pipes_deferred() -> Iterator[None]:
-    """Raise `BrokenPipeError` only after the block, if the command in it has a file option."""
+    """Defer `BrokenPipeError` to the end of the block, if the command writes output files."""
     pipes = []
     with ExitStack() as stack:
         for stream, original, redirect in (

@@ -127,7 +127,7 @@ class ProgramChoice:
         return scenario if found else self.apply(scenario)
 
     def apply(self, scenario: Scenario) -> Scenario:
-        """Check the file's commands, then set `--app` or `--binary`, which need no permission."""
+        """Check that the file's commands are allowed. Then apply `--app` or `--binary`."""
         from msgspec.structs import replace
 
         from swimnomad.scenario.files.with_app import with_app

@@ -85,7 +85,7 @@ output_option = partial(
 
 
 def echo_model_limits(scenarios: Iterable[Scenario]) -> None:
-    """Say on standard error what is not simulated, for a command that prints no single result."""
+    """Print the simulation's limits to standard error, for a command with many results."""
     from swimnomad.cli.common.output import echo_wrapped
     from swimnomad.scenario.programs import stand_in_notes
 

@@ -57,7 +57,7 @@ class Container(Value, frozen=True, kw_only=True):
         return self.network_owner_id in (owner.id, owner.name) and not owner.is_on_host_network
 
     def has_lost_network_of(self, owner: Container) -> bool:
-        """Return whether it is still in the namespace of an earlier process of that container."""
+        """Return whether it still uses the namespace from before that container restarted."""
         if self.condition == "stopped" or not self.shares_network_of(owner):
             return False
         return datetime.fromisoformat(self.started_at) < datetime.fromisoformat(owner.started_at)

@@ -215,7 +215,7 @@ async def save_log(container: str, path: Path, since: str, names: Mapping[str, s
 
 
 async def count_free_below(network: str, address: str) -> int:
-    """Return how many addresses below a free one are free too; 0 if that one is in use."""
+    """Count the free addresses of a network below `address`. Return 0 if `address` is in use."""
     (details,) = msgspec.json.decode(await _docker("network", "inspect", network))
     hosts = [entry["IPv4Address"].partition("/")[0] for entry in details["Containers"].values()]
     used, wanted = {IPv4Address(host) for host in hosts if host}, IPv4Address(address)

@@ -46,7 +46,7 @@ def node_rules(
 def _faults_towards(
     faults: Mapping[str, LinkFault], direction: str, peer_hosts: Sequence[str]
 ) -> Iterator[LinkFault]:
-    """Yield those of a node's faults that affect one direction of its link to a peer."""
+    """Yield a node's faults that affect one direction of its link to a peer."""
     for fault in faults.values():
         affects_peer = not fault.hosts or not set(fault.hosts).isdisjoint(peer_hosts)
         if affects_peer and fault.direction in (direction, "both"):

@@ -35,7 +35,7 @@ class HelperPool:
         self._by_namespace: dict[str, Helper] = {}
         """The helper in each network namespace, by the process mark of its owner."""
         self._rules: dict[str, str | None] = {}
-        """The rules that were installed there, by the same marks; None if that is unknown."""
+        """The firewall rules in each namespace, keyed like the helpers; None if unknown."""
 
     async def find_image(self) -> None:
         self._image = self._image or await helper_image()

@@ -32,7 +32,7 @@ from swimnomad.live.runtime.nurseries import run_for_each
 WARNINGS_MAX = 2
 LINES_MAX = 2
 TAILS_MAX = 5
-"""The number of pods of which the end of the previous log is quoted."""
+"""Maximum number of pods whose previous log is quoted."""
 _TEXT_MAX = 200
 
 

@@ -18,7 +18,7 @@ from swimnomad.clusters.state.namespace import PodFacts
 
 _FORWARDING = re.compile(r"Forwarding from 127\.0\.0\.1:(\d+)")
 _REPORT_TIME = 0.5
-"""Seconds that kubectl may take to say why it has closed a connection."""
+"""Seconds to wait for kubectl's error message after it closes a connection."""
 _SUPERVISOR = """
 trap '' INT TERM HUP
 "$@" </dev/null &

@@ -36,7 +36,7 @@ _IMAGES_WITH_SHELL = re.compile(
     r"(?:^|/)(?:hashicorp|bitnami\w*)/(?:consul|nomad)(?:-enterprise)?$"
 )
 _VALUE_MAX = 10_000
-"""Characters kept of a variable. Variables that refer to each other can grow exponentially."""
+"""Maximum length of a variable. Variables that refer to each other can grow exponentially."""
 
 
 class PodProgram(NamedTuple):
@@ -90,7 +90,7 @@ def _copies(commands: Sequence[list[str]]) -> dict[str, str]:
 
 
 def _without_wrappers(words: list[str]) -> list[str]:
-    """Drop what precedes a program, such as `exec env A=1 docker-entrypoint.sh`."""
+    """Strip wrappers such as `exec env A=1 docker-entrypoint.sh` from a command line."""
 
     def precedes_program(word: str) -> bool:
         return bool(_WRAPPER.fullmatch(word) or _ASSIGNMENT.match(word))

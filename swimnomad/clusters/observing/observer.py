@@ -64,7 +64,7 @@ class ClusterObserver:
         self._traffic.set_baseline(agent, counters)
 
     def stopped(self, now: float, agent: str) -> None:
-        """Note that an agent is paused or has exited, so that its leader no longer counts."""
+        """Record that an agent is paused or has exited, and ignore the leader that it reported."""
         self._leaders.gone(now, agent)
 
     def resumed(self, now: float, agent: str) -> None:

@@ -58,7 +58,7 @@ class AddressPlace(Place):
         return self._reader
 
     async def refresh(self) -> None:
-        """Read the cluster again, unless that would load it more than a diagnosis does."""
+        """Read the cluster again, at most as often as `diagnose` does."""
         if time.monotonic() >= self._read_at + INTERVAL:
             self._read_at = time.monotonic()
             self._update(await self._reader.read())

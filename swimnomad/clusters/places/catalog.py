@@ -30,7 +30,7 @@ PLACES = {
     ),
     "": PlaceKind("compose:open_compose", "a Compose directory, file or project name"),
 }
-"""The kinds by the part of a target before any colon. The empty key stands for all others."""
+"""The kinds of place, by target prefix such as `k8s`. The empty key is the default."""
 
 
 def kind_of(target: str) -> PlaceKind:

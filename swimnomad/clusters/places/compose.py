@@ -140,7 +140,7 @@ async def _command_lines(container: Container) -> list[str]:
 
 
 def _main_program(project: str, lines: Mapping[str, Sequence[str]]) -> Program:
-    """Return the product that the containers run. One in a single container ranks below others."""
+    """Return the product that the containers run, preferring one that runs in several."""
     counts: Counter[str] = Counter()
     for command_lines in lines.values():
         if product := next(filter(None, map(product_in, command_lines)), None):

@@ -100,7 +100,7 @@ class ContainerPlace(ControlledPlace):
         return containers
 
     def _update(self, containers: Sequence[Container]) -> None:
-        """Take over the current state of some containers."""
+        """Update the nodes from the current state of these containers."""
         self._containers |= {container.name: container for container in containers}
         members = self.roster.members.values()
         identities = [(node.hosts, node.aliases) for node in members]
@@ -230,7 +230,7 @@ class ContainerPlace(ControlledPlace):
             self._update([replace(self._containers[node.container], condition="running")])
 
     def check_startable(self, names: Collection[str]) -> None:
-        """Do nothing: only an attempt can tell."""
+        """Do nothing: Docker cannot check in advance whether a container will start."""
 
     async def start(self, node: AttachedNode) -> None:
         """Start a container at its previous addresses, which Raft may identify it by."""
@@ -271,7 +271,7 @@ class ContainerPlace(ControlledPlace):
         return tuple(guest.name for guest in guests if guest.condition != "stopped")
 
     def _guests_of(self, owner: Container) -> list[Container]:
-        """Return the containers in an owner's network namespace, each before its own guests."""
+        """Return the containers that share an owner's network namespace, in dependency order."""
         guests = []
         for container in self._containers.values():
             if container.shares_network_of(owner):

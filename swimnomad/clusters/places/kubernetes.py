@@ -95,7 +95,7 @@ class KubernetesPlace(Place):
         await self.refresh()
 
     async def refresh(self) -> None:
-        """Read the cluster again, unless that would load it more than a diagnosis does."""
+        """Read the cluster again, at most as often as `diagnose` does."""
         # Trio's clock starts at a random time in each event loop, and a place outlasts those.
         if time.monotonic() < self._read_at + INTERVAL:
             return
@@ -182,7 +182,7 @@ def _condition_of(pod: PodFacts | None) -> Condition:
 
 
 def _update_node(node: AttachedNode, before: PodFacts | None, pod: PodFacts | None) -> None:
-    """Take over the state of a node's pod, which is None if that no longer exists."""
+    """Update a node from its pod. `pod` is None if the pod no longer exists."""
     if pod is None or before is None:
         node.view, node.condition = _UNREAD, _condition_of(pod)
     if before is None or _condition_of(before) == "stopped":

@@ -23,7 +23,7 @@ from swimnomad.clusters.state.reader import StateReader
 from swimnomad.products.program import Program
 
 Use = Literal["run", "change", "read"]
-"""What a command does. A `run` has the cluster to itself, so a `change` is refused meanwhile."""
+"""How a command uses a cluster. During a `run`, any `change` is refused."""
 LinkFaults = Mapping[str, Mapping[str, LinkFault]]
 """The link faults of each node, by name."""
 
@@ -100,11 +100,11 @@ class Place(ABC):
         return
 
     def generated_names(self) -> dict[str, str]:
-        """Return the node behind each host name that means nothing to the user."""
+        """Map opaque host names, such as container IDs, to node names."""
         return {}
 
     def close(self) -> None:
-        """Release what was needed to reach the nodes."""
+        """Release the resources that connect to the nodes."""
         return
 
 
@@ -182,7 +182,7 @@ class ControlledPlace(Place):
     async def set_firewalls(
         self, nodes: Collection[AttachedNode], faults: LinkFaults, *, is_forced: bool
     ) -> None:
-        """Apply the faults between these nodes; if `is_forced`, also rules that seem current."""
+        """Apply the faults between these nodes. `is_forced` reinstalls unchanged rules too."""
 
     # The defaults below suit a place without containers.
 

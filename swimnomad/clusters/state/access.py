@@ -66,7 +66,7 @@ class NoReply(SwimnomadError):
 
 
 class Tunnels(Protocol):
-    """The way to nodes that this machine has no route to."""
+    """Access to nodes that this machine has no route to."""
 
     async def targets(self) -> dict[str, str]:
         """Return the name of each node that exists now, by the URL of its API."""

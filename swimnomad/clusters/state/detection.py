@@ -31,7 +31,7 @@ from swimnomad.products.product import Product
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 
 READABLE = (SWIMNOMAD, NOMAD, CONSUL, ALERTMANAGER, MIMIR, TEMPO, DSKIT)
-"""The products with an API. Each precedes those whose fingerprints it also matches."""
+"""The products with an API. One that also matches another's fingerprint comes first."""
 _STRAGGLER_TIME = 0.5
 """Seconds to wait for the other addresses, once one has shown its product."""
 _NEEDS_TLS = re.compile(rb"HTTP request to an HTTPS server")

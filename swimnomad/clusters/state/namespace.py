@@ -157,7 +157,7 @@ class WorkloadFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
     other_joins: tuple[str, ...] = ()
     """The join addresses that could not be checked."""
     tcp_only: tuple[str, ...] = ()
-    """What lets TCP through to the gossip port, but not UDP."""
+    """The objects that allow TCP to the gossip port, but not UDP."""
     declares_udp: bool = True
     sidecar: str = ""
     """The service mesh's container, if it captures the gossip port."""

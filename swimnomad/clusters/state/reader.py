@@ -30,7 +30,7 @@ from swimnomad.products.state.views import Gap, NodeView, Reading
 INTERVAL = 1.0
 """Seconds from the start of one reading to that of the next."""
 ROUNDS_MAX = 4
-"""How often one reading asks the nodes that the previous ones have named."""
+"""Maximum number of discovery rounds in one reading."""
 _DENIAL = re.compile(rb"Permission denied|ACL (?:token )?not found")
 T = TypeVar("T")
 
@@ -61,7 +61,7 @@ NODES_MAX = {
 
 @dataclass(frozen=True)
 class _Lead:
-    """A node to ask. Its name and pool are what others say about it."""
+    """A node to query, with the name and pool that its peers report."""
 
     interest: Interest
     host: str

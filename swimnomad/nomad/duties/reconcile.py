@@ -25,7 +25,7 @@ from swimnomad.protocol.serf.events import Status
 CONTACT_TIME: Final = 1.0
 """Seconds without a response before a voter is considered unresponsive."""
 SELF_REMOVAL_PEERS_MIN: Final = 3
-"""The number of peers from which on Nomad's leader removes its own outdated entry."""
+"""Minimum number of peers for Nomad's leader to remove its own outdated entry."""
 
 
 class Step(NamedTuple):

@@ -61,9 +61,9 @@ class ProductConfig(Value, frozen=True):
     notes: tuple[str, ...]
     """Sentences for the user about what was assumed or ignored."""
     assumptions: tuple[str, ...] = ()
-    """Those of the notes that state an assumption."""
+    """The notes that state an assumption."""
     unread: tuple[str, ...] = ()
-    """Those of the notes that name a misplaced setting or a skipped template."""
+    """The notes that name a misplaced setting or a skipped template."""
 
 
 class _Found(Value, frozen=True):

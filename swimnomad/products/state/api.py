@@ -39,7 +39,7 @@ class Requests(Protocol):
         """
 
     def note_gap(self, path: str, problem: str, *, is_denied: bool = False) -> None:
-        """Record that a reply does not have what was asked for."""
+        """Record that a reply lacks the requested data."""
 
 
 class Variables(Value, frozen=True, kw_only=True):
@@ -87,9 +87,9 @@ class StateApi(Value, frozen=True, kw_only=True, eq=False):
     paths: Mapping[str, str]
     """All other paths that may be requested, each with the permission that it needs."""
     read_node: Callable[[Requests], Awaitable[NodeView]]
-    """Reads what only this node knows."""
+    """Reads the node's local state."""
     read_cluster: Callable[[Requests, NodeView], Awaitable[NodeView]] | None = None
-    """Adds what one node can report for all that have the same leader."""
+    """Adds the cluster-wide state. It is read from one node per leader."""
     filtered_header: str = ""
     """The header, in lower case, that marks a reply from which the ACLs have removed entries."""
     port_at: Places = ()

@@ -184,7 +184,7 @@ async def with_forwarding(requests: Requests, view: NodeView, path: str) -> Node
 
 
 async def with_autopilot(requests: Requests, view: NodeView) -> NodeView:
-    """Add what only the leader can report."""
+    """Add the state that only the leader can report."""
     if view.leader is None and view.peers is None:
         view = await with_status(requests, view)
     if not view.leader or view.reaches_leader is False:  # The request would block for seconds.

@@ -19,7 +19,7 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.rollout import RolloutStep
 
 _SHAPES = ("zones", "regions", "labels", "app")
-"""The keys of `cluster` without which a scenario would ask another question."""
+"""The keys of `cluster` that are kept, because they define what the scenario tests."""
 _MAPPING, _SEQUENCE = "tag:yaml.org,2002:map", "tag:yaml.org,2002:seq"
 
 

@@ -107,7 +107,7 @@ def causes(run: ObservedRun) -> Clauses:
 
 
 def _headline_reason(run: ObservedRun) -> str | None:
-    """Return the reason of a run's only write outage, if that is a quorum that has returned."""
+    """Return the cause of a run's only write outage, if it was a temporary loss of quorum."""
     outages = run.result.write_outages
     is_plain = len(outages) == 1 and not run.leaderless_causes
     return outages[0].reason if is_plain and outages[0].lost_quorum else None
@@ -172,7 +172,7 @@ def _describe_leader(region: RegionLeadership, now: float, because: str) -> str:
 
 
 def _describe_outage(outage: WriteOutage, outages: Sequence[WriteOutage]) -> str:
-    """Return an outage's length, and what distinguishes its `write` step from the others."""
+    """Describe an outage's length. If there are several `write` steps, say which one it hit."""
     text = show_seconds(outage.outage_s)
     if outage.is_lower_bound:
         text = f"at least {text}"

@@ -18,7 +18,7 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, Setup
 from swimnomad.scenario.spec.settings import changed_settings
 
 NOTABLE_OUTAGE = 1.0
-"""Seconds without a successful write that are worth a reason, and a place in a headline."""
+"""Minimum length in seconds of a write outage that gets a cause and enters the headline."""
 IDLE_MAX = 1.5
 """Seconds without a request that even the lowest `rate` does not explain."""
 _ROUNDING = 1e-5

@@ -161,7 +161,7 @@ class Facts:
         self.election_causes: defaultdict[str, CauseLog] = defaultdict(CauseLog)
         """Why each region had no leader, by its `pool_of`."""
         self.write_causes: defaultdict[str, CauseLog] = defaultdict(CauseLog)
-        """What hindered the writes of each step, by its position."""
+        """The causes of each step's failed writes, by the step's position."""
         self.former_hosts: dict[str, str] = {}
         """The node that had each IP address before it restarted at another."""
         self.forced_out: set[str] = set()

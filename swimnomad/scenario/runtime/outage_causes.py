@@ -6,7 +6,7 @@ from bisect import bisect_right
 from typing import NamedTuple
 
 QUORUM_FRACTION = 0.25
-"""Fraction of an outage without a quorum, above which that is its cause and not an election."""
+"""Fraction of an outage spent without a quorum, above which lost quorum is the cause."""
 
 
 class OutageCause(NamedTuple):

@@ -133,7 +133,7 @@ def importance(finding: Finding) -> tuple[bool, ...]:
 
 
 def _search(case: PoolCase, lan: PoolCase) -> Costs:
-    """Run the rules, collect their results in `case.explanations`, and return what those cost."""
+    """Run the rules, which fill `case.explanations`. Return the impact of the incidents."""
     case.leaderless = leaderless_periods(case)
     mark_starts_and_stops(case)
     if case is not lan:

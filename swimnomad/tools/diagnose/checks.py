@@ -32,7 +32,7 @@ class Check(NamedTuple):
     title: str
     find: Callable[[Nodes], Problems]
     cites: Sequence[Fact]
-    """The facts that are shown as evidence. The check needs the first to be stated."""
+    """The facts that are shown as evidence. The check runs only if the first one is known."""
     advice: str
     """A sentence that may use the fields of `ProductHints`."""
     confidence: Confidence | None = "medium"

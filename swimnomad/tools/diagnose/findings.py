@@ -57,7 +57,7 @@ class Repair(Value, frozen=True):
     condition: str
     """When it applies: a clause that follows "If"."""
     risk: str
-    """What it can lose, in sentences."""
+    """A description of the data that the repair can lose."""
     steps: tuple[RepairStep, ...]
     premises: tuple[Premise, ...] = ()
     """The condition in a form for programs. Empty for the repairs of Kubernetes' objects."""

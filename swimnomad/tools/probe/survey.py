@@ -258,7 +258,7 @@ class ClusterSurvey(msgspec.Struct):
 
 
 def members_on(states: Mapping[Pair, bool], *, working: bool) -> set[str]:
-    """Return the members that have a working link, or those that have a broken one."""
+    """Return the members with at least one working link, or a broken one if not `working`."""
     return {name for pair, works in states.items() if works == working for name in pair}
 
 

@@ -84,7 +84,7 @@ class Trial(Value, frozen=True):
     runs: int
     unsafe_runs: int
     failed_runs: int
-    """Those of the unsafe runs that failed a check."""
+    """The number of unsafe runs that failed a check."""
     median_outage_s: float | None
     worst_outage_s: float | None
     flaps_per_run: float

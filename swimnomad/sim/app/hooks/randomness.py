@@ -61,7 +61,7 @@ def _sample(name: str, process: Process, /, *arguments: object, **options: objec
 def _time_uuid(
     version: int, process: Process, node: int | None = None, clock_seq: int | None = None
 ) -> UUID:
-    """Return a UUID with a timestamp. The standard functions never go back from the real time."""
+    """Return a UUID with the simulated time. The standard functions refuse an earlier time."""
     number = next(process.numbers)
     ticks = time.time_ns() // 100 + _GREGORIAN_TICKS + number
     node = process.entropy.getrandbits(48) if node is None else node

@@ -11,7 +11,7 @@ LOOPBACK = "127.0.0.1"
 ANY_HOST_V6 = "::"
 LOOPBACK_V6 = "::1"
 WINDOW_STEP_BYTES = 65_536
-"""Data that a reader consumes before it lets the writer send as much again."""
+"""Bytes that a reader consumes before it sends a window update."""
 WINDOW_BYTES = 4 * WINDOW_STEP_BYTES
 """Unread data at which a writer blocks."""
 LOOPBACK_WINDOW_BYTES = 40 * WINDOW_STEP_BYTES

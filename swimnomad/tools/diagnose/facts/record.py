@@ -135,14 +135,14 @@ class NodeFacts(msgspec.Struct, eq=False):
         return fact in self.statements and not _effective(self.statements[fact])
 
     def read(self, statements: Statements) -> NodeFacts:
-        """Set the fields from statements, which replace earlier ones, and return the record."""
+        """Set the fields from statements, replacing earlier values. Return this record."""
         for fact, sources in statements.items():
             setattr(self, fact, _parse(fact, sources))
         self.statements = {**self.statements, **statements}
         return self
 
     def update(self, other: NodeFacts, keep: Collection[Fact] = ()) -> None:
-        """Take the name and the facts of another record of this node, except for those to keep."""
+        """Copy the name and facts from another record of this node, except the facts in `keep`."""
         newer = {fact: sources for fact, sources in other.statements.items() if fact not in keep}
         for fact in newer:
             setattr(self, fact, getattr(other, fact))

@@ -174,7 +174,7 @@ def _cluster(
     *,
     is_given: bool,
 ) -> Logs:
-    """Return the logs of one product, which is a guess unless it `is_given`."""
+    """Return the logs of one product. The product is a guess unless `is_given` is true."""
     nodes = [node for node in nodes if _is_alike(node.product, product)]
     refined = product if is_given or product != "dskit" else _dskit_product(streams, nodes)
     names = (node.name if node.is_running else node.node_name for node in nodes)
@@ -294,7 +294,7 @@ def _dskit_product(streams: Sequence[LogStream], nodes: Sequence[NodeFacts]) -> 
 
 
 def _product_of(*streams: LogStream) -> str:
-    """Return the product that most lines look like, or ""."""
+    """Return the product whose log format matches the most lines, or ""."""
     votes = sum((stream.votes for stream in streams), Counter[str]())
     return max(votes, key=votes.__getitem__, default="")
 

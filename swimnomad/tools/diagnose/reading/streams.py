@@ -97,7 +97,7 @@ def _is_gossip(message: LogMessage, line: ParsedLine) -> bool:
 
 
 def _vote(stream: LogStream, record: KeptLine, raw: str) -> None:
-    """Count a line for each product that it looks like."""
+    """Count a line for each product whose log format it matches."""
     if record.event:
         stream.voted += 1
     weight = 10 if record.is_known or record.marker else 1

@@ -111,7 +111,7 @@ class PoolCase:
         """The members that the logs name. There may be more."""
         self.members |= {name for name, parts in self.writers.items() if parts[0].named}
         self.explanations: list[Explanation] = []
-        """The incidents that earlier searches explanations."""
+        """The incidents that earlier searches have explained."""
         self.leaderless: list[Leaderless] = []
         """The periods without a Raft leader, which `analysis` sets."""
         self._symptom_of = {id(symptom.event): symptom for symptom in self.symptoms}
@@ -290,7 +290,7 @@ class PoolCase:
         return [symptom for symptom in symptoms if not symptom.is_explained]
 
     def around(self, burst: Sequence[Symptom]) -> list[Symptom]:
-        """Return the unexplained symptoms from one gap before a burst to one gap after it."""
+        """Return the unexplained symptoms within `gap` seconds of a burst."""
         return self.unexplained(burst[0].time - self.gap, burst[-1].time + self.gap)
 
     def next_join(self, node: str, after: float) -> LogEvent | None:

@@ -51,7 +51,7 @@ def _regions(case: PoolCase) -> dict[str, str]:
 
 
 class _History:
-    """Follows who leads a region, and turns the complaints about a missing leader into periods."""
+    """Tracks a region's leader, and groups the errors about a missing leader into periods."""
 
     def __init__(self, case: PoolCase) -> None:
         self._case = case

@@ -24,7 +24,7 @@ class Restart:
 
     @property
     def verb(self) -> str:
-        """What the node did at `back`."""
+        """The verb for the node's return, such as `rejoined`."""
         has_joined = self.back is not None and self.back.kind is MessageKind.JOIN_OK
         return "rejoined" if has_joined else "started again"
 

@@ -84,7 +84,7 @@ class Trouble:
 
     @property
     def is_confirmed(self) -> bool:
-        """Whether further nodes vouch for any of the symptoms."""
+        """Whether other nodes have confirmed any of the symptoms."""
         return any(symptom.is_confirmed for symptom in self.symptoms)
 
     @cached_property

@@ -23,7 +23,7 @@ from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import events_of
 
 ROLLOUT_STEP_MAX = 300.0
-"""Seconds between the returns of two nodes up to which they belong to one rollout."""
+"""Maximum seconds between the returns of two nodes in the same rollout."""
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:

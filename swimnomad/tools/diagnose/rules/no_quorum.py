@@ -141,7 +141,7 @@ def _bootstrap_problem(case: PoolCase) -> tuple[str, bool]:
 
 
 def _bootstrap_advice(nodes: Sequence[NodeFacts]) -> list[str]:
-    """Return the advice for servers that wait to bootstrap, without what is already satisfied."""
+    """Return the advice for servers that wait to bootstrap, omitting steps that are done."""
     expected = {node.bootstrap_expect for node in nodes} - {0}
     members = sum(node.role is Role.SERVER and node.status is MemberStatus.ALIVE for node in nodes)
     if len(expected) == 1 and members >= max(expected):

@@ -57,7 +57,7 @@ class Assessment(Value, frozen=True):
     """Sentences about the size and the leader of each cluster."""
     unread: tuple[Unread, ...]
     doubts: tuple[str, ...]
-    """Sentences about what may be wrong, but is no lasting finding."""
+    """Notes on possible problems that did not last long enough to be findings."""
     notes: tuple[str, ...]
     """Sentences about what was left out or assumed."""
     invariants: tuple[InvariantResult, ...] = ()

@@ -29,7 +29,7 @@ _MISSING_NODE = (
     *("isolated", "failed-members", "dead-voter", "stale-ring-entry", "not-in-raft"),
     *("too-few-voters", "unresponsive", "unhealthy"),
 )
-"""The causes that only repeat that a pod is down or has moved. Their repairs would remove it."""
+"""Causes that merely follow from a pod being down or moved. Their repairs would remove it."""
 _DATA_IS_INTACT = ("oom-killed", "rejoin-age")
 """The causes whose repair starts a server with its data."""
 _SPLIT_ADVICE = (

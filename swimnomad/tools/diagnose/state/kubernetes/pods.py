@@ -143,7 +143,7 @@ def find_moved_pods(objects: NamespaceFacts, reading: Reading) -> Iterator[Findi
 
 
 def pod_remarks(product: Product, objects: NamespaceFacts) -> tuple[list[str], list[str]]:
-    """Return the doubts and the notes about the pods that have no finding."""
+    """Return the possible problems and the notes for pods without a finding."""
     pods = [pod for pod in objects.pods if not cause_of(product, pod, objects.time)]
     doubts = []
     if unready := [f"{pod.name} ({pod.status})" for pod in pods if pod.status != "ready"]:

@@ -1,4 +1,4 @@
-"""Rules for what the workloads, Services and policies state."""
+"""Rules that check the specs of workloads, Services and policies."""
 
 from __future__ import annotations
 
@@ -124,7 +124,7 @@ def _labels(labels: dict[str, str] | None) -> str:
 
 
 def find_risks(cluster: Cluster, objects: NamespaceFacts) -> Iterator[Finding]:
-    """Yield the mistakes that the objects state, whether or not they have had an effect."""
+    """Yield the misconfigurations in the objects, whether or not they have had an effect."""
     for workload in objects.workloads:
         resource, port = workload.resource, workload.gossip_port
         if workload.loses_raft_data:
@@ -182,7 +182,7 @@ def _risk(cause: str, workload: WorkloadFacts, summary: str, fact: str, repair: 
 
 
 def workload_notes(product: Product, objects: NamespaceFacts) -> Iterator[str]:
-    """Yield what has no effect by itself, and what was not checked."""
+    """Yield notes on harmless oddities in the workloads, and on checks that were skipped."""
     workloads = objects.workloads
     undeclared = (workload for workload in workloads if not workload.declares_udp)
     if names := [workload.resource for workload in undeclared if not workload.tcp_only]:

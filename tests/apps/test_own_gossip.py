@@ -121,7 +121,7 @@ def test_explore_finds_lists_that_never_converge(cli):
     app = "--app", "heartbeats:unforgiving", *APP[2:]
     found = cli("explore", "case.yaml", *app, "--runs", "10", "--jobs", "1")
     assert "convergence: violated" in found.out
-    repeat = shlex.split(found.out.partition("repeat: swimnomad ")[2])
+    repeat = shlex.split(found.out.partition("repeat: swimnomad ")[2].splitlines()[0])
     assert cli(*repeat).status == 1
     assert cli(*repeat, *APP).status == 0
 

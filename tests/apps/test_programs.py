@@ -306,7 +306,7 @@ def test_explore_finds_a_restart_bug_and_its_saved_scenario_repeats_it(cli):
     scenario_file({"nodes": 2, "program": program(FRAGILE, "{data}")})
     found = cli("explore", "case.yaml", "--allow-commands", "--runs", "20", "--jobs", "1")
     assert "AssertionError: restarted" in found.out
-    repeat = found.out.partition("repeat: swimnomad ")[2].split()
+    repeat = found.out.partition("repeat: swimnomad ")[2].splitlines()[0].split()
     assert "AssertionError: restarted" in cli(*repeat).out
 
 

@@ -104,7 +104,7 @@ def test_explore_finds_and_shrinks_the_missed_invalidation(swimnomad):
     found = swimnomad("explore", "app/buggy.yaml", ALLOW, "--runs", "60", "--jobs", "2")
     assert found.status == 1
     assert 1 <= found.out.count("\n    - {") <= 3
-    repeated = swimnomad(*shlex.split(found.out.partition("repeat: swimnomad ")[2]))
+    repeated = swimnomad(*shlex.split(found.out.partition("repeat: swimnomad ")[2].splitlines()[0]))
     assert repeated.status == 1
     assert "assert age < STALE_SECONDS_MAX" in repeated.out
 

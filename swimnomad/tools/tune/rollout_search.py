@@ -269,7 +269,10 @@ class RolloutSearch:
             complete = (trial for trial in self._trials if trial.runs == RUNS)
             return min(complete, key=lambda trial: trial.unsafe_runs)
         best, *larger_changes = self._safe
-        return next((trial for trial in larger_changes if _is_better(trial, best)), best)
+        for trial in larger_changes:
+            if _is_better(trial, best):
+                best = trial
+        return best
 
     def _try(self, procedure: Procedure, *, must_win: bool = True) -> Trial:
         """Return the trial of a procedure. The current one gets all its runs, to their ends."""

@@ -18,8 +18,8 @@ def summarize_runs(results: Sequence[Result], *, is_rollout: bool = False) -> It
     sample = sample_of(results, cites_seeds=True)
     if is_rollout:
         unsafe = sum(not is_safe_rollout(result) for result in results)
-        verdict = "unsafe" if unsafe else "safe"
-        yield f"The rollout was {verdict} in {runs_text(unsafe or len(results), sample)}."
+        outcome = "unsafe" if unsafe else "safe"
+        yield f"The rollout was {outcome} in {runs_text(unsafe or len(results), sample)}."
     yield from harm_sentences(sample) or [f"No harm was observed in {plural(len(results), 'run')}."]
     for details in (_writes, _leaders, _clients, _flaps):
         yield from details(results)

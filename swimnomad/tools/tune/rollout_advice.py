@@ -141,8 +141,8 @@ def _outcome(trial: Trial) -> str:
     """Return whether a procedure is safe, followed by sentences on its worst harms."""
     if trial.is_safe:
         return " ".join([f"the rollout was safe in all {trial.runs} runs.", *trial.summary[:1]])
-    verdict = f"the rollout was unsafe in {trial.unsafe_runs} of {plural(trial.runs, 'run')}."
-    return " ".join([verdict, *trial.summary[:HARMS_SHOWN]])
+    opening = f"the rollout was unsafe in {trial.unsafe_runs} of {plural(trial.runs, 'run')}."
+    return " ".join([opening, *trial.summary[:HARMS_SHOWN]])
 
 
 def _first_rollout(choice: RolloutChoice) -> tuple[Procedure, str]:

@@ -8,24 +8,29 @@ import trio
 
 
 class Stalls(trio.abc.Instrument):
-    """Tracks the longest event loop iteration, in CPU time so that load has no effect."""
+    """Tracks the longest event loop iteration."""
 
-    def __init__(self):
+    def __init__(self, clock):
         self.longest = 0.0
-        self._start = time.thread_time()
+        self._clock = clock
+        self._start = clock()
 
     def before_io_wait(self, timeout):
-        self.longest = max(self.longest, time.thread_time() - self._start)
+        self.longest = max(self.longest, self._clock() - self._start)
 
     def after_io_wait(self, timeout):
-        self._start = time.thread_time()
+        self._start = self._clock()
 
 
 @contextmanager
-def measure_stalls():
-    """Measure the block, excluding garbage collection left over from earlier tests."""
+def measure_stalls(clock=time.thread_time):
+    """Measure the block, excluding garbage collection left over from earlier tests.
+
+    The default clock is CPU time, which other processes do not advance. On a virtual machine it
+    can still jump by tens of milliseconds, so a tighter limit needs a simulated clock.
+    """
     gc.freeze()
-    stalls = Stalls()
+    stalls = Stalls(clock)
     trio.lowlevel.add_instrument(stalls)
     try:
         yield stalls

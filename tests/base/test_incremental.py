@@ -2,7 +2,6 @@
 
 import random
 import threading
-import time
 
 import pytest
 import trio
@@ -13,12 +12,27 @@ from swimnomad.live.runtime import timeslices
 from swimnomad.live.runtime.timeslices import SLICE, SMALL_INPUT_BYTES, offload, run_sliced
 from tests.stalls import measure_stalls
 
+STEP = 0.0001
 
-def spin(seconds):
-    end = time.thread_time() + seconds
-    while time.thread_time() < end:
-        yield
-    return seconds
+
+class Cpu:
+    """Simulated CPU time, which only `spin` advances."""
+
+    def __init__(self):
+        self.used = 0.0
+
+    def spin(self, seconds):
+        for _ in range(round(seconds / STEP)):
+            self.used += STEP
+            yield
+        return seconds
+
+
+@pytest.fixture
+def cpu(monkeypatch, autojump_clock):
+    found = Cpu()
+    monkeypatch.setattr(timeslices, "perf_counter", lambda: trio.current_time() + found.used)
+    return found
 
 
 @pytest.mark.parametrize("count", [0, 1, 1024, 1025, 5000])
@@ -34,43 +48,43 @@ def test_collect_omits_only_none():
     assert run_now(collect([0, 1, 2], lambda one: None if one == 1 else one)) == (0, 2)
 
 
-async def test_concurrent_computations_share_one_slice_per_turn():
-    with measure_stalls() as stalls:
+async def test_concurrent_computations_share_one_slice_per_turn(cpu):
+    with measure_stalls(lambda: cpu.used) as stalls:
         async with trio.open_nursery() as nursery:
             for _ in range(10):
-                nursery.start_soon(run_sliced, spin(0.05))
-    assert stalls.longest < 6 * SLICE
+                nursery.start_soon(run_sliced, cpu.spin(0.05))
+    assert cpu.used == pytest.approx(0.5)
+    # The first turn also has the first slices.
+    assert SLICE <= stalls.longest < 2 * SLICE + STEP
 
 
-async def test_concurrent_atomic_calls_run_in_separate_turns():
-    with measure_stalls() as stalls:
+async def test_concurrent_atomic_calls_run_in_separate_turns(cpu):
+    with measure_stalls(lambda: cpu.used) as stalls:
         async with trio.open_nursery() as nursery:
             for _ in range(20):
-                nursery.start_soon(run_sliced, one_step(lambda: run_now(spin(0.01))))
-    assert stalls.longest < 0.05
+                nursery.start_soon(run_sliced, one_step(lambda: run_now(cpu.spin(0.01))))
+    assert stalls.longest == pytest.approx(0.01)
 
 
-async def test_short_computation_is_not_blocked_by_queued_long_one(monkeypatch):
-    # Measure slices in CPU time, or preemption could use up the first one.
-    monkeypatch.setattr(timeslices, "perf_counter", time.thread_time)
+async def test_short_computation_is_not_blocked_by_queued_long_one(cpu):
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(run_sliced, spin(60))
+        nursery.start_soon(run_sliced, cpu.spin(60))
         await trio.sleep(0.05)
         with trio.testing.assert_no_checkpoints():
             assert await run_sliced(one_step(lambda: 1)) == 1
         nursery.cancel_scope.cancel()
 
 
-async def test_cancelled_computation_releases_the_queue():
+async def test_cancelled_computation_releases_the_queue(cpu):
     with trio.move_on_after(0.02) as scope:
-        await run_sliced(spin(60))
+        await run_sliced(cpu.spin(60))
     assert scope.cancelled_caught
-    assert await run_sliced(spin(0.01)) == 0.01
+    assert await run_sliced(cpu.spin(0.01)) == 0.01
 
 
-async def test_error_propagates_to_caller():
+async def test_error_propagates_to_caller(cpu):
     def fail():
-        yield from spin(0.01)
+        yield from cpu.spin(0.01)
         raise KeyError("late")
 
     with pytest.raises(KeyError, match="late"):

@@ -179,6 +179,20 @@ def test_faults_from_separate_steps_are_not_described_as_simultaneous(targets, t
     assert result.notes == (f"Ran 3 nodes; paused {text}.",)
 
 
+@pytest.mark.parametrize(
+    ("skew", "text"),
+    [
+        ("rate: 2", "ran the clock of a at 2 times its speed for 3 s"),
+        ("drift: 10%", "made the clock of a drift for 3 s"),
+        ("jump: -2s", "stopped the clock of a for 2 s"),
+    ],
+)
+def test_skew_that_heal_ends_is_described_with_its_duration(skew, text):
+    steps = f"{{at: 2s, skew: {{target: a, {skew}}}}}, {{at: 5s, heal: }}"
+    result = run(f"cluster: {{nodes: [a, b, c]}}\nsteps: [{steps}]\nduration: 10s")
+    assert result.notes == (f"Ran 3 nodes; {text}.",)
+
+
 def test_tcp_read_timeouts_are_not_called_invalid_packets():
     result = run_file(library_folder() / "filling-buffer.yaml", seed=1)
     assert result.warnings["dropped-message"] > 0

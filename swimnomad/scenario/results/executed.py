@@ -24,7 +24,6 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_o
 from swimnomad.scenario.spec.units import show_seconds, write_share
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.links import HealStep
-from swimnomad.scenario.steps.machines import SkewStep
 from swimnomad.scenario.steps.nodes import ForceLeaveStep, ResumeStep
 from swimnomad.scenario.steps.requests import EventStep
 
@@ -159,7 +158,7 @@ def _duration(group: Sequence[ExecutedStep], now: float) -> str:
     if not args.is_ended_by(*ENDINGS):
         lengths = [step.args.length for step in group]
         return _lasting(lengths) if all(lengths) else ""
-    if isinstance(args, SkewStep) and not args.length:  # The text of a jump states its length.
+    if args.is_instant:  # The text of a clock's jump states its length.
         return ""
     faults = [step.fault for step in group if step.fault is not None]
     ended = [fault.end - fault.start for fault in faults if fault.start < fault.end <= now]

@@ -23,6 +23,7 @@ import trio
 
 import swimnomad
 from swimnomad import ExpectationFailed, Simulation
+from swimnomad.errors import UsageError
 from tests.apps.support import value_of
 
 START = datetime(2025, 1, 1, tzinfo=UTC).timestamp()
@@ -122,6 +123,22 @@ def test_nothing_leaks_into_the_test_or_another_thread():
         assert earlier <= during <= later
     assert random.getstate() == state
     assert pickle.loads(pickle.dumps(monotonic)) is monotonic
+
+
+def test_simulation_refuses_a_second_thread_and_continues_on_its_own():
+    ticks = []
+
+    async def main(_):
+        while True:
+            await asyncio.sleep(1)
+            ticks.append(monotonic())
+
+    with Simulation(1, app=main) as sim, ThreadPoolExecutor(1) as pool:
+        with pytest.raises(UsageError, match="cannot change threads"):
+            pool.submit(sim.run, 2.5).result()
+        assert ticks == []
+        sim.run(2.5)
+    assert ticks == [1, 2]
 
 
 @pytest.mark.parametrize("block", [lambda: sleep(10), lambda: threading.Event().wait(10)])

@@ -351,8 +351,11 @@ def guide_scenario(heading):
 def test_first_scenario_of_the_guide_runs(cli):
     shutil.copy(ROOT / "examples/shop/shop.py", ".")
     path = guide_scenario("# Test my own program")
-    assert cli("run", str(path), "--allow-commands", "--logs", "logs").status == 0
-    assert Path("logs/ledger.log").read_text().count("Uvicorn running") == 2
+    for _ in range(2):  # The second run replaces the logs of the first.
+        assert cli("run", str(path), "--allow-commands", "--logs", "logs").status == 0
+    log = Path("logs/ledger.log").read_text()
+    assert log.count("Uvicorn running") == 2
+    assert "Serf" not in log
 
 
 @pytest.mark.needs("time")

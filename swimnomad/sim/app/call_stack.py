@@ -22,7 +22,7 @@ class CallStack:
             try:
                 self._root.parent = caller
             except ValueError:
-                text = "a simulation with an app must stay on the thread that created it"
+                text = "a simulation with an app cannot change threads; create and run it on one"
                 raise UsageError(text) from None
         self._caller = caller
         self._suspended.switch()

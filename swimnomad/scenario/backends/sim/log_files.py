@@ -7,10 +7,11 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from swimnomad.errors import UsageError, error_text
-from swimnomad.scenario.backends.sim.node_logs import BANNER, NodeLogs
+from swimnomad.scenario.backends.sim.node_logs import APP_BANNER, BANNER, NodeLogs
 
 BUFFERED_LINES_MAX = 100_000
 """Lines are written in batches, because a cluster may have more nodes than open files allowed."""
+BANNER_BYTES_MAX = 100
 
 
 @contextmanager
@@ -49,7 +50,7 @@ def _is_simulated(path: Path) -> bool:
     if not path.is_file():
         return False
     with path.open("rb") as file:
-        return file.read(len(BANNER)) == BANNER.encode()
+        return file.readline(BANNER_BYTES_MAX).rstrip() in (BANNER.encode(), APP_BANNER.encode())
 
 
 class _LogFiles:

@@ -23,6 +23,7 @@ from swimnomad.sim.streams import EPHEMERAL_PORT
 from swimnomad.sim.world import World
 
 BANNER = "==> Simulated Serf agent running!"
+APP_BANNER = "==> Simulated application running!"
 _Line = tuple[str, str]
 """A level and a message."""
 _MEMBER_EVENTS = {
@@ -65,7 +66,7 @@ class NodeLogs:
         """Log a line of a node's application."""
         if node not in self._processes and node not in self._early:
             self._early.add(node)
-            self._write(node, BANNER)
+            self._write(node, APP_BANNER)
         self._log(node, level, text)
 
     def note_leave(self, nodes: Iterable[str]) -> None:

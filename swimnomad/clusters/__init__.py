@@ -1,4 +1,4 @@
-"""Running clusters: where they are, how to observe them, and faults with their undoing.
+"""Finds running clusters, observes them, and injects and undoes faults.
 
 Start with `cluster.py`, which joins the three parts: a place (`places/`), a survey of what its
 nodes say (`survey.py`), and the faults with their ledger (`faults.py`).

@@ -30,7 +30,9 @@ T = TypeVar("T")
 
 
 class RunningCluster:
-    """The three parts of a running cluster. Requests need `run`, `bound` or `bind`.
+    """A running cluster: its place, its survey and its faults.
+
+    Before a request, give it an event loop with `run` or `bound`, or call `bind` on its place.
 
     Args:
         place: Where it runs.

@@ -143,9 +143,9 @@ class Survey:
     async def list_problems(
         self, members: Sequence[AttachedNode], *, joins: bool
     ) -> dict[str, str]:
-        """Return what is wrong with the list of each member that misses one of the others.
+        """Describe each member list from which another member is missing.
 
-        With `joins`, such a member is also joined to one that it misses.
+        With `joins`, such a member is also made to join one of the missing members.
         """
         problems = {}
         for node in members:

@@ -143,7 +143,7 @@ def attached(
     use: Use,
     scenario: Path | None = None,
 ) -> Iterator[RunningCluster | None]:
-    """Attach to a cluster, if there are options; see `open_cluster`.
+    """Attach to the cluster that `--attach` selects, if it was given; see `open_cluster`.
 
     The command fails if a run has not left the cluster as it was.
     """

@@ -15,11 +15,16 @@ from swimnomad.clusters.state.namespace import UpdatePolicy, WorkloadFacts
 from swimnomad.products.product import is_before
 
 PARALLEL_MIN_READY_SINCE = "1.34"
-"""Earlier, a StatefulSet with the `Parallel` policy ignored `minReadySeconds`. See the pull request
-kubernetes/kubernetes#130909."""
+"""The first version in which a `Parallel` StatefulSet respects `minReadySeconds`.
+
+Source: kubernetes/kubernetes#130909.
+"""
 EXACT_MIN_READY_SINCE = "1.36"
-"""Earlier, a StatefulSet checked its pods only every `minReadySeconds`, which about doubles the
-pause. See kubernetes/kubernetes#119352 and #135428."""
+"""The first version in which a StatefulSet continues as soon as `minReadySeconds` are over.
+
+Earlier ones check their pods only at that interval, which about doubles the pause.
+Source: kubernetes/kubernetes#119352 and #135428.
+"""
 RESIZE_SINCE = "1.33"
 """The first version that by default can change the resources of a pod without replacing it."""
 

@@ -32,7 +32,7 @@ open after a signal has killed this process."""
 
 
 class PodTunnels:
-    """The `Tunnels` to the pods of a cluster. They outlast an event loop, and end with `close`.
+    """Port-forwards to the pods of a cluster. They stay open across event loops, until `close`.
 
     Args:
         kubectl: Starts the port-forwards.

@@ -1,4 +1,4 @@
-"""The only way in which the state of a cluster is requested.
+"""Sends every request for the state of a cluster.
 
 Any member can announce any address, so these rules apply to every request:
 
@@ -139,7 +139,7 @@ class Access:
         product: The product, which must have an API.
         given: The addresses that the user has named.
         trusts_members: Whether all other addresses get the secrets too.
-        tunnels: The way to all nodes, which then count as given.
+        tunnels: Port-forwards to the nodes. Their addresses are trusted like those in `given`.
     """
 
     def __init__(

@@ -107,7 +107,7 @@ class StateReader:
         given: The addresses to start from, each with a name for its node, or an empty string.
         finds_others: Whether to ask the nodes that those name, with the same scheme and port.
         trusts_members: Whether to send secrets to all of them.
-        tunnels: The way to the nodes. Its targets replace `given` at each reading.
+        tunnels: Port-forwards to the nodes. Their targets replace `given` at each reading.
     """
 
     def __init__(

@@ -52,7 +52,7 @@ class Likeness(Value, frozen=True):
     rolled: RolledWorkload | None = None
 
     def edited(self, root: yaml.MappingNode) -> yaml.MappingNode:
-        """Return a scenario file with this cluster and this rollout, so that `--set` can follow.
+        """Put this cluster and its rollout into a scenario's YAML nodes, before `--set` applies.
 
         Raises:
             UsageError: If the file's cluster has a structure that cannot be kept.

@@ -182,7 +182,7 @@ def diagnose_logs(
     until: str | None = None,
     history: Sequence[PastFault] | None = None,
 ) -> Diagnosis:
-    """Like `diagnose`, for a state that has been read already, or for none.
+    """Like `diagnose`, but the cluster's state, if there is one, has already been read.
 
     With the `history` of an attached cluster, even an empty one, the logs must be `NODE.log`.
     """

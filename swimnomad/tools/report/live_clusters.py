@@ -1,4 +1,4 @@
-"""Records a running cluster like a run without steps, with the faults of other commands."""
+"""Records a running cluster, including the faults that other commands inject."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ FEW_RUNS = 4
 GRACE = 30.0
 """Seconds to allow for a graceful leave, if the current grace period is too short."""
 BETTER_FACTOR, BETTER_SECONDS = 0.7, 2.0
-"""By how much a further change must shorten the median outage to be worth making."""
+"""Minimum reduction of the median outage that justifies another change."""
 _SETTINGS: Sequence[dict[str, object]] = (
     {"dead_node_reclaim_time": 1.0},
     {"server_stabilization_time": 2.0},
@@ -108,7 +108,7 @@ class RolloutChoice(Value, frozen=True):
     current: Trial
     recommended: Trial
     alternatives: tuple[Trial, ...]
-    """Other safe procedures that are worth knowing."""
+    """Safe alternatives to the recommended procedure."""
     candidates: tuple[Trial, ...]
     is_complete: bool
 
@@ -176,7 +176,7 @@ class RolloutSearch:
         """Search until done, out of time or interrupted.
 
         Raises:
-            OperationError: If that was before the current procedure had been evaluated.
+            OperationError: If the search ended before it had evaluated the current procedure.
         """
         is_complete, extras = False, list[Trial]()
         try:

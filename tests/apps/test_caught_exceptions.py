@@ -164,6 +164,38 @@ def test_assertion_in_the_background_fails_at_once(start):
         run_alone(start)
 
 
+IGNORING = """
+import atexit, weakref
+from multiprocessing.pool import ThreadPool
+
+def check(*_):
+    raise AssertionError("two lease holders")
+
+class Lease:
+    __del__ = check
+
+pool = ThreadPool(1)
+"""
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "Lease()",
+        "weakref.finalize(set(), check)",
+        "atexit.register(check); raise SystemExit",
+        "pool.apply_async(check)",
+        "pool.map_async(check, [1])",
+        "pool.imap(check, [1])",
+        "pool.imap_unordered(check, [1])",
+    ],
+)
+def test_assertion_that_python_ignores_fails_the_run(statement):
+    keys = program(IGNORING + statement)
+    with pytest.raises(ExpectationFailed, match=CLAIM), Simulation(1, program=keys) as sim:
+        sim.run(1)
+
+
 @pytest.mark.parametrize("duration", ["1s", "20s", "40s"])
 def test_crashed_task_fails_a_run_of_any_length(duration):
     async def start():

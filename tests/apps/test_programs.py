@@ -37,6 +37,38 @@ def environment(tmp_path):
     return str(tmp_path / "venv/bin/python"), Path(site.getsitepackages([tmp_path / "venv"])[0])
 
 
+INSTRUMENTED = """
+import functools, logging, os, random, threading
+from concurrent.futures import ThreadPoolExecutor
+
+def instrument(owner, name):
+    function = getattr(owner, name)
+    def traced(*arguments):
+        print(name)
+        return function(*arguments)
+    setattr(owner, name, {decorate}(traced))
+
+instrument(os, "close")
+instrument(random.Random, "seed")
+instrument(logging.Logger, "handle")
+instrument(ThreadPoolExecutor, "submit")
+instrument(threading.Thread, "start")
+os.close(os.pipe()[0])
+random.Random(1)
+logging.getLogger().addHandler(logging.NullHandler())
+logging.getLogger().error("logged")
+print(ThreadPoolExecutor().submit(abs, -1).result())
+"""
+
+
+@pytest.mark.parametrize("decorate", ["", "functools.wraps(function)"])
+def test_program_can_wrap_simulated_functions_as_tracing_libraries_do(decorate):
+    keys = program(INSTRUMENTED.format(decorate=decorate))
+    with Simulation(1, program=keys) as sim:
+        sim.run(1)
+        assert output(sim, "node-1") == ["close", "seed", "handle", "submit", "start", "1"]
+
+
 @pytest.mark.parametrize(
     "command",
     [

@@ -35,6 +35,7 @@ udp_sizes (b'ab', True, 'EMSGSIZE')
 ipv6_only ('::1', 'ECONNREFUSED')
 lookups (('127.0.0.1', ('127.0.0.1', 80)), 'gaierror')
 own_pipe 1
+duplicated_pipe 1
 timer_at_the_same_instant expired"""
 
 

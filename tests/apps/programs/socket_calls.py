@@ -201,6 +201,13 @@ def own_pipe():
 
 
 @call
+def duplicated_pipe():
+    reading, writing = os.pipe()
+    threading.Timer(0.1, os.write, (writing, b"x")).start()
+    return len(select.select([os.dup(reading)], [], [])[0])
+
+
+@call
 def timer_at_the_same_instant():
     async def main():
         loop = asyncio.get_running_loop()

@@ -62,7 +62,7 @@ _CLOCKS: dict[str, Callable[..., int]] = {
 FUNCTIONS: dict[str, Simulated] = {
     **{f"time:{name}_ns": read for name, read in _CLOCKS.items()},
     **{f"time:{name}": _in_seconds(read) for name, read in _CLOCKS.items()},
-    "time:asctime": lambda _, parts=None: original(time.asctime)(parts or time.localtime()),
+    "time:asctime": lambda _, parts=None: original(time, "asctime")(parts or time.localtime()),
     "time:ctime": lambda _, seconds=None: time.asctime(time.localtime(seconds)),
     "time:sleep": _sleep,
 }

@@ -10,10 +10,9 @@ from __future__ import annotations
 import errno
 import os
 from functools import partial
-from pkgutil import resolve_name
 from typing import Any
 
-from swimnomad.sim.app.hooks.redirect import Simulated, original
+from swimnomad.sim.app.hooks.redirect import Simulated, original, owner_and_name
 from swimnomad.sim.app.net.state import SocketState, os_error
 from swimnomad.sim.app.net.table import FIRST_DESCRIPTOR
 from swimnomad.sim.app.process import Process
@@ -24,9 +23,13 @@ def _on_socket(
 ) -> Any:
     descriptor = file if isinstance(file, int) else file.fileno()
     if descriptor < FIRST_DESCRIPTOR:
+        pipes = process.sockets.pipes
         if simulated is _close:
-            process.sockets.pipes.discard(descriptor)
-        return original(resolve_name(path))(file, *arguments)
+            pipes.discard(descriptor)
+        result = original(*owner_and_name(path))(file, *arguments)
+        if simulated is _duplicate and descriptor in pipes:
+            pipes.add(result)
+        return result
     if descriptor not in process.sockets.states:
         raise os_error(errno.EBADF)
     return simulated(process, descriptor, *arguments)
@@ -65,7 +68,7 @@ def _fcntl(process: Process, descriptor: int, command: int, argument: int = 0) -
 
 
 def _open_pipe(path: str, process: Process, *arguments: Any) -> Any:
-    opened = original(resolve_name(path))(*arguments)
+    opened = original(*owner_and_name(path))(*arguments)
     process.sockets.pipes.update(opened if isinstance(opened, tuple) else [opened])
     return opened
 

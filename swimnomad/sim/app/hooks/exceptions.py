@@ -54,7 +54,7 @@ def _handle(process: Process, logger: logging.Logger, record: logging.LogRecord)
     for value in (*(record.exc_info or ()), record.msg, *arguments):
         if isinstance(value, BaseException):
             process.exceptions.note_logged(value)
-    return original(logging.Logger.handle)(logger, record)
+    return original(logging.Logger, "handle")(logger, record)
 
 
 def _format(process: Process, report: Any, /, *arguments: Any, **options: Any) -> None:
@@ -62,16 +62,24 @@ def _format(process: Process, report: Any, /, *arguments: Any, **options: Any) -
     is_cause = options.get("_seen") is not None
     if not is_cause and len(arguments) > 1 and isinstance(arguments[1], BaseException):
         process.exceptions.note_logged(arguments[1])
-    original(TracebackException.__init__)(report, *arguments, **options)
+    original(TracebackException, "__init__")(report, *arguments, **options)
 
 
 def _call_exception_handler(process: Process, loop: _Loop, context: dict[str, Any]) -> None:
     # The application's own handler may deal with any error but a crashed task.
     if loop.get_exception_handler() is None or isinstance(context.get("future"), asyncio.Task):
         process.exceptions.note_loop_error(context)
-    original(_Loop.call_exception_handler)(loop, context)
+    original(_Loop, "call_exception_handler")(loop, context)
 
 
+def _unraisable(process: Process, report: Any) -> None:
+    """See the exceptions of finalizers and exit functions, which Python prints and ignores."""
+    if report.exc_value is not None:
+        process.exceptions.note_logged(report.exc_value)
+    original(sys, "unraisablehook")(report)
+
+
+FUNCTIONS: dict[str, Simulated] = {"sys:unraisablehook": _unraisable}
 METHODS: list[tuple[type, str, Simulated]] = [
     (logging.Logger, "handle", _handle),
     (TracebackException, "__init__", _format),

@@ -31,13 +31,13 @@ def _name(process: Process) -> str:
 def _getpid(process: Process) -> int:
     # psutil looks the ID up in the real system.
     if sys._getframe(2).f_globals.get("__name__", "").startswith("psutil"):
-        return int(original(os.getpid)())
+        return int(original(os, "getpid")())
     process.observations += 1
     return process.pid
 
 
 def _uname(process: Process) -> os.uname_result:
-    system, _, *rest = original(os.uname)()
+    system, _, *rest = original(os, "uname")()
     return os.uname_result((system, _name(process), *rest))
 
 

@@ -44,7 +44,7 @@ def _install_once() -> FunctionHooks:
         module.install()
     functions: dict[str, Simulated] = {}
     for module in (
-        *(clocks, descriptors, identity, locks, network, ordering),
+        *(clocks, descriptors, exceptions, identity, locks, network, ordering),
         *(randomness, refusals, signals, sockets, threads),
     ):
         functions |= module.FUNCTIONS

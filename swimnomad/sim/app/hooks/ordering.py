@@ -69,7 +69,7 @@ def _numbered_task(
     """Create a task whose hash and default name are its number in the process."""
     factory = loop.get_task_factory()
     if loop.is_closed() or factory not in (None, _EAGER_FACTORY):
-        return original(asyncio.BaseEventLoop.create_task)(loop, coro, **options)
+        return original(asyncio.BaseEventLoop, "create_task")(loop, coro, **options)
     task: Any = _Task.__new__(_Task)
     task.number = number = next(process.numbers)
     if options.get("name") is None:
@@ -84,7 +84,7 @@ def _numbered_task(
 
 def _as_completed(_: Process, awaitables: Iterable[Any], **options: Any) -> Any:
     tasks = [asyncio.ensure_future(one) for one in dict.fromkeys(awaitables)]
-    return original(asyncio.as_completed)(tasks, **options)
+    return original(asyncio, "as_completed")(tasks, **options)
 
 
 class _OrderedSet(MutableSet[object]):
@@ -108,7 +108,7 @@ class _OrderedSet(MutableSet[object]):
 
 
 def _init(cls: type[Any], _: Process, group: object, *arguments: object, **options: object) -> None:
-    original(cls.__init__)(group, *arguments, **options)
+    original(cls, "__init__")(group, *arguments, **options)
     for name in ("_tasks", "_child_scopes"):
         if isinstance(getattr(group, name, None), set):
             setattr(group, name, _OrderedSet())

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from itertools import count
 from typing import Any, Self
 
+from swimnomad.sim.app.hooks.redirect import original
 from swimnomad.sim.app.net.state import ERROR, HANG_UP, READABLE, WRITABLE, os_error
 from swimnomad.sim.app.net.table import FIRST_DESCRIPTOR
 from swimnomad.sim.app.process import Process
@@ -38,7 +39,7 @@ def _events_of(process: Process, descriptor: int) -> int:
         return state.ready_events()
     if descriptor >= FIRST_DESCRIPTOR:
         return INVALID
-    pipe = getattr(select.poll, "__wrapped__", select.poll)()
+    pipe = original(select, "poll")()
     pipe.register(descriptor)
     return sum(events for _, events in pipe.poll(0))
 

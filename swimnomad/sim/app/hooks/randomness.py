@@ -29,7 +29,7 @@ def _urandom(process: Process, size: int, flags: int = 0) -> bytes:
         module = frame.f_globals.get("__name__")
         # These keep their values beyond the run, and would sample only in the first of several.
         if module == "tempfile" or (frame.f_code.co_name == "<module>" and not process.is_isolated):
-            return bytes(original(os.urandom)(size))
+            return bytes(original(os, "urandom")(size))
         if module in _LOCAL_KEYS and (generator := _generator_of_statement(frame)):
             return generator.randbytes(size)
     process.observations += 1
@@ -46,7 +46,7 @@ def _generator_of_statement(caller: FrameType) -> random.Random | None:
 
 
 def _seed(process: Process, generator: random.Random, a: object = None, version: int = 2) -> None:
-    original(random.Random.seed)(generator, _urandom(process, 32) if a is None else a, version)
+    original(random.Random, "seed")(generator, _urandom(process, 32) if a is None else a, version)
 
 
 def _sample(name: str, process: Process, /, *arguments: object, **options: object) -> object:

@@ -10,8 +10,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial, wraps
 from importlib import import_module
+from inspect import unwrap
 from pkgutil import resolve_name
-from types import BuiltinFunctionType, CellType, FunctionType, MethodType
+from types import BuiltinFunctionType, CellType, FunctionType, MethodType, ModuleType
 from typing import Any
 
 from swimnomad.sim.app.process import running
@@ -20,6 +21,8 @@ Simulated = Callable[..., Any]
 """A replacement, which gets the running process before the original's arguments."""
 Replacements = Mapping[int, object]
 """The replacement of each object, by the object's ID."""
+_hooks: dict[tuple[object, str], Any] = {}
+"""The hook of each function and method, by its module or class and its name."""
 
 
 class Redirect:
@@ -29,6 +32,7 @@ class Redirect:
 
     def __init__(self, path: str, simulated: Simulated) -> None:
         self.__wrapped__, self._path, self._simulated = resolve_name(path), path, simulated
+        _hooks[owner_and_name(path)] = self
 
     def __call__(self, /, *arguments: Any, **options: Any) -> Any:
         if (process := running.process) is None:
@@ -60,9 +64,19 @@ def redirect_class(path: str, simulated: Simulated) -> type:
     return Redirected(name, (), {"__module__": module})
 
 
-def original(function: Any) -> Any:
-    """Return the function or method that a hook has replaced."""
-    return function.__wrapped__
+def owner_and_name(path: str) -> tuple[ModuleType, str]:
+    """Return the module and the attribute that `module:name` refers to."""
+    module, _, name = path.partition(":")
+    return import_module(module), name
+
+
+def original(owner: object, name: str) -> Any:
+    """Return the function or method that a hook has replaced.
+
+    The attribute itself does not lead there, since the application may have wrapped the hook.
+    """
+    hook = _hooks.get((owner, name))
+    return unwrap(getattr(owner, name)) if hook is None else hook.__wrapped__
 
 
 @contextmanager
@@ -85,6 +99,7 @@ def redirect_method(owner: type, name: str, simulated: Simulated) -> None:
         return simulated(process, *arguments, **options)
 
     setattr(owner, name, method)
+    _hooks[owner, name] = method
 
 
 class FunctionHooks:
@@ -113,9 +128,9 @@ class FunctionHooks:
         if redirects:
             _replace_everywhere(redirects)
         for path, redirect in self._installed.items():
-            module, _, name = path.partition(":")
-            if getattr(import_module(module), name, None) is original(redirect):
-                setattr(import_module(module), name, redirect)  # A patch has restored it.
+            module, name = owner_and_name(path)
+            if getattr(module, name, None) is redirect.__wrapped__:
+                setattr(module, name, redirect)  # A patch has restored it.
 
 
 def _is_genuine(function: object, path: str) -> bool:
@@ -135,7 +150,7 @@ def _replace_everywhere(redirects: Mapping[int, Any]) -> None:
             defaults = holder.__defaults__ or ()
             if any(id(value) in redirects for value in defaults):
                 holder.__defaults__ = tuple(redirects.get(id(value), value) for value in defaults)
-    for holder in gc.get_referrers(*map(original, redirects.values())):
+    for holder in gc.get_referrers(*(one.__wrapped__ for one in redirects.values())):
         replace_references(holder, redirects)
 
 

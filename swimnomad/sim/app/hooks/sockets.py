@@ -126,14 +126,14 @@ def _attribute(name: str) -> property:
 def _real_tls_send(process: Process, sock: Any, *arguments: Any) -> Any:
     if id(sock) not in _simulated:
         process.refuse("real sockets")
-    return original(ssl.SSLSocket.send)(sock, *arguments)
+    return original(ssl.SSLSocket, "send")(sock, *arguments)
 
 
 def install() -> None:
     methods = {name: _method(name) for name in _METHODS if hasattr(socket.socket, name)}
     # trio keeps some of the methods in closures.
-    replacements = {id(original(method)): method for method in methods.values()}
-    for holder in gc.get_referrers(*map(original, methods.values())):
+    replacements = {id(getattr(socket.socket, name)): method for name, method in methods.items()}
+    for holder in gc.get_referrers(*(getattr(socket.socket, name) for name in methods)):
         if type(holder) is CellType:
             replace_references(holder, replacements)
     for name, method in methods.items():

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial, wraps
+from multiprocessing.pool import ApplyResult, IMapIterator, IMapUnorderedIterator, MapResult
 from typing import Any
 
 import outcome
@@ -36,7 +37,7 @@ def _start(process: Process, thread: Any) -> None:
         if process.must_adopt_locks():
             adopt_locks()
         thread._daemonic = True  # It may never run again, and must not keep Python from exiting.
-        original(threading.Thread.start)(thread)
+        original(threading.Thread, "start")(thread)
     thread._daemonic = is_daemon
     process.scheduler.add(simulated)
     process.scheduler.offer_switch()
@@ -100,7 +101,7 @@ def _on_own_pool(
             own._work_queue, own._threads = queue.SimpleQueue(), set()
             own._idle_semaphore, own._shutdown_lock = threading.Semaphore(0), threading.Lock()
         pool = process.pools[pool]
-    return original(getattr(ThreadPoolExecutor, method))(pool, *arguments, **options)
+    return original(ThreadPoolExecutor, method)(pool, *arguments, **options)
 
 
 def _submit(process: Process, pool: Any, /, *arguments: Any, **options: Any) -> Any:
@@ -114,6 +115,14 @@ def _submit(process: Process, pool: Any, /, *arguments: Any, **options: Any) -> 
     return future
 
 
+def _set_result(cls: type, process: Process, result: object, index: int, job: Any) -> None:
+    """Store the outcome of a job of `multiprocessing`'s thread pool, which may never be read."""
+    has_succeeded, value = job
+    process.exceptions.note_assertion(None if has_succeeded else value)
+    original(cls, "_set")(result, index, job)
+
+
+_POOL_RESULTS = (ApplyResult, MapResult, IMapIterator, IMapUnorderedIterator)
 FUNCTIONS: dict[str, Simulated] = {
     "_thread:start_new_thread": _start_new_thread,
     "trio.lowlevel:start_thread_soon": _start_thread_soon,
@@ -122,4 +131,5 @@ METHODS: list[tuple[type, str, Simulated]] = [
     (threading.Thread, "start", _start),
     (ThreadPoolExecutor, "submit", _submit),
     (ThreadPoolExecutor, "shutdown", partial(_on_own_pool, "shutdown")),
+    *((cls, "_set", partial(_set_result, cls)) for cls in _POOL_RESULTS),
 ]

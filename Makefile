@@ -74,10 +74,11 @@ test-integration: $(DEV)  ## all other tests that need only Python
 test-needed: $(DEV)  ## what those two skip; a missing program is an error
 	$(BIN)/python -m pytest -n $(NEEDED_WORKERS) --dist worksteal -q --needed $(TESTS)
 
+# The tests' locked FastAPI needs a newer Starlette, so it is replaced with a release of the same age.
 test-oldest:  ## `make test test-integration` with each dependency at its lower bound
 	$(MAKE) setup VENV=build/oldest
 	sed -n '/^dependencies/,/^]/s/^ *"\([^>]*\)>=\([^,"]*\).*/\1==\2/p' pyproject.toml \
-	  | xargs build/oldest/bin/python -m pip install --quiet --no-warn-conflicts
+	  | xargs build/oldest/bin/python -m pip install --quiet --no-warn-conflicts fastapi==0.116.1
 	$(MAKE) test test-integration VENV=build/oldest
 
 test-properties: $(DEV)  ## convergence of 3 to 30 nodes under random settings and faults; three minutes

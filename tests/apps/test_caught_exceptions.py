@@ -165,7 +165,7 @@ def test_assertion_in_the_background_fails_at_once(start):
 
 
 IGNORING = """
-import atexit, weakref
+import atexit, multiprocessing, weakref
 from multiprocessing.pool import ThreadPool
 
 def check(*_):
@@ -174,6 +174,7 @@ def check(*_):
 class Lease:
     __del__ = check
 
+multiprocessing.set_start_method("fork")  # Otherwise even a thread pool starts a helper process.
 pool = ThreadPool(1)
 """
 

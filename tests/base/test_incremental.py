@@ -30,9 +30,9 @@ class Cpu:
 
 @pytest.fixture
 def cpu(monkeypatch, autojump_clock):
-    found = Cpu()
-    monkeypatch.setattr(timeslices, "perf_counter", lambda: trio.current_time() + found.used)
-    return found
+    simulated = Cpu()
+    monkeypatch.setattr(timeslices, "perf_counter", lambda: trio.current_time() + simulated.used)
+    return simulated
 
 
 @pytest.mark.parametrize("count", [0, 1, 1024, 1025, 5000])

@@ -12,6 +12,7 @@ from swimnomad.scenario.backends.sim.node_logs import APP_BANNER, BANNER, NodeLo
 BUFFERED_LINES_MAX = 100_000
 """Lines are written in batches, because a cluster may have more nodes than open files allowed."""
 BANNER_BYTES_MAX = 100
+"""Number of bytes that are read to tell whether a simulation has written a log."""
 
 
 @contextmanager

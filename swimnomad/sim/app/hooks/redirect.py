@@ -150,7 +150,7 @@ def _replace_everywhere(redirects: Mapping[int, Any]) -> None:
             defaults = holder.__defaults__ or ()
             if any(id(value) in redirects for value in defaults):
                 holder.__defaults__ = tuple(redirects.get(id(value), value) for value in defaults)
-    for holder in gc.get_referrers(*(one.__wrapped__ for one in redirects.values())):
+    for holder in gc.get_referrers(*(hook.__wrapped__ for hook in redirects.values())):
         replace_references(holder, redirects)
 
 

@@ -185,12 +185,39 @@ def test_faults_from_separate_steps_are_not_described_as_simultaneous(targets, t
         ("rate: 2", "ran the clock of a at 2 times its speed for 3 s"),
         ("drift: 10%", "made the clock of a drift for 3 s"),
         ("jump: -2s", "stopped the clock of a for 2 s"),
+        ("jump: -2s, drift: 10%", "made the clock of a drift (after a stop of 2 s) for 3 s"),
+        (
+            "jump: 5s, rate: 2",
+            "ran the clock of a at 2 times its speed (after a jump of 5 s) for 3 s",
+        ),
     ],
 )
 def test_skew_that_heal_ends_is_described_with_its_duration(skew, text):
     steps = f"{{at: 2s, skew: {{target: a, {skew}}}}}, {{at: 5s, heal: }}"
     result = run(f"cluster: {{nodes: [a, b, c]}}\nsteps: [{steps}]\nduration: 10s")
     assert result.notes == (f"Ran 3 nodes; {text}.",)
+
+
+@pytest.mark.parametrize(
+    ("disk", "text"),
+    [
+        ("crash: lose", "made crashes lose unsynced writes on a"),
+        ("frozen: true, crash: tear", "froze the disk of a (crashes tear unsynced writes)"),
+        ("full: true, frozen: true", "filled the disk of a (also frozen)"),
+        (
+            "slow: 1s, crash: lose",
+            "slowed the disk of a by 1 s per write (crashes lose unsynced writes)",
+        ),
+        (
+            "full: true, slow: 1s, crash: lose",
+            "filled the disk of a (also slowed by 1 s per write; crashes lose unsynced writes)",
+        ),
+    ],
+)
+def test_disk_step_is_described_with_all_its_faults(disk, text):
+    step = f"{{at: 5s, disk: {{target: a, {disk}, for: 3s}}}}"
+    result = run(f"cluster: {{nodes: [a, b, c], raft: true}}\nsteps: [{step}]\nduration: 10s")
+    assert result.notes[0] == f"Ran 3 nodes; {text} for 3 s."
 
 
 def test_tcp_read_timeouts_are_not_called_invalid_packets():

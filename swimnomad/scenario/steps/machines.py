@@ -197,15 +197,19 @@ class SkewStep(MachineFault, frozen=True, tag="skew"):
         await SkewStep((name,), rate=1.0).act(run, name, "")
 
     def text(self, who: str) -> str:
-        """Return a description such as `advance the clock of node-1 by 5 s`."""
-        clock = f"the clock of {who}"
-        if self.jump < 0:
-            return f"stop {clock} for {show_short(-self.jump)}"
-        if self.jump:
-            return f"advance {clock} by {show_short(self.jump)}"
+        """Return a description such as `advance the clock of node-1 by 5 s`.
+
+        A rate or drift comes first, because a duration that the caller appends refers to it.
+        """
+        clock, jump = f"the clock of {who}", show_short(abs(self.jump))
+        if self.is_instant:
+            return f"stop {clock} for {jump}" if self.jump < 0 else f"advance {clock} by {jump}"
+        text = f"make {clock} drift"
         if self.rate is not None:
-            return f"run {clock} at {self.rate:g} times its speed"
-        return f"make {clock} drift"
+            text = f"run {clock} at {self.rate:g} times its speed"
+        if self.jump:
+            text += f" (after a {'stop' if self.jump < 0 else 'jump'} of {jump})"
+        return text
 
 
 @runtime_checkable
@@ -290,10 +294,18 @@ class DiskStep(MachineFault, frozen=True, tag="disk"):
         await DiskStep((name,)).act(run, name, "")
 
     def text(self, who: str) -> str:
+        """Describe the most severe fault, followed by any others in parentheses."""
+        crashes = f"crashes {self.crash} unsynced writes"
+        delay = f"by {show_short(self.slow)} per write"
+        others = [] if self.crash == "keep" else [crashes]
         if self.full:
-            return f"fill the disk of {who}"
-        if self.frozen:
-            return f"freeze the disk of {who}"
-        if self.slow:
-            return f"slow the disk of {who} by {show_short(self.slow)} per write"
-        return f"make crashes {self.crash} unsynced writes on {who}"
+            text = f"fill the disk of {who}"
+            if self.delay_per_write:
+                others.insert(0, "also frozen" if self.frozen else f"also slowed {delay}")
+        elif self.frozen:
+            text = f"freeze the disk of {who}"
+        elif self.slow:
+            text = f"slow the disk of {who} {delay}"
+        else:
+            return f"make {crashes} on {who}"
+        return f"{text} ({'; '.join(others)})" if others else text

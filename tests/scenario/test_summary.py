@@ -199,6 +199,20 @@ def test_skew_that_heal_ends_is_described_with_its_duration(skew, text):
 
 
 @pytest.mark.parametrize(
+    ("skew", "text"),
+    [
+        ("jump: 5s", "advance the clock of a by 5 s"),
+        ("jump: -2s", "stop the clock of a for 2 s"),
+        ("jump: 5s, drift: 10%", "make the clock of a drift (after a jump of 5 s) for 6 s"),
+    ],
+)
+def test_skew_is_narrated_with_a_duration_only_if_that_ends_it(skew, text):
+    step = f"{{at: 2s, skew: {{target: a, {skew}, for: 6s}}}}"
+    scenario = load_text(f"cluster: {{nodes: [a, b, c]}}\nsteps: [{step}]")
+    assert scenario.steps[0].text(["a"]) == text
+
+
+@pytest.mark.parametrize(
     ("disk", "text"),
     [
         ("crash: lose", "made crashes lose unsynced writes on a"),

@@ -349,7 +349,7 @@ class TimedStep(Value, frozen=True):
     def text(self, nodes: Sequence[str]) -> str:
         """Return a short description of the step, such as `pause node-1 for 5 s`."""
         text, length = self.args.text(some_names(nodes)), self.args.length
-        return f"{text} for {show_short(length)}" if length else text
+        return f"{text} for {show_short(length)}" if length and not self.args.is_instant else text
 
     def planned_text(self) -> str:
         """Describe the step before it runs, with its targets as the file names them."""

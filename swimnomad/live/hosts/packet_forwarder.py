@@ -229,12 +229,13 @@ def carry(forwarder: PacketForwarder, device: int, changes: int) -> None:
 
 
 def _read_waiting(forwarder: PacketForwarder, device: int) -> None:
-    now = time.monotonic()
     for _ in range(_READ_AT_ONCE):
         try:
-            forwarder.take(os.read(device, _PACKET_BYTES_MAX), now)
+            data = os.read(device, _PACKET_BYTES_MAX)
         except BlockingIOError:
             return
+        # Read the clock after each packet: one that arrives during the batch would leave early.
+        forwarder.take(data, time.monotonic())
 
 
 def main() -> None:

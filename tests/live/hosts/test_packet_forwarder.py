@@ -5,10 +5,12 @@ from __future__ import annotations
 import random
 import struct
 from ipaddress import ip_address
+from types import SimpleNamespace
 
 import pytest
 
 from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault, carriers_part
+from swimnomad.live.hosts import packet_forwarder
 from swimnomad.live.hosts.filter import first_rules, host_rules
 from swimnomad.live.hosts.packet_forwarder import (
     UNDER_WAY_MAX,
@@ -156,6 +158,26 @@ def test_delayed_packet_queue_is_bounded() -> None:
     for _ in range(UNDER_WAY_MAX + 5):
         carrying.take(b"?", 0.0)
     assert len(carrying.take_due(2.0)) == UNDER_WAY_MAX
+
+
+def test_packet_that_arrives_during_a_batch_gets_its_whole_delay(monkeypatch) -> None:
+    first, second = packet(b"first"), packet(b"second")
+    arrivals = [(1.0, first), (1.5, second)]
+    now = 1.0
+
+    def read(*_):
+        nonlocal now
+        if not arrivals:
+            raise BlockingIOError
+        now, data = arrivals.pop(0)
+        return data
+
+    monkeypatch.setattr(packet_forwarder, "os", SimpleNamespace(read=read))
+    monkeypatch.setattr(packet_forwarder, "time", SimpleNamespace(monotonic=lambda: now))
+    carrying = forwarder(slow=LinkFault(latency=Latency("constant", 2.0)))
+    packet_forwarder._read_waiting(carrying, device=0)
+    assert carrying.take_due(3.4) == [first]
+    assert carrying.take_due(3.5) == [second]
 
 
 def test_nftables_handles_simple_faults_and_forwarder_the_rest() -> None:

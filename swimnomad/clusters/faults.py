@@ -17,6 +17,7 @@ from swimnomad.clusters.ledger import KilledNode
 from swimnomad.clusters.places.place import ControlledPlace, LinkFaults, running
 from swimnomad.clusters.written_data import remove_written
 from swimnomad.errors import ClusterRefusal, OperationError, SwimnomadError
+from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.protocol.cluster_events import StepDone
 
 logger = logging.getLogger(__name__)
@@ -213,13 +214,14 @@ class Faults:
     async def unrecorded(self) -> LinkFaults:
         """Return the faults that were set through the agents' own API, and are in no ledger."""
         recorded, unrecorded = self.ledger.read().links, {}
-        for name, node in self._members.items():
-            faults = await node.shim_faults() or {}
+
+        async def read(name: str) -> None:
+            unrecorded[name] = await self._nodes[name].shim_faults() or {}
             for fault_name in recorded.get(name, ()):
-                faults.pop(fault_name, None)
-            if faults:
-                unrecorded[name] = faults
-        return unrecorded
+                unrecorded[name].pop(fault_name, None)
+
+        await run_for_each(read, self._nodes)
+        return {name: unrecorded[name] for name in self._nodes if unrecorded[name]}
 
     @property
     def remedy(self) -> str:

@@ -43,6 +43,28 @@ def test_numbered_nodes_stand_for_the_members_in_order(load):
     assert "`profile` did not apply" in scenario.attached.notes[0]
 
 
+@pytest.mark.parametrize(
+    ("text", "takes_part"),
+    [
+        ("steps: [kill: c1]", True),
+        ("steps: [pause: client-2]", True),
+        ("steps: [partition: clients]", True),
+        ("steps: [kill: random of clients]", True),
+        ("steps: [repeat: {times: 2, steps: [loss: {rate: 5%, peers: 'c*'}]}]", True),
+        ("steps: [kill: random]", False),
+        ("steps: [pause: '*']", False),
+    ],
+)
+def test_nomad_clients_take_part_if_a_target_selects_only_them(tmp_path, text, takes_part):
+    regions = {"europe": ("e1",), "global": ("s1", "s2")}
+    cluster = ScenarioCluster(regions=regions, raft=True)
+    clients = {"clients": ("c1", "c2"), "client_regions": ("global",)}
+    found = AttachedCluster("the project", cluster, ("e1", "s1", "s2"), {}, **clients)
+    (tmp_path / "s.yaml").write_text(text)
+    places = load_attached(tmp_path / "s.yaml", found).cluster.client_places
+    assert places == ({"c1": "global", "c2": "global"} if takes_part else {})
+
+
 def test_loss_affects_tcp_if_the_attached_product_sends_no_udp(load):
     assert load("steps: [loss: 10%]", "dskit").steps[0].args.transport == "both"
 

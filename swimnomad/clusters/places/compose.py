@@ -120,7 +120,9 @@ def _by_node_name(containers: Sequence[Container]) -> dict[str, Container]:
     by_name: dict[str, Container] = {}
     for service, container in zip(services, containers, strict=True):
         name = service.replace(".", "-")
-        if replicas[service] > 1 or name in _TARGET_WORDS or name in by_name:
+        # In docker-compose.yml, the agent has a number in its name even if it is the only replica.
+        is_replica = replicas[service] > 1 or container.environment.get("REPLICA_OF") == service
+        if is_replica or name in _TARGET_WORDS or name in by_name:
             name += "-" + container.labels.get(f"{_LABEL}.container-number", "")
         by_name[name] = container
     return {name: by_name[name] for name in sorted(by_name, key=natural_order)}

@@ -25,6 +25,7 @@ from swimnomad.clusters.places.place import ControlledPlace, FaultLimits, LinkFa
 from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.errors import OperationError
 from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
+from swimnomad.products.configuration.command_line import has_switch
 from swimnomad.products.configuration.values import last_value
 from swimnomad.products.logs.messages import host_of
 
@@ -147,10 +148,13 @@ class ContainerPlace(ControlledPlace):
         relay_sockets(self._route)
 
     def _route(self, host: str, port: int) -> tuple[Helper, Sequence[str]]:
-        node = self.roster.members.get(self.roster.node_named(f"{host}:{port}") or "")
-        if node is None or node.condition == "stopped":
-            raise ConnectionRefusedError(f"no container is running at {host}")
-        return self._helper_of(node), list(dict.fromkeys([host, _LOOPBACK]))
+        member = self.roster.members.get(self.roster.node_named(f"{host}:{port}") or "")
+        nodes = self.roster.nodes.values()
+        clients = [node for node in nodes if node.is_client and host in node.hosts]
+        for node in (member, *clients):
+            if node is not None and node.condition != "stopped":
+                return self._helper_of(node), list(dict.fromkeys([host, _LOOPBACK]))
+        raise ConnectionRefusedError(f"no container is running at {host}")
 
     def _helper_of(self, node: AttachedNode) -> Helper:
         return self._helpers.inside(self._owner(node))
@@ -333,7 +337,8 @@ class ContainerPlace(ControlledPlace):
         for node in running(self.roster.nodes):
             if node.is_client:
                 limits.client_links = self._why_no_firewall(node) or limits.client_links
-                if await node.shim_faults() is None:
+                # Asking it would start a helper, although most scenarios leave clients alone.
+                if not _allows_faults(node):
                     limits.client_delays = f"{node.name} cannot inject such a fault itself"
         if members and not limits.links:
             try:
@@ -350,6 +355,11 @@ class ContainerPlace(ControlledPlace):
         if launcher and "leave" in launcher.requests and is_restarted:
             return f"Docker would restart {node.name} at once, by its restart policy"
         return ""
+
+
+def _allows_faults(node: AttachedNode) -> bool:
+    setting = last_value(node.documents, ("gossip.allow_faults",)).lower()
+    return node.is_own and (setting == "true" or has_switch(node.command, "allow-faults"))
 
 
 async def _check_running(name: str) -> None:

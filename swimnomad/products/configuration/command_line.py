@@ -36,7 +36,7 @@ ReadFiles = Callable[[str], Awaitable[Mapping[str, str]]]
 
 def product_in(line: str) -> Product | None:
     """Return the product whose agent a command line runs, if any."""
-    if _has_switch(line, *_ONE_SHOT_FLAGS):
+    if has_switch(line, *_ONE_SHOT_FLAGS):
         return None
     executable, *arguments = _words(line)
     product = ATTACHABLE.get(executable)
@@ -65,7 +65,7 @@ def without_emulator(line: str) -> str:
     return " ".join([words[1], *arguments])
 
 
-def _has_switch(line: str, *names: str) -> bool:
+def has_switch(line: str, *names: str) -> bool:
     """Return whether a command line turns on any of these Boolean flags."""
     return re.search(rf"\s--?(?:{'|'.join(names)})(?:=true)?(?!\S)", line) is not None
 
@@ -94,7 +94,7 @@ async def read_settings(
     command = parse_document(" ".join(flags.split()), Path("the command line"), [_NO_BLOCK])
     documents = []
     joining = program.definition.joining if program.definition else Joining()
-    if joining.dev_config and _has_switch(line, "dev"):
+    if joining.dev_config and has_switch(line, "dev"):
         documents.append(parse_document(joining.dev_config, Path("the -dev flag.hcl"), BLOCKS))
     unread = []  # Only the names, since an error may quote a secret.
     for path in flag_values(command, joining.config_at):
@@ -122,7 +122,7 @@ async def read_settings(
 
 def is_enabled(documents: Sequence[ConfigDocument], role: str) -> bool:
     """Return whether an agent is configured as a `server` or as a `client`."""
-    if _has_switch(documents[-1].text, role, "dev"):
+    if has_switch(documents[-1].text, role, "dev"):
         return True
     values = (value.lower() for value in values_at(documents, (f"{role}.enabled", role)))
     # Keys match at any depth, so this also finds Consul's `ports.server`.

@@ -13,11 +13,20 @@ from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind
 from swimnomad.scenario.runtime.links import needs_carrier, standing_rules
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
-from swimnomad.scenario.spec.targets import SERVERS, TARGET_FIELDS, is_glob, is_late, matching
+from swimnomad.scenario.spec.targets import (
+    CLIENTS,
+    SERVERS,
+    TARGET_FIELDS,
+    is_glob,
+    is_late,
+    matching,
+    random_pick,
+)
 from swimnomad.scenario.steps.requests import KeyRotateStep
 
 _SHAPE = ("nodes", "zones", "start", "raft", "program", "programs", "clients")
 """The keys of `cluster` that need no note: they are checked, or say nothing about behaviour."""
+_NODE_FIELDS = (*TARGET_FIELDS, "between")
 _AS_IT_WAS = "an attached cluster must be left as it was"
 
 
@@ -30,7 +39,7 @@ def fitted(
     """
     given, cluster = scenario.cluster, found.cluster
     aliases = {f"node-{number}": name for number, name in enumerate(found.members, 1)}
-    clients = found.clients if given.clients else ()
+    clients = found.clients if given.clients or _targets_clients(scenario, found) else ()
     aliases |= {f"client-{number}": name for number, name in enumerate(clients, 1)}
     aliases |= {name: name for name in (*found.members, *clients)}
     cluster = replace(cluster, clients=clients or 0)
@@ -41,6 +50,12 @@ def fitted(
         problems.append(Problem("drill", text))
     if given.clients and not clients:
         problems.append(Problem("cluster.clients", f"{found.title} has no running Nomad client"))
+    elif clients and len(found.client_regions) > 1:
+        text = f"{found.title} has Nomad clients in several regions, which is not supported"
+        problems.append(Problem("cluster.clients", text))
+    elif clients:  # Clients belong to the first region.
+        order = sorted(cluster.regions, key=lambda region: region not in found.client_regions)
+        cluster = replace(cluster, regions={region: cluster.regions[region] for region in order})
     if given.zones and all(isinstance(one, int) for one in given.zones.values()):
         # The names of such zones are generated, and stand for the members in the same order.
         aliases = dict(zip(given.node_places, found.members, strict=False)) | aliases
@@ -65,6 +80,31 @@ def fitted(
         )
     attached = replace(found, notes=notes)
     return replace(renamed(scenario, aliases), cluster=cluster, attached=attached), problems
+
+
+def _targets_clients(scenario: Scenario, found: AttachedCluster) -> bool:
+    """Return whether any target selects Nomad clients, and no member."""
+    numbered = [f"client-{number}" for number in range(1, len(found.clients) + 1)]
+    for target in _targets_in((scenario.steps, scenario.network)):
+        pick = random_pick(target)
+        group = target if pick is None else pick.among
+        has_clients = group == CLIENTS or matching(group, [*found.clients, *numbered])
+        if has_clients and not matching(group, found.members):
+            return True
+    return False
+
+
+def _targets_in(value: object) -> Iterator[str]:
+    """Yield the targets in any part of a scenario."""
+    if isinstance(value, tuple):
+        for item in value:
+            yield from _targets_in(item)
+    elif isinstance(value, msgspec.Struct):
+        for field, item in msgspec.structs.asdict(value).items():
+            if field in _NODE_FIELDS and isinstance(item, tuple):
+                yield from item
+            else:
+                yield from _targets_in(item)
 
 
 def with_fault_targets(scenario: Scenario) -> Scenario:
@@ -117,7 +157,7 @@ def with_aliases(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401
     changes = {}
     for field in value.__struct_fields__:
         found = getattr(value, field)
-        if field not in (*TARGET_FIELDS, "between") or not found:
+        if field not in _NODE_FIELDS or not found:
             changes[field] = with_aliases(found, aliases)
         elif isinstance(found, tuple):
             changes[field] = tuple(name for one in found for name in _real_names(one, aliases))

@@ -227,11 +227,11 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
 
     @property
     def client_places(self) -> dict[str, str]:
-        """The zone of each of `clients`, or their region if there are no zones."""
+        """The zone of each of `clients`, or the first region if there are no zones."""
         names = self.clients
         if isinstance(names, int):
             names = tuple(f"client-{number + 1}" for number in range(names))
-        return dict(zip(names, cycle(self.zones or self.groups)))
+        return dict(zip(names, cycle(self.zones or list(self.groups)[:1])))
 
     @property
     def all_places(self) -> NodePlaces:
@@ -477,6 +477,8 @@ class AttachedCluster(Value, frozen=True):
     """Sentences about what was assumed, ignored or left alone."""
     clients: tuple[str, ...] = ()
     """Its running Nomad clients in natural order, for which `client-1`, `client-2`, … also stand.
-    They take part only in a scenario that has clients."""
+    They take part only in a scenario that has clients, or a target that selects only them."""
     region: str = ""
     """The selected region, within which `leader` and `random` pick nodes."""
+    client_regions: tuple[str, ...] = ()
+    """The regions that have one of `clients`."""

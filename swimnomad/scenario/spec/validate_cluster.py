@@ -19,7 +19,7 @@ from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.settings import override_problems
@@ -187,7 +187,7 @@ def _nomad_clients(cluster: ScenarioCluster, on: str) -> Problems:
     key, clients = "cluster.clients", cluster.client_places
     if clients and not capabilities(on).has_nomad_clients:
         yield Problem(key, f"Nomad clients are not supported on {on}; use sim, live or --attach")
-    elif clients and (cluster.regions or cluster.labels):
+    elif clients and (cluster.regions or cluster.labels) and on != ATTACHED:
         yield Problem(key, "not supported with several regions or labelled clusters")
     for name in clients:
         if name in cluster.node_regions or not is_name(name):

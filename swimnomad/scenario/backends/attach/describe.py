@@ -104,14 +104,16 @@ async def _describe(running: RunningCluster) -> AttachedCluster:
     elif problem := running.survey.raft_problem:
         notes.append(f"Raft was not observed: {problem}.")
         logger.warning("note: %s", problem)
+    clients = _running_clients(running.roster)
     return AttachedCluster(
         running.place.title,
         cluster,
         tuple(members),
         refusals,
         tuple(dict.fromkeys(notes)),
-        tuple(_running_clients(running.roster)),
+        tuple(clients),
         running.selected,
+        tuple(sorted({running.roster.nodes[name].pool for name in clients})),
     )
 
 

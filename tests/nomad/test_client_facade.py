@@ -168,8 +168,6 @@ async def test_server_names_are_re_resolved_when_all_are_unreachable(
     assert await client.servers() == [SERVER, "127.0.61.7:4647"]
     # All servers have moved, so the addresses from heartbeats are stale.
     client.use_servers([Address("127.0.61.8", 4647)])
-    with pytest.raises(OperationError, match="failed to get conn"):
-        await client.ask_servers(StatusPing())
     await client.ask_servers(StatusPing())
 
 

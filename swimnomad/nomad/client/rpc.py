@@ -44,8 +44,8 @@ class KnownServers:
     """A client agent's server list, and the RPCs that it sends to those servers.
 
     Configured host names are resolved on first use. As in Nomad, names that do not resolve are
-    skipped. If no server is reachable, the names are resolved again for the next request, because a
-    replacement server may have a new address.
+    skipped. If no server is reachable, the names are resolved again, because a replacement server
+    may have a new address.
     """
 
     def __init__(self, written: Sequence[str], region: str, services: Services) -> None:
@@ -100,7 +100,7 @@ class KnownServers:
                 logger.warning("error performing RPC to server %s: %s", left[0], text)
                 if text.startswith(_NOT_REACHED):
                     unreached.add(left[0])
-                    if len(left) > 1:
+                    if len(left) > 1 or await self._has_new_address(unreached):
                         continue
                     self._unresolved = self._written
                     raise
@@ -108,6 +108,11 @@ class KnownServers:
                     raise
             # Add jitter, so that clients that lost the same leader do not all retry at once.
             await self._services.sleep(self._services.rng.uniform(0.0, PAUSE_MAX))
+
+    async def _has_new_address(self, unreached: set[Address]) -> bool:
+        """Resolve the configured names again, and return whether there is a server left to try."""
+        self._unresolved = self._written
+        return not unreached.issuperset((await self._resolved()).in_order)
 
     @asynccontextmanager
     async def stream(self, request: Streamed) -> AsyncIterator[Pieces]:

@@ -20,7 +20,7 @@ from swimnomad.live.storage.identity import client_ids
 from swimnomad.nomad.config.load import load_config
 from swimnomad.testing import local_cluster
 from tests.live.live_support import until
-from tests.released import FIFTH, FIRST, FOURTH, SECOND, SIXTH, THIRD
+from tests.released import FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD
 
 LIMIT = 60.0
 
@@ -134,8 +134,14 @@ async def assert_holds_jobs_and_tokens(
 @pytest.mark.live
 @pytest.mark.parametrize(
     ("release", "network"),
-    [(THIRD, "127.0.98"), (FOURTH, "127.0.99"), (FIFTH, "127.0.100"), (SIXTH, "127.0.101")],
-    ids=list("3456"),
+    [
+        (THIRD, "127.0.98"),
+        (FOURTH, "127.0.99"),
+        (FIFTH, "127.0.100"),
+        (SIXTH, "127.0.101"),
+        (SEVENTH, "127.0.102"),
+    ],
+    ids=list("34567"),
 )
 async def test_later_release_server_data_is_preserved(
     release: Path, network: str, tmp_path: Path
@@ -152,7 +158,7 @@ async def test_later_release_server_data_is_preserved(
 
 
 @pytest.mark.live
-@pytest.mark.parametrize("release", [THIRD, FOURTH, FIFTH, SIXTH], ids=list("3456"))
+@pytest.mark.parametrize("release", [THIRD, FOURTH, FIFTH, SIXTH, SEVENTH], ids=list("34567"))
 async def test_later_release_backup_can_be_restored(release: Path, tmp_path: Path) -> None:
     expected, backup = unpack(release, tmp_path), (release / "backup.snap").read_bytes()
     with trio.fail_after(LIMIT):
@@ -169,9 +175,9 @@ async def test_later_release_backup_can_be_restored(release: Path, tmp_path: Pat
     ("release", "node_id"),
     [
         (FIRST, lambda nodes: nodes[0]["ID"]),
-        *((one, itemgetter(0)) for one in (SECOND, THIRD, FOURTH, FIFTH, SIXTH)),
+        *((one, itemgetter(0)) for one in (SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH)),
     ],
-    ids=list("123456"),
+    ids=list("1234567"),
 )
 def test_client_identity_is_preserved(
     release: Path, node_id: Callable[[list[Any]], str], tmp_path: Path

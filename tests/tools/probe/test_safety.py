@@ -16,7 +16,7 @@ from swimnomad.protocol.wire.messages import IndirectPing, NodeRecord, Ping, Pus
 from swimnomad.tools.probe import streams
 from swimnomad.tools.probe.planning import why_forbidden
 from swimnomad.tools.probe.presentation import probe_page
-from tests.released import FIFTH, FOURTH, SIXTH
+from tests.released import FIFTH, FOURTH, SEVENTH, SIXTH
 from tests.released.test_run_files import lost_fields
 from tests.tools.probe.fake_cluster import causes
 
@@ -171,5 +171,5 @@ def test_json_keeps_released_fields(cluster, monkeypatch, capsys):
     monkeypatch.setattr(trio, "run", lambda *_: cluster.observed)
     main(["probe", next(iter(cluster.hosts.values())), "--json", "-"])
     today = json.loads(capsys.readouterr().out)
-    for release in (FOURTH, FIFTH, SIXTH):
+    for release in (FOURTH, FIFTH, SIXTH, SEVENTH):
         assert lost_fields(release / "probe.json", today) == set()

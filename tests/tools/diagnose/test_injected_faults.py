@@ -45,7 +45,7 @@ def diagnosis_of(product, faults):
         logs = {member.name: archive.extractfile(member).read().decode() for member in archive}
     origin = datetime.fromisoformat(ORIGINS[product]).timestamp()
     history = [
-        PastFault(kind, (node,), origin + start, end and origin + end)
+        PastFault(kind, (node,) if node else (), origin + start, end and origin + end)
         for kind, node, start, end in faults
     ]
     return diagnose_logs(logs, None, history=history)
@@ -64,6 +64,12 @@ def test_findings_are_exactly_the_injected_faults(product):
     )
     assert by_cause(diagnosis)["pause"].end < by_cause(diagnosis)["partition"].start
     assert incident_of(diagnosis.clusters[0].logs, diagnosis.findings).scenario.steps
+
+
+def test_injected_fault_on_no_member_is_listed():
+    diagnosis = diagnosis_of("alertmanager", [("latency", "", 0, 1)])
+    notes = diagnosis.clusters[0].logs.notes
+    assert "Faults that swimnomad injected, latest first: latency." in notes
 
 
 def test_alertmanager_members_have_the_names_of_their_services():

@@ -22,7 +22,10 @@ def with_history(logs: Logs, history: Sequence[PastFault]) -> Logs:
         logs = _with_node_names(logs)
     if not history:
         return logs
-    texts = [f"{fault.kind} {abbreviated(fault.nodes)}".strip() for fault in reversed(history)]
+    texts = [
+        f"{fault.kind} {abbreviated(fault.nodes)}" if fault.nodes else fault.kind
+        for fault in reversed(history)
+    ]
     note = f"Faults that swimnomad injected, latest first: {abbreviated(texts, _LISTED_MAX)}."
     return replace(logs, injected=history, notes=[*logs.notes, note])
 

@@ -459,7 +459,8 @@ class Agent:
         if not self.is_server:
             return HealthPart(False, "server not enabled")
         if voter and self._consensus is not None:
-            problem = voter_problem(self._consensus, self.config.raft_address)
+            node_id = self.require_server().serf.local_member.tags.get("id", "")
+            problem = voter_problem(self._consensus, node_id, self.config.raft_address)
             return HealthPart(not problem, problem or "ok")
         try:
             leader = await self.ask(StatusLeader(region=region, stale=stale))
@@ -520,7 +521,12 @@ class Agent:
         """
         self.require_server()
         assert self._consensus is not None, "a server has Raft"
-        heard = await leave(self.config.raft_address, self._services, self._consensus)
+        heard = await leave(
+            self.config.raft_address,
+            self._services,
+            self._consensus,
+            removal_timeout=self.config.server.graceful_timeout,
+        )
         self._services.request_stop(leave=False)
         return heard
 

@@ -10,6 +10,8 @@ PAUSE_MAX = HOLD_TIME / 16
 """Maximum random delay in seconds between checks for a leader, to spread out waiting requests."""
 TICK_INTERVAL = 1.0
 """Seconds between checks of the heartbeat deadlines."""
+GRACEFUL_TIMEOUT = 5.0
+"""Default time limit in seconds of a graceful leave, and of its wait to be removed from Raft."""
 SWEEP_INTERVAL = 60.0
 AUTOPILOT_INTERVAL = 10.0
 

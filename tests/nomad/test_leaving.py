@@ -10,10 +10,10 @@ import pytest
 
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
-from swimnomad.live.agent.program import LEAVE_BUDGET
 from swimnomad.nomad.interfaces.raft_api import NotWritten, RaftPeer
-from swimnomad.nomad.process.leaving import LOOK_INTERVAL, REMOVAL_TIME, LeaveStep, leave
+from swimnomad.nomad.process.leaving import LOOK_INTERVAL, LeaveStep, leave
 from swimnomad.nomad.state.store import StateStore
+from swimnomad.nomad.timings import GRACEFUL_TIMEOUT
 from swimnomad.protocol.swim.events import LeaveFinished
 from tests.nomad.consensus_fakes import LoneRaft
 
@@ -102,7 +102,7 @@ async def test_leader_removes_itself_if_transfer_fails() -> None:
     assert await run(raft, services) == [("transfer", None), ("remove", str(OWN)), ("Leave",)]
     assert services.time == 100.0
     # The transfer and the removal share half the budget; the rest is for broadcasting the leave.
-    assert raft.deadlines == (100.0 + LEAVE_BUDGET / 2,) * 2
+    assert raft.deadlines == (100.0 + GRACEFUL_TIMEOUT / 2,) * 2
 
 
 async def test_follower_waits_for_removal_until_timeout(
@@ -113,8 +113,16 @@ async def test_follower_waits_for_removal_until_timeout(
     services = Services(raft)
     with caplog.at_level(logging.WARNING, "swimnomad.nomad"):
         assert await run(raft, services) == [("Leave",)]
-    assert REMOVAL_TIME <= services.time - 100.0 < REMOVAL_TIME + 2 * LOOK_INTERVAL
+    assert GRACEFUL_TIMEOUT <= services.time - 100.0 < GRACEFUL_TIMEOUT + 2 * LOOK_INTERVAL
     assert caplog.messages == ["failed to leave raft configuration gracefully, timeout"]
+
+
+async def test_removal_timeout_can_be_extended() -> None:
+    raft = region(OWN, OTHER, THIRD)
+    raft.leads = False
+    services = Services(raft)
+    await leave(OWN, services, raft, removal_timeout=25.0)
+    assert 25.0 <= services.time - 100.0 < 25.0 + 2 * LOOK_INTERVAL
 
 
 async def test_leadership_acquired_while_leaving_is_relinquished() -> None:

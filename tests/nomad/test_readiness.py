@@ -26,6 +26,8 @@ LEADER, OWN, FORMER = (Address(f"10.0.0.{number}", 4647) for number in (1, 2, 3)
         ({"status": RaftStatus(settled_index=9, applied_index=8)}, "catching up with the leader"),
         ({"configuration": (RaftPeer("own", OWN, is_voter=False),)}, "not a voter"),
         ({"configuration": (RaftPeer("own", FORMER),)}, "not a voter"),
+        ({"configuration": (RaftPeer("own", FORMER), RaftPeer("other", OWN))}, "not a voter"),
+        ({"configuration": (RaftPeer(str(OWN), OWN),)}, ""),
     ],
 )
 def test_only_caught_up_voter_is_ready(changes: dict[str, object], problem: str) -> None:
@@ -34,7 +36,7 @@ def test_only_caught_up_voter_is_ready(changes: dict[str, object], problem: str)
         "configuration": (RaftPeer("leader", LEADER), RaftPeer("own", OWN)),
         "status": RaftStatus(settled_index=9, applied_index=9),
     }
-    assert voter_problem(LoneRaft(StateStore(), **fields | changes), OWN) == problem
+    assert voter_problem(LoneRaft(StateStore(), **fields | changes), "own", OWN) == problem
 
 
 @pytest.mark.live

@@ -44,6 +44,7 @@ from swimnomad.live.storage.identity import (
     node_id,
     snapshot_path,
 )
+from swimnomad.live.storage.raft_ids import migrate_raft_ids
 from swimnomad.live.storage.serf_snapshot import SnapshotFile
 from swimnomad.live.tls.contexts import AgentTls
 from swimnomad.nomad.agent import Agent
@@ -148,6 +149,7 @@ class LiveAgent:
         """Create the server-only components: gossip and Raft."""
         log = self.log
         seed = fresh_seed()
+        migrate_raft_ids(config, log.write)
         identifier = node_id(config)
         keyring = load_keyring(config, log.write)
         keyring_file = keyring_path(config)

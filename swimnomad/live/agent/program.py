@@ -22,9 +22,6 @@ from swimnomad.live.logs.syslog import syslog_of
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.schema import idle_keys
 
-LEAVE_BUDGET = 5.0
-"""Seconds allowed for a graceful leave before the agent stops anyway."""
-
 GC_THRESHOLDS = (20_000, 5, 2_500)
 """GC thresholds: young collections scan at most 120,000 objects; full ones are very rare."""
 SWITCH_INTERVAL = 0.001
@@ -118,7 +115,7 @@ class _Program:
                 await agent.stop.wait()
                 if agent.stop.leave:
                     self._leaving = True
-                    if not await agent.leave(LEAVE_BUDGET):
+                    if not await agent.leave(agent.config.server.graceful_timeout):
                         return
                 # Set last: a second signal may cancel the leave before it starts.
                 self._status = agent.stop.status

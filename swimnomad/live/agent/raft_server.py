@@ -47,6 +47,9 @@ from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.process.introductions import identify
 from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.nomad.server_core.operations import Then
+from swimnomad.nomad.server_core.recipients import (
+    Recipient,
+)
 from swimnomad.nomad.state.cluster_id import cluster_id_of
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.raft.config import RaftConfig, timings
@@ -108,6 +111,7 @@ class RaftServer:
             autopilot_config(config),
             replication_source(config),
             node_threshold(config),
+            removes_unknown=config.server.remove_unknown_peers,
         )
         self.duties = ServerDuties(node, self.consensus.core, core, self)
         self._remote = rpc.remote
@@ -140,6 +144,7 @@ class RaftServer:
             lambda inbox: rpc.raft_transport(inbox, protocol),
             write_log=log.write,
             protocol=protocol,
+            identity=Recipient(config.region, node_id),
             on_failure=on_failure,
         )
 

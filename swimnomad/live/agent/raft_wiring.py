@@ -35,6 +35,11 @@ from swimnomad.nomad.interfaces.raft_api import (
 from swimnomad.nomad.server_core.calls import Consensus
 from swimnomad.nomad.server_core.consensus import ConsensusCore
 from swimnomad.nomad.server_core.operations import Then
+from swimnomad.nomad.server_core.recipients import (
+    ANY_SERVER,
+    Recipient,
+    recipient_problem,
+)
 from swimnomad.nomad.state.machine import Applier, Replace
 from swimnomad.nomad.state.snapshot import replacement
 from swimnomad.nomad.state.store import StateStore
@@ -73,6 +78,7 @@ class LiveConsensus(Consensus):
         rng: random.Random | None = None,
         write_log: LogWriter | None = None,
         protocol: int = 2,
+        identity: Recipient = ANY_SERVER,
         on_failure: Callable[[str], None] | None = None,
         replace: Replace = replacement,
         compute_inline: bool = False,
@@ -87,6 +93,7 @@ class LiveConsensus(Consensus):
             rng: Random generator for timeouts, or None for a new one.
             write_log: Receives log lines.
             protocol: The Raft protocol version, reported in the statistics.
+            identity: This server's region and node ID.
             on_failure: Called after a disk failure has stopped the node.
             replace: Swaps a restored state into the state machine.
             compute_inline: Encode and decode snapshots without a thread, for virtual time.
@@ -102,6 +109,8 @@ class LiveConsensus(Consensus):
         self._inbox = Inbox(INBOX_ITEMS, INBOX_BYTES)
         self._time = LiveTime(self._inbox.hasten)
         self.transport = make_transport(self._inbox)
+        self.transport.check_recipient = self._check_recipient
+        self._identity = identity
         self.hub = EventHub()
         try:
             stored = store.load()
@@ -118,6 +127,10 @@ class LiveConsensus(Consensus):
             stored.snapshot,
         )
         super().__init__(core, protocol)
+
+    def _check_recipient(self, wanted: Recipient) -> str:
+        is_new = not self.kept_peers and self.node.configuration.by_id(self.node.config.id) is None
+        return recipient_problem(wanted, self._identity, is_new=is_new)
 
     async def _ask(self, begin: Callable[[float, Then], None], deadline: float) -> Any:  # noqa: ANN401
         """Submit a command and wait for its outcome.
@@ -214,12 +227,13 @@ class LiveConsensus(Consensus):
             self._log.note(event)
         self.hub.publish(event)
 
-    def send(self, effect: Send) -> None:
+    def send(self, effect: Send, node_id: str) -> None:
         """Send a request to a peer, streaming any snapshot data from storage."""
         contents: Contents | None = None
         if isinstance(effect.request, InstallSnapshot):
             contents = partial(self._storage.pieces, effect.request.snapshot)
-        self.transport.send(effect.to, effect.request, effect.number, contents)
+        recipient = Recipient(self._identity.region, node_id)
+        self.transport.send(effect.to, effect.request, effect.number, contents, recipient)
 
     def answer(self, effect: Answer) -> None:
         """Send a reply to a peer."""

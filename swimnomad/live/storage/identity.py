@@ -39,6 +39,11 @@ def node_id(config: AgentConfig) -> str:
     return _kept_uuid(_server_dir(config) / "node-id", 0o600)
 
 
+def replace_node_id(config: AgentConfig, new_id: str) -> None:
+    """Store another UUID for the server, or raise `UsageError`."""
+    _write_private(_server_dir(config) / "node-id", new_id)
+
+
 def client_ids(config: AgentConfig) -> tuple[str, str]:
     """Return the client node's ID and secret, generating and storing them on first start.
 

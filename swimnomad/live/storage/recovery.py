@@ -16,7 +16,6 @@ Source: nomad v1.0.4, nomad/server.go, setupRaft; hashicorp/raft v1.1.3, peersjs
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -31,17 +30,15 @@ from swimnomad.live.rpc.raft.transport import address_of
 from swimnomad.live.storage.marks import forget_marks
 from swimnomad.live.storage.raft_directory import DiskStore
 from swimnomad.live.storage.sqlite_log import sync_directory
+from swimnomad.live.storage.stored_configurations import configurations_in, rewrite_configurations
 from swimnomad.nomad.duties.view import UUID_PROTOCOL
 from swimnomad.protocol.raft.config import RaftConfig
-from swimnomad.protocol.raft.effects import PersistEntries, PersistTruncation
-from swimnomad.protocol.raft.log import EntryKind, LogEntry, MemoryLog, Snapshot
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage, problem_of
 
 PEERS: Final = "peers.json"
 INFO: Final = "peers.info"
 BYTES_MAX: Final = 1024 * 1024
 _MODULE: Final = "nomad"
-_PIECE: Final = 1024 * 1024
 
 ADDRESSES: Final = '["10.1.0.1:4647", "10.1.0.2:4647"]'
 RECORDS: Final = (
@@ -176,42 +173,12 @@ def _replace_configurations(directory: Path, configuration: Configuration) -> No
     store = DiskStore(directory)
     try:
         stored = store.load()
-        entries = _from_first_configuration(stored.log)
-        if stored.snapshot is None and not entries:
+        if not configurations_in(stored):
             raise UsageError(
                 "recovery failed: refused to recover cluster with no initial state, this is"
                 f" probably an operator error: {directory} holds no log; remove {PEERS} and let the"
                 " server join the others"
             )
-        if stored.snapshot is not None:
-            _rewrite_snapshot(store, stored.snapshot, configuration)
-        if entries:
-            replaced = tuple(
-                msgspec.structs.replace(entry, configuration=configuration)
-                if entry.kind is EntryKind.CONFIGURATION
-                else entry
-                for entry in entries
-            )
-            store.write([PersistTruncation(entries[0].index), PersistEntries(replaced)])
+        rewrite_configurations(store, stored, lambda _: configuration)
     finally:
         store.close()
-
-
-def _from_first_configuration(log: MemoryLog) -> Sequence[LogEntry]:
-    """Return the log entries from the first configuration onwards, if there is one."""
-    held = log.last_index - log.first_index + 1
-    entries = log.entries(log.first_index, held) if held else ()
-    for place, entry in enumerate(entries):
-        if entry.kind is EntryKind.CONFIGURATION:
-            return entries[place:]
-    return ()
-
-
-def _rewrite_snapshot(store: DiskStore, snapshot: Snapshot, configuration: Configuration) -> None:
-    draft = store.draft()
-    with store.open_contents(snapshot) as file:
-        left = snapshot.size
-        while left and (piece := file.read(min(left, _PIECE))):
-            draft.write(piece)
-            left -= len(piece)
-    store.keep(draft, msgspec.structs.replace(snapshot, configuration=configuration))

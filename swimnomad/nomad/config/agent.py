@@ -217,6 +217,8 @@ class AgentConfig(Redacted, frozen=True):
         for key, text in (("Region", self.region), ("Datacenter", self.datacenter)):
             if "\0" in text:
                 raise ConfigError(f"{key} contains invalid characters")
+        if not self.server.graceful_timeout > 0:
+            raise ConfigError("server.graceful_timeout must be greater than 0s")
         self._validate_log_outputs()
         self.tls.validate()
         if self.gossip.profile not in PROFILES:

@@ -13,6 +13,7 @@ from swimnomad.errors import ConfigError
 from swimnomad.nomad.config.addresses import is_ip, split_advertise
 from swimnomad.nomad.config.ciphers import CIPHER_SUITES, TLS_VERSIONS, split_suites
 from swimnomad.nomad.config.keys import KeyKind
+from swimnomad.nomad.timings import GRACEFUL_TIMEOUT
 from swimnomad.protocol.gossip_settings import SettingsGiven
 
 SERF_RPC_PORT = 7373
@@ -70,6 +71,13 @@ class ServerConfig(Redacted, frozen=True):
     server_join: ServerJoin | None = None
     fake_jobs: bool = False
     """Whether to accept jobs and simulate running them (a swimnomad extension)."""
+    graceful_timeout: float = GRACEFUL_TIMEOUT
+    """Time limit of a graceful leave (a swimnomad extension)."""
+    migrate_raft_ids: bool = False
+    """Whether to convert data of Raft protocol 2 at startup (a swimnomad extension)."""
+    remove_unknown_peers: bool = False
+    """Whether a leader removes the Raft peers that are missing from its member list, even without
+    `cleanup_dead_servers` (a swimnomad extension)."""
 
     @property
     def joining(self) -> ServerJoin:

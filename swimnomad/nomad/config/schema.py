@@ -26,6 +26,9 @@ from swimnomad.protocol.gossip_settings import AGENT_SETTINGS, SHARES
 
 _SHOWN_AS = {
     "server.fake_jobs": "",
+    "server.graceful_timeout": "",
+    "server.migrate_raft_ids": "",
+    "server.remove_unknown_peers": "",
     "name": "NodeName",
     "leave_on_interrupt": "LeaveOnInt",
     "leave_on_terminate": "LeaveOnTerm",

@@ -32,9 +32,15 @@ class CleanUp(NamedTuple):
     refused: int = 0
 
 
-def clean_up(view: ServerView, config: AutopilotConfig) -> CleanUp:
-    """Return the dead servers that can be removed without risking the quorum."""
-    if not config.cleanup_dead_servers:
+def clean_up(
+    view: ServerView, config: AutopilotConfig, *, removes_unknown: bool = False
+) -> CleanUp:
+    """Return the dead servers that can be removed without risking the quorum.
+
+    With `removes_unknown`, peers that are missing from the member list are removed even if
+    `cleanup_dead_servers` is off.
+    """
+    if not config.cleanup_dead_servers and not removes_unknown:
         return CleanUp()
     servers, peers = view.servers, view.peers
     failed = [server for server in servers.values() if server.status is Status.FAILED]
@@ -43,13 +49,16 @@ def clean_up(view: ServerView, config: AutopilotConfig) -> CleanUp:
         for peer in peers
         if not any(matches_server(peer, server) for server in servers.values())
     )
+    voters = sum(peer.is_voter for peer in peers)
+    if not config.cleanup_dead_servers:
+        remaining = voters - sum(peer.is_voter for peer in stale)
+        return CleanUp(remove=stale) if remaining >= config.min_quorum else CleanUp()
     # Non-voters, including servers that never became peers, are always safe to remove.
     nonvoters = {
         server.name
         for server in failed
         if not any(matches_server(peer, server) and peer.is_voter for peer in peers)
     }
-    voters = sum(peer.is_voter for peer in peers)
     dead = len(failed) - len(nonvoters) + len(stale)
     if dead <= (voters - 1) // 2 and voters - dead >= config.min_quorum:
         return CleanUp(tuple(server.name for server in failed), stale)

@@ -77,6 +77,7 @@ class DutyNode:
         autopilot: The autopilot settings that a region's first leader stores.
         source: The region to replicate policies and global tokens from.
         node_threshold: Seconds that a client node must be down before it is garbage collected.
+        removes_unknown: The server's `remove_unknown_peers` setting.
 
     Attributes:
         servers: Manages the other servers of the region.
@@ -92,12 +93,15 @@ class DutyNode:
         autopilot: AutopilotConfig | None = None,
         source: CopySource = NOWHERE,
         node_threshold: float = NODE_THRESHOLD,
+        *,
+        removes_unknown: bool = False,
     ) -> None:
         self._view = view
         self._heartbeats = heartbeats
         self._rng = rng
         self._wall_time = wall_time
         self._node_threshold = node_threshold
+        self._removes_unknown = removes_unknown
         self._initial_autopilot = autopilot or AutopilotConfig()
         self._number = 0
         self.servers = RegionServers(expect, view, self._next_number)
@@ -248,7 +252,7 @@ class DutyNode:
         return self._view.state.autopilot or self._initial_autopilot
 
     def _autopilot(self, now: float) -> None:
-        found = clean_up(self._view, self._config)
+        found = clean_up(self._view, self._config, removes_unknown=self._removes_unknown)
         if found.refused:
             text = f"Failed to remove dead servers: too many are dead: {found.refused}"
             self._effects.append(duty.Log("debug", text))

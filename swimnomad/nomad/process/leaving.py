@@ -22,6 +22,7 @@ from swimnomad.base.names import Address, Operation
 from swimnomad.errors import OperationError
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.nomad.server_core.calls import Consensus
+from swimnomad.nomad.timings import GRACEFUL_TIMEOUT
 from swimnomad.protocol.serf.inputs import SerfInput
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import LeaveFinished
@@ -37,8 +38,6 @@ Both fail without a quorum, and the agent still needs time to notify the gossip 
 """
 CHANGE_TIME = 5.0
 """Timeout in seconds for self-removal if the server becomes leader while leaving."""
-REMOVAL_TIME = 5.0
-"""Seconds to wait for the leader to remove this server (Nomad's raftRemoveGracePeriod)."""
 LOOK_INTERVAL = 0.05
 
 
@@ -72,7 +71,12 @@ class LeaveServices(Protocol):
 
 
 async def leave(
-    own: Address, services: LeaveServices, consensus: Consensus, *, transfers: bool = True
+    own: Address,
+    services: LeaveServices,
+    consensus: Consensus,
+    *,
+    transfers: bool = True,
+    removal_timeout: float = GRACEFUL_TIMEOUT,
 ) -> bool:
     """Leave Raft and the gossip pool without stopping the agent.
 
@@ -81,6 +85,7 @@ async def leave(
         services: Provides the clock and the gossip core.
         consensus: This server's Raft instance.
         transfers: Whether a leader transfers leadership, or only removes itself as Nomad's does.
+        removal_timeout: Seconds to wait for the removal (Nomad's raftRemoveGracePeriod).
 
     Returns:
         Whether the leave message was broadcast before the timeout.
@@ -104,7 +109,7 @@ async def leave(
         about = {"error": "timeout while waiting for graceful leave"}
         logger.error("failed to leave Serf cluster", extra={"pairs": about})
     await services.begin_leave_step(LeaveStep.REMOVAL)
-    await _wait_for_removal(own, services, consensus)
+    await _wait_for_removal(own, services, consensus, services.now() + removal_timeout)
     return event.heard
 
 
@@ -135,8 +140,9 @@ async def _remove_itself(own: Address, consensus: Consensus, deadline: float) ->
         logger.error("failed to remove ourself as raft peer: %s", error)
 
 
-async def _wait_for_removal(own: Address, services: LeaveServices, consensus: Consensus) -> None:
-    deadline = services.now() + REMOVAL_TIME
+async def _wait_for_removal(
+    own: Address, services: LeaveServices, consensus: Consensus, deadline: float
+) -> None:
     while _entry(own, consensus) is not None and _others_vote(own, consensus):
         if services.now() >= deadline:
             logger.warning("failed to leave raft configuration gracefully, timeout")

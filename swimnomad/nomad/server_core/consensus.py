@@ -30,6 +30,9 @@ from swimnomad.nomad.interfaces.raft_api import (
 from swimnomad.nomad.server_core.effect_stream import EffectStream, Storage
 from swimnomad.nomad.server_core.leader_barrier import BARRIER_PAUSE, LeaderBarrier
 from swimnomad.nomad.server_core.operations import PendingOperations, ProcessTime, Restores, Then
+from swimnomad.nomad.server_core.recipients import (
+    listed_node_id,
+)
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.machine import Applier
 from swimnomad.protocol.raft import inputs as raft
@@ -61,8 +64,8 @@ class ServerProcess(Protocol):
         """Publish a Raft event, `LeadershipReady` or `WriteCommitted`."""
         ...
 
-    def send(self, effect: Send) -> None:
-        """Send a Raft request to another server."""
+    def send(self, effect: Send, node_id: str) -> None:
+        """Send a Raft request to another server, whose `node_id` is empty if unknown."""
         ...
 
     def answer(self, effect: Answer) -> None:
@@ -263,7 +266,8 @@ class ConsensusCore(ConsensusView):
         # Only a leader can update addresses in the configuration. If all servers restarted at new
         # addresses, they could never elect one without this redirection.
         to = self.moved.get(effect.to) if self.follows_addresses else None
-        self._process.send(effect if to is None else Send(to, effect.request, effect.number))
+        redirected = effect if to is None else Send(to, effect.request, effect.number)
+        self._process.send(redirected, listed_node_id(self.node.configuration, effect.to))
 
     def shut_down(self) -> None:
         """Notify the Raft node of a graceful shutdown. Call `end` afterwards."""

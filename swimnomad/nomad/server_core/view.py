@@ -70,7 +70,7 @@ class ConsensusView:
         return status_of(stats, self.applier.applied_index, self.protocol)
 
 
-def voter_problem(consensus: ConsensusView, address: Address) -> str:
+def voter_problem(consensus: ConsensusView, node_id: str, address: Address) -> str:
     """Return the reason this server is not an up-to-date voter, or "" if it is."""
     if consensus.leader is None:
         return "no leader"
@@ -78,7 +78,8 @@ def voter_problem(consensus: ConsensusView, address: Address) -> str:
     status = consensus.status
     if not 0 < status.settled_index <= status.applied_index:
         return "catching up with the leader"
-    # Compare addresses, not IDs: the entry of a server that moved has its old address at first.
-    if not any(peer.is_voter and peer.address == address for peer in consensus.configuration):
+    # After a move, its entry has the old address at first, and another entry may have the new one.
+    entries = (RaftPeer(node_id, address), RaftPeer(str(address), address))
+    if not any(entry in consensus.configuration for entry in entries):
         return "not a voter"
     return ""

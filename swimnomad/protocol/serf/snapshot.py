@@ -114,6 +114,16 @@ class PoolSnapshot:
         return Rejoin(targets, *self.ltimes)
 
 
+def address_history(text: str) -> list[tuple[str, Address]]:
+    """Return each member's addresses since a snapshot file was last compacted, oldest first."""
+    history: list[tuple[str, Address]] = []
+    for line in text.split("\n")[:-1]:
+        record = PoolSnapshot()
+        record.read(f"{line}\n", rejoins_after_leave=True)
+        history += record.nodes.items()
+    return history
+
+
 def _alive(name: str, address: Address) -> str:
     return f"alive: {name} {address}\n"
 

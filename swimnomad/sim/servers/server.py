@@ -336,7 +336,8 @@ class SimServer(ConsensusView):
                 self._watch.note_answered(self._watched_name, effect.reply, request)
             self._port.answer(visitor, effect.reply)
 
-    def send(self, effect: Send) -> None:
+    def send(self, effect: Send, node_id: str) -> None:
+        """Send a request. It needs no `node_id`, because hosts never take over an address."""
         request, number = effect.request, effect.number
         if self._watch is not None:
             self._watch.note_sent(self._watched_name, request)

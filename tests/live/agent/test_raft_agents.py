@@ -24,6 +24,7 @@ from swimnomad.nomad.api.status import StatusLeader, StatusPeers
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, Hosts, ServerConfig
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.nomad.server_core.recipients import ANY_SERVER
 from swimnomad.nomad.state.commands import UpsertPolicies, Written
 from swimnomad.protocol.raft.messages import RequestVote
 from swimnomad.protocol.serf.events import Status
@@ -177,7 +178,9 @@ async def test_new_server_accepts_leader_not_yet_seen_in_gossip() -> None:
 
 
 @pytest.mark.live
-async def test_new_server_rejects_leader_of_another_region() -> None:
+async def test_new_server_rejects_leader_of_another_region(monkeypatch: pytest.MonkeyPatch) -> None:
+    # Like earlier versions, the leader names no recipient, so only gossip reveals its region.
+    monkeypatch.setattr("swimnomad.live.agent.raft_wiring.Recipient", lambda *_: ANY_SERVER)
     other = msgspec.structs.replace(expecting(0, "s2"), region="eu")
     async with open_agent(expecting(1, "s1")) as first, logged_agent(other) as second:
         assert first.raft is not None
@@ -189,7 +192,8 @@ async def test_new_server_rejects_leader_of_another_region() -> None:
         peer = RaftPeer(str(address), address, is_voter=False)
         await first.raft.consensus.add_server(peer, trio.current_time() + 5)
         refusal = f"{first.config.advertised('rpc')} is a server of another region"
-        await until(lambda: any(refusal in text for text in second.texts("nomad.raft")))
+        with trio.fail_after(PATIENCE):
+            await until(lambda: any(refusal in text for text in second.texts("nomad.raft")))
         assert second.agent.raft.consensus.status.term == 0
         assert second.agent.raft.consensus.configuration == ()
 

@@ -197,6 +197,7 @@ def world(
     expect: int = 3,
     leads: bool = False,
     source: CopySource = NOWHERE,
+    removes_unknown: bool = False,
     **view: Any,
 ) -> World:
     """Return s1's duties with the given members."""
@@ -204,7 +205,15 @@ def world(
     heartbeats = HeartbeatDeadlines(HeartbeatSettings(), rng)
     found = FakeView(**view)
     found.put(*members)
-    node = DutyNode(expect, found, heartbeats, rng, lambda: EPOCH + made.now, source=source)
+    node = DutyNode(
+        expect,
+        found,
+        heartbeats,
+        rng,
+        lambda: EPOCH + made.now,
+        source=source,
+        removes_unknown=removes_unknown,
+    )
     made = World(found, node, heartbeats)
     if leads:
         found.raft = msgspec.structs.replace(

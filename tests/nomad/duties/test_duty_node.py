@@ -338,6 +338,19 @@ def test_peers_missing_from_member_list_are_removed() -> None:
     assert changes(found.pass_time(AUTOPILOT_INTERVAL)) == [("remove", peer(9))]
 
 
+@pytest.mark.parametrize(
+    ("removes_unknown", "min_quorum", "removed"), [(True, 0, [9]), (True, 4, []), (False, 0, [])]
+)
+def test_remove_unknown_peers_keeps_failed_members(removes_unknown, min_quorum, removed) -> None:
+    found = world(*three(), peers=(*VOTERS, peer(9)), leads=True, removes_unknown=removes_unknown)
+    config = AutopilotConfig(cleanup_dead_servers=False, min_quorum=min_quorum)
+    apply(found.view.state, SetAutopilot(config))
+    found.announce(MemberFailed(member(2, Status.FAILED)))
+    effects = found.pass_time(AUTOPILOT_INTERVAL)
+    assert changes(effects) == [("remove", peer(number)) for number in removed]
+    assert not only(ForceLeave, effects)
+
+
 def test_cleanup_respects_disable_flag_and_min_quorum() -> None:
     """region-13"""
     found = world(*three(), peers=VOTERS, leads=True)

@@ -15,7 +15,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Annotated, Final, NamedTuple
 
-from msgspec.structs import astuple
+from msgspec.structs import replace
 
 from swimnomad.errors import MalformedMessage
 from swimnomad.live.rpc.raft.entries import (
@@ -26,7 +26,6 @@ from swimnomad.live.rpc.raft.entries import (
     RaftWireLimits,
     WireEntry,
     WireMark,
-    WireProtocol,
     decode_configuration_untrusted,
     decode_peers_untrusted,
     encode_configuration,
@@ -36,7 +35,11 @@ from swimnomad.live.rpc.raft.entries import (
     marks_from_wire,
     marks_to_wire,
 )
-from swimnomad.nomad.api.fields import ApiRecord, As, Named, codec_of
+from swimnomad.nomad.api.fields import LATER, ApiRecord, As, Named, codec_of
+from swimnomad.nomad.server_core.recipients import (
+    ANY_SERVER,
+    Recipient,
+)
 from swimnomad.protocol.raft import messages as raft
 from swimnomad.protocol.raft.log import Snapshot
 from swimnomad.protocol.wire.dialect import U8
@@ -64,7 +67,22 @@ def protocol_refusal(protocol: int, own: int) -> raft.Refusal | None:
     return None if own - 1 <= protocol <= PROTOCOL_MAX else raft.Refusal(WRONG_PROTOCOL)
 
 
-class _WireAppend(ApiRecord, frozen=True):
+class _WireRequest(ApiRecord, frozen=True, kw_only=True):
+    """The fields that swimnomad adds to every request; see `Recipient`."""
+
+    recipient_region: Annotated[str, LATER] = ""
+    recipient_id: Annotated[str, LATER] = ""
+
+    @property
+    def recipient(self) -> Recipient:
+        return Recipient(self.recipient_region, self.recipient_id)
+
+
+class _WireTimeoutNow(_WireRequest, frozen=True):
+    protocol: Protocol
+
+
+class _WireAppend(_WireRequest, frozen=True):
     protocol: Protocol
     term: int
     leader: Name
@@ -74,7 +92,7 @@ class _WireAppend(ApiRecord, frozen=True):
     commit_index: Annotated[int, Named("LeaderCommitIndex")]
 
 
-class _WirePreVote(ApiRecord, frozen=True):
+class _WirePreVote(_WireRequest, frozen=True):
     protocol: Protocol
     term: int
     candidate: Name
@@ -82,7 +100,7 @@ class _WirePreVote(ApiRecord, frozen=True):
     last_term: Annotated[int, Named("LastLogTerm")]
 
 
-class _WireVote(ApiRecord, frozen=True):
+class _WireVote(_WireRequest, frozen=True):
     protocol: Protocol
     term: int
     candidate: Name
@@ -91,7 +109,7 @@ class _WireVote(ApiRecord, frozen=True):
     is_transfer: Annotated[bool, Named("LeadershipTransfer")]
 
 
-class _WireSnapshot(ApiRecord, frozen=True):
+class _WireSnapshot(_WireRequest, frozen=True):
     protocol: Protocol
     version: Annotated[int, Named("SnapshotVersion"), As(U8)]
     term: int
@@ -104,7 +122,7 @@ class _WireSnapshot(ApiRecord, frozen=True):
     size: int
 
 
-class _WireRecall(ApiRecord, frozen=True):
+class _WireRecall(_WireRequest, frozen=True):
     protocol: Protocol
     server: Name
     marks: tuple[WireMark, ...] | None
@@ -115,45 +133,45 @@ _VOTE: Final = codec_of(_WireVote)
 _PRE_VOTE: Final = codec_of(_WirePreVote)
 _SNAPSHOT: Final = codec_of(_WireSnapshot)
 _RECALL: Final = codec_of(_WireRecall)
-_PROTOCOL_ALONE: Final = codec_of(WireProtocol)
+_TIMEOUT_NOW: Final = codec_of(_WireTimeoutNow)
 
 
-def encode_request(request: raft.Request, protocol: int) -> bytes:
+def encode_request(
+    request: raft.Request, protocol: int, recipient: Recipient = ANY_SERVER
+) -> bytes:
     """Encode a request, including its type byte.
 
     Args:
         request: The request. The caller must send any snapshot data after it.
         protocol: The sender's Raft protocol version, 2 or 3.
+        recipient: The server that the request is meant for.
     """
+    kind, record = _request_to_wire(request, protocol)
+    record = replace(record, recipient_region=recipient.region, recipient_id=recipient.node_id)
+    return bytes((kind,)) + codec_of(type(record)).encode(record)
+
+
+def _request_to_wire(request: raft.Request, protocol: int) -> tuple[RequestType, _WireRequest]:
     match request:
         case raft.AppendEntries(term, leader, previous_index, previous_term, entries, commit_index):
-            kind = RequestType.APPEND_ENTRIES
             encoded = None
             if entries is not None:
                 encoded = tuple(entry_to_wire(entry, protocol) for entry in entries)
-            body = _APPEND.encode(
-                _WireAppend(
-                    protocol, term, leader, previous_index, previous_term, encoded, commit_index
-                )
+            return RequestType.APPEND_ENTRIES, _WireAppend(
+                protocol, term, leader, previous_index, previous_term, encoded, commit_index
             )
         case raft.RequestVote(term, candidate, last_index, last_term, is_transfer):
-            kind = RequestType.REQUEST_VOTE
-            body = _VOTE.encode(
-                _WireVote(protocol, term, candidate, last_index, last_term, is_transfer)
-            )
+            vote = _WireVote(protocol, term, candidate, last_index, last_term, is_transfer)
+            return RequestType.REQUEST_VOTE, vote
         case raft.PreVote(term, candidate, last_index, last_term):
-            kind = RequestType.PRE_VOTE
-            body = _PRE_VOTE.encode(_WirePreVote(protocol, term, candidate, last_index, last_term))
+            pre_vote = _WirePreVote(protocol, term, candidate, last_index, last_term)
+            return RequestType.PRE_VOTE, pre_vote
         case raft.InstallSnapshot(term, leader, snapshot):
-            kind = RequestType.INSTALL_SNAPSHOT
-            body = _SNAPSHOT.encode(_snapshot_to_wire(protocol, term, leader, snapshot))
+            return RequestType.INSTALL_SNAPSHOT, _snapshot_to_wire(protocol, term, leader, snapshot)
         case raft.TimeoutNow():
-            kind = RequestType.TIMEOUT_NOW
-            body = _PROTOCOL_ALONE.encode(WireProtocol(protocol))
+            return RequestType.TIMEOUT_NOW, _WireTimeoutNow(protocol)
         case raft.Recall(server, marks):
-            kind = RequestType.RECALL
-            body = _RECALL.encode(_WireRecall(protocol, server, marks_to_wire(marks)))
-    return bytes((kind,)) + body
+            return RequestType.RECALL, _WireRecall(protocol, server, marks_to_wire(marks))
 
 
 def _snapshot_to_wire(protocol: int, term: int, leader: str, snapshot: Snapshot) -> _WireSnapshot:
@@ -173,10 +191,11 @@ def _snapshot_to_wire(protocol: int, term: int, leader: str, snapshot: Snapshot)
 
 
 class Asked(NamedTuple):
-    """A received request and its sender's Raft protocol version."""
+    """A received request, its sender's Raft protocol version, and its intended recipient."""
 
     request: raft.Request
     protocol: int
+    recipient: Recipient = ANY_SERVER
 
 
 def decode_request_untrusted(
@@ -200,16 +219,23 @@ def decode_request_untrusted(
             return _append_from_wire(_APPEND.decode_untrusted(data), limits)
         case RequestType.REQUEST_VOTE:
             vote = _VOTE.decode_untrusted(data)
-            return Asked(raft.RequestVote(*astuple(vote)[1:]), vote.protocol)
+            request = raft.RequestVote(
+                vote.term, vote.candidate, vote.last_index, vote.last_term, vote.is_transfer
+            )
+            return Asked(request, vote.protocol, vote.recipient)
         case RequestType.PRE_VOTE:
             pre_vote = _PRE_VOTE.decode_untrusted(data)
-            return Asked(raft.PreVote(*astuple(pre_vote)[1:]), pre_vote.protocol)
+            trial = raft.PreVote(
+                pre_vote.term, pre_vote.candidate, pre_vote.last_index, pre_vote.last_term
+            )
+            return Asked(trial, pre_vote.protocol, pre_vote.recipient)
         case RequestType.TIMEOUT_NOW:
-            return Asked(raft.TimeoutNow(), _PROTOCOL_ALONE.decode_untrusted(data).protocol)
+            timeout = _TIMEOUT_NOW.decode_untrusted(data)
+            return Asked(raft.TimeoutNow(), timeout.protocol, timeout.recipient)
         case RequestType.RECALL:
             recall = _RECALL.decode_untrusted(data)
             marks = marks_from_wire(recall.marks, limits.servers_max)
-            return Asked(raft.Recall(recall.server, marks), recall.protocol)
+            return Asked(raft.Recall(recall.server, marks), recall.protocol, recall.recipient)
         case RequestType.INSTALL_SNAPSHOT:
             return _snapshot_from_wire(_SNAPSHOT.decode_untrusted(data), limits)
 
@@ -237,7 +263,7 @@ def _append_from_wire(found: _WireAppend, limits: RaftWireLimits) -> Asked:
         entries,
         found.commit_index,
     )
-    return Asked(request, found.protocol)
+    return Asked(request, found.protocol, found.recipient)
 
 
 def _snapshot_from_wire(found: _WireSnapshot, limits: RaftWireLimits) -> Asked:
@@ -254,4 +280,5 @@ def _snapshot_from_wire(found: _WireSnapshot, limits: RaftWireLimits) -> Asked:
     snapshot = Snapshot(
         found.last_index, found.last_term, configuration, found.configuration_index, found.size
     )
-    return Asked(raft.InstallSnapshot(found.term, found.leader, snapshot), found.protocol)
+    request = raft.InstallSnapshot(found.term, found.leader, snapshot)
+    return Asked(request, found.protocol, found.recipient)

@@ -30,6 +30,9 @@ from swimnomad.live.rpc.raft.codec import encode_request
 from swimnomad.live.rpc.raft.entries import RaftWireLimits
 from swimnomad.live.rpc.raft.reader import ReplyReader
 from swimnomad.live.tls.failures import describe_failure
+from swimnomad.nomad.server_core.recipients import (
+    Recipient,
+)
 from swimnomad.protocol.raft import lanes
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.protocol.raft.messages import Reply, Request
@@ -66,12 +69,27 @@ class RaftLimits(Value, frozen=True):
 class RaftCall:
     """An outgoing Raft request in progress."""
 
-    __slots__ = ("contents", "hang_ups", "needs_fresh", "number", "request", "sent_at", "to")
+    __slots__ = (
+        "contents",
+        "hang_ups",
+        "needs_fresh",
+        "number",
+        "recipient",
+        "request",
+        "sent_at",
+        "to",
+    )
 
     def __init__(
-        self, to: ServerAddress, request: Request, number: int, contents: Contents | None
+        self,
+        to: ServerAddress,
+        request: Request,
+        number: int,
+        contents: Contents | None,
+        recipient: Recipient,
     ) -> None:
         self.to = to
+        self.recipient = recipient
         self.request = request
         self.number = number
         self.contents = contents
@@ -197,7 +215,7 @@ class RaftLine:
             call.sent_at = trio.current_time()
             self._sent.append(call)
             self._reader.asked(call.request)
-            data += encode_request(call.request, self._protocol)
+            data += encode_request(call.request, self._protocol, call.recipient)
             if call.contents is not None:
                 self._renew_deadline()
                 await connection.send_all(data)

@@ -2,7 +2,8 @@
 
 The task sends requests with `send` and responds with `answer`. Responses, failures and incoming
 requests arrive in its inbox. A malformed request is logged and closes its connection, and one with
-an incompatible protocol version is refused here. The node decides whether to accept the sender.
+an incompatible protocol version or another recipient is refused here. The node decides whether to
+accept the sender.
 
 Source: hashicorp/raft v1.1.3, net_transport.go.
 """
@@ -11,6 +12,7 @@ from __future__ import annotations
 
 import itertools
 from collections import deque
+from collections.abc import Callable
 from typing import Final, Protocol
 
 import trio
@@ -32,6 +34,10 @@ from swimnomad.live.rpc.raft.reader import RequestReader, SnapshotPiece
 from swimnomad.live.rpc.service import RpcLog, no_log
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.live.tls.contexts import TlsClient
+from swimnomad.nomad.server_core.recipients import (
+    ANY_SERVER,
+    Recipient,
+)
 from swimnomad.protocol.raft.inputs import (
     Failure,
     ReplyReceived,
@@ -41,7 +47,7 @@ from swimnomad.protocol.raft.inputs import (
     SnapshotReceived,
     Ticket,
 )
-from swimnomad.protocol.raft.messages import InstallSnapshot, Reply, Request
+from swimnomad.protocol.raft.messages import InstallSnapshot, Refusal, Reply, Request
 from swimnomad.protocol.raft.servers import ServerAddress, split_address
 
 DIAL_TIMEOUT: Final = 10.0
@@ -70,6 +76,9 @@ class RaftTransport:
         limits: See `RaftLimits`.
         log: The log sink.
         dial: A replacement for `dial_tcp`.
+
+    Attributes:
+        check_recipient: Returns why a request for this recipient is refused, or "".
     """
 
     def __init__(
@@ -89,6 +98,7 @@ class RaftTransport:
         self.limits = RaftLimits() if limits is None else limits
         self.log = log
         self.unanswered_bytes = 0
+        self.check_recipient: Callable[[Recipient], str] = lambda _: ""
         self._region = region
         self._dialler = Dialler(tls, source_host, DIAL_TIMEOUT, dial)
         self._lines: Lines | None = None
@@ -119,7 +129,12 @@ class RaftTransport:
                 self._lines = None  # The nursery is closing, but Raft may still call `send`.
 
     def send(
-        self, to: ServerAddress, request: Request, number: int, contents: Contents | None = None
+        self,
+        to: ServerAddress,
+        request: Request,
+        number: int,
+        contents: Contents | None = None,
+        recipient: Recipient = ANY_SERVER,
     ) -> None:
         """Send a request; the inbox later gets a `ReplyReceived` or `RequestFailed`.
 
@@ -128,8 +143,9 @@ class RaftTransport:
             request: The request to send.
             number: The ID that the outcome will carry.
             contents: For `InstallSnapshot`, the snapshot data, of exactly the declared size.
+            recipient: The server that is expected at `to`.
         """
-        call = RaftCall(to, request, number, contents)
+        call = RaftCall(to, request, number, contents, recipient)
         if self._lines is None:
             self._report(call, LineFailed(Failure.UNREACHABLE, "this server does not run Raft"))
         else:
@@ -299,6 +315,8 @@ class _Incoming:
         self._slots.append(slot)
         transport = self._transport
         refusal = protocol_refusal(asked.protocol, transport.protocol)
+        if problem := transport.check_recipient(asked.recipient):
+            refusal = Refusal(problem)
         if refusal is not None:
             slot.answer(encode_reply(refusal, transport.protocol))
         else:

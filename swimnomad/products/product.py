@@ -169,6 +169,7 @@ class ProductHints(NamedTuple):
     """Where to see the voters and their addresses."""
     isolate: str = "Give each cluster its own `Label` or gossip key"
     forget: str = "Set `DeadNodeReclaimTime`, so that a failed member's name can be reused"
+    raft_ids: str = "Once there is a leader, upgrade to `raft_protocol` 3, which uses IDs instead."
     new_id: str = ""
     """How to give a cloned node its own node ID."""
     rejoin: str = ""

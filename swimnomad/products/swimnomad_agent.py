@@ -84,5 +84,8 @@ SWIMNOMAD = Product(
         peers="the Raft configuration",
         forget="If the old entry stays, run `swimnomad force-leave NAME`. That needs a leader, and"
         " a server loses its vote until it rejoins",
+        raft_ids="Instead of writing peers.json, you can restart all servers with `raft_protocol` 3"
+        " and `migrate_raft_ids`. With swimnomad's Compose file, run"
+        " `SWIMNOMAD_RAFT_PROTOCOL=3 docker compose up -d --wait`.",
     ),
 )

@@ -43,6 +43,21 @@ def test_each_combination_of_stopped_and_gone_voters_has_a_repair():
     assert repairs["gone:n2,n3"].risk == "Writes that only n2 and n3 had are lost."
 
 
+@pytest.mark.parametrize("moved", [2, 3])
+def test_moved_voters_of_raft_protocol_2_are_not_taken_for_stopped_ones(moved):
+    state = raft_state("nomad", [Server(n, has_moved=n <= moved) for n in (1, 2, 3)])
+
+    def by_address(view):
+        peers = tuple(replace(peer, id="") for peer in view.peers)
+        return replace(view, peers=peers, raft=replace(view.raft, protocol=2))
+
+    readings = [replace(one, views=tuple(map(by_address, one.views))) for one in state.readings]
+    (finding,) = assess(replace(state, readings=tuple(readings))).findings
+    assert finding.cause == "address-change"
+    assert {step.node for repair in finding.repairs for step in repair.steps} == {"n1", "n2", "n3"}
+    assert "192.0.2.101:8300" in json.loads(peers_files(finding)[0])
+
+
 def test_empty_server_is_stopped_before_an_unread_one_returns():
     """On real Nomad, the outdated n2 won with the vote of n1, and truncated the log of n3."""
     servers = [Server(1, index=0, seat="none"), Server(2, "stopped"), Server(3)]

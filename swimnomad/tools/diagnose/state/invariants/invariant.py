@@ -54,6 +54,11 @@ class Violation:
     """Whether it is true of each of its nodes alone."""
 
     @property
+    def vacated(self) -> Sequence[Node]:
+        """The silent nodes that are only former addresses of others, and cannot be started."""
+        return ()
+
+    @property
     def scope(self) -> Sequence[Node]:
         """The nodes that it affects, and that its repair may change."""
         return self.nodes

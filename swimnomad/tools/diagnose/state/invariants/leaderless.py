@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from swimnomad.base.prose import plural
+from swimnomad.base.prose import listed, plural
 from swimnomad.tools.diagnose.findings import Confidence
 from swimnomad.tools.diagnose.state.invariants.evidence import Evidence, raft_evidence, silence_of
 from swimnomad.tools.diagnose.state.invariants.invariant import Rank, Violation
@@ -26,6 +26,8 @@ def why_leaderless(cluster: Cluster) -> Violation:
         return NotBootstrapped(cluster, cluster.live_servers)
     present = _present_voters(cluster)
     if len(present) < cluster.quorum:
+        if displaced := _displaced_servers(cluster):
+            return AddressesAsIds(cluster, displaced)
         return NoQuorum(cluster, [node for node in cluster.voters if node not in present])
     moved = [node for node in present if node.raft_address != cluster.seats[node.key].address]
     # A server that has moved can still campaign, but no other can ask for its vote.
@@ -38,6 +40,23 @@ def why_leaderless(cluster: Cluster) -> Violation:
 
 def _present_voters(cluster: Cluster) -> list[Node]:
     return [node for node in cluster.voters if node.is_up and node.is_server]
+
+
+def _bare_addresses(cluster: Cluster) -> list[Node]:
+    """Return the silent voters of which only the address is known."""
+    return [node for node in cluster.voters if not (node.is_up or node.id or node.member_name)]
+
+
+def _displaced_servers(cluster: Cluster) -> list[Node]:
+    """Return the servers with data but no Raft entry, if they can be the voters that are missing.
+
+    Raft protocol 2 has no IDs, so a voter's entry cannot be matched with its new address.
+    """
+    displaced = [
+        node for node in cluster.live_servers if node.raft.peers and node.key not in cluster.seats
+    ]
+    votes = len(_present_voters(cluster)) + min(len(_bare_addresses(cluster)), len(displaced))
+    return displaced if votes >= cluster.quorum else []
 
 
 def _has_wrong_id(cluster: Cluster, node: Node) -> bool:
@@ -135,6 +154,32 @@ class AddressChange(Leaderless):
                 f" {self.cluster.product.title} finds their new addresses by itself."
             )
         yield from self._restart_advice()
+
+
+class AddressesAsIds(Leaderless):
+    """Enough servers with data run, but Raft protocol 2 knows them only by their old addresses."""
+
+    cause = "address-change"
+
+    @property
+    def vacated(self) -> Sequence[Node]:
+        addresses = _bare_addresses(self.cluster)
+        return addresses if len(addresses) <= len(self.nodes) else ()
+
+    def summary(self) -> str:
+        return (
+            "There is no leader: Raft protocol 2 identifies voters by address, and"
+            f" {subject(self.nodes, 'has', 'have')} Raft data but no voter's address."
+        )
+
+    def evidence(self) -> Evidence:
+        voters = listed([peer.address for peer in self.cluster.peers if peer.is_voter])
+        for node in self.nodes:
+            yield node.name, f"runs at {node.raft_address}"
+        yield "Raft", f"has the voters {voters}"
+
+    def advice(self) -> Iterator[str]:
+        yield self.cluster.product.hints.raft_ids
 
 
 class WrongRaftId(Leaderless):

@@ -59,7 +59,10 @@ def cases_of(problem: Problem, others: Sequence[Problem]) -> Iterator[Case]:
         scope = [
             node for node in cluster.select(sorted(problem.scope)) if node.side == cluster.kept
         ]
-        questions = [*_fates(scope), *_other_processes(cluster, scope)]
+        questions = [
+            *_fates(scope, keys_of(problem.primary.vacated)),
+            *_other_processes(cluster, scope),
+        ]
         questions += _copies(cluster, problem.scope)
         for layer in Layer:
             own, foreign = _obstacles(cluster, layer, _owned(problem, others, layer))
@@ -90,8 +93,10 @@ def _data_question(cluster: Cluster) -> Question:
     return [None]
 
 
-def _fates(scope: Sequence[Node]) -> Iterator[Question]:
-    silent = [node for node in scope if node.process is Process.SILENT]
+def _fates(scope: Sequence[Node], vacated: tuple[Key, ...]) -> Iterator[Question]:
+    if vacated:
+        yield [Assumption(GONE, vacated)]
+    silent = [node for node in scope if node.process is Process.SILENT and node.key not in vacated]
     servers = [node for node in silent if node.is_server]
     groups = [[node] for node in servers] if len(servers) <= SEPARATE_MAX else [servers]
     groups.append([node for node in silent if not node.is_server])

@@ -1,16 +1,16 @@
-# An agent in a container, with what it takes to look at its network and to break it (ip, ss, tc,
-# nft). Any Debian with Python 3.11 or newer will do as a base.
+# The swimnomad agent, with tools to inspect its network and inject faults (ip, ss, tc, nft).
+# The base can be any Debian image with Python 3.11 or newer.
 ARG PYTHON_IMAGE=python:3.13-slim-bookworm
 
-# Where packages come from: another image may stand here, with the certificates and the settings of
-# pip that a network asks for. Nothing of it but the packages gets into the result.
+# The image that downloads and builds the packages. Override it if your network needs its own
+# certificates or pip settings; only the installed packages are copied from it.
 ARG BUILD_IMAGE=${PYTHON_IMAGE}
 
 FROM ${BUILD_IMAGE} AS build
-# Which packages: `cluster` adds Dask, for the containers in deploy/dask.
+# The lock file in requirements/. `cluster` adds Dask, for deploy/dask.
 ARG LOCK=runtime
 WORKDIR /src
-# For the C modules. The official Python images have the headers; Debian's Python does not.
+# The C extensions need Python's headers, which Debian packages separately.
 RUN apt-get update \
  && apt-get install --yes --no-install-recommends gcc libc6-dev \
       $(test "$(command -v python3)" != /usr/bin/python3 || echo python3-dev)
@@ -33,15 +33,15 @@ RUN apt-get update \
  && groupadd --gid 4646 swimnomad \
  && useradd --uid 4646 --gid 4646 --home-dir /var/lib/swimnomad --create-home swimnomad
 COPY containers/agent.hcl /etc/swimnomad/
-COPY containers/healthy /usr/local/bin/
+COPY containers/compose-entrypoint containers/compose-ready containers/healthy /usr/local/bin/
 COPY --from=build /opt/swimnomad /opt/swimnomad
 ENV PATH=/opt/swimnomad/bin:$PATH
-# By number: Kubernetes must see that it is not root.
+# Numeric, so that Kubernetes can verify runAsNonRoot.
 USER 4646:4646
 WORKDIR /var/lib/swimnomad
 VOLUME /var/lib/swimnomad
 EXPOSE 4646/tcp 4647/tcp 4648/tcp 4648/udp
 HEALTHCHECK --interval=3s --timeout=5s --start-period=30s CMD ["python3", "-IS", "/usr/local/bin/healthy"]
-# The first process of a container must pass on signals and reap orphans: tini does.
+# tini forwards signals and reaps orphaned processes.
 ENTRYPOINT ["tini", "--", "swimnomad"]
 CMD ["agent", "--config", "/etc/swimnomad", "--server", "--bootstrap-expect", "1"]

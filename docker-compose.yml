@@ -1,103 +1,128 @@
-# A cluster in containers, on a network of its own.
+# A swimnomad cluster in containers. docs/how-to/containers.md walks through it.
 #
 #   docker compose up -d --wait                     five servers, two clients
 #   docker compose --profile three up -d --wait     three servers, one client
 #   docker compose --profile regions up -d --wait   three servers in each of two regions, one client
+#   docker compose up -d --wait --scale server=10 --scale client=20      more servers and clients
 #
-# SWIMNOMAD_RAFT_PROTOCOL=3 selects Raft protocol 3, which `operator autopilot health` needs.
-#
-# --wait returns when all agents are healthy. docker-compose 1.29 does not have it: leave it out, and
-# `docker-compose ps` shows `Up (healthy)` for each.
-#
-# Take it down with the profile that it was started with. Which one is meant without --profile
-# stands in .env. docs/how-to/containers.md shows how to look at it, break and repair it.
+# .env sets the default profile. Pass the same --profile to every command, including `down`.
 
 x-agent: &agent
   image: ${SWIMNOMAD_IMAGE:-swimnomad}
-  pull_policy: never # s1, which every cluster has, builds or pulls the image for all
+  pull_policy: never # s1, which is in every profile, builds or pulls the image.
+  profiles: [three, five, regions]
+  entrypoint: [tini, --, compose-entrypoint, swimnomad]
+  # Passes once a server votes, or a client has registered.
+  healthcheck:
+    test: [CMD, python3, -IS, /usr/local/bin/compose-ready]
+    interval: 5s
+    timeout: 10s
+    start_period: 3m
 
+x-settings: &settings ./containers/compose.hcl:/etc/swimnomad/compose.hcl:ro
 x-acls: &acls ./containers/open-acls.hcl:/etc/swimnomad/open-acls.hcl:ro
 
-x-first: &first # elects itself; the leader takes in the others
-  <<: *agent
-  command: agent --config /etc/swimnomad --profile lan --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2} --bootstrap-expect 1 --retry-join s2 --retry-join s3 --retry-interval 1s
-
+# Raft protocol 3 identifies servers by ID, so they keep their data and votes at new addresses.
 x-server: &server
   <<: *agent
-  command: agent --config /etc/swimnomad --profile lan --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2} --retry-join s1 --retry-join s2 --retry-join s3 --retry-interval 1s
+  command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s
+  # An alias resolves to all running containers that have it. Servers rejoin through `seeds`.
+  networks: {default: {aliases: [seeds, global-servers]}}
+
+x-european: &european
+  <<: *server
+  command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s --region europe
+  networks: {default: {aliases: [seeds]}}
+  profiles: [regions]
 
 x-client: &client
   <<: *agent
-  command: agent --config /etc/swimnomad --client --servers s1,s2,s3
+  command: agent --config /etc/swimnomad --client --servers global-servers
 
 services:
+  # Bootstraps the region with the first two servers that it meets. The leader adds the others.
   s1:
-    <<: *first
+    <<: *server
     build: .
-    pull_policy: if_not_present
-    profiles: [three, five, regions]
+    pull_policy: missing
+    command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s --bootstrap-expect 3
     hostname: s1
     ports: ["127.0.0.1:4651:4646"]
-    volumes: ["s1:/var/lib/swimnomad", *acls]
+    volumes: ["s1:/var/lib/swimnomad", *settings, *acls]
   s2:
     <<: *server
-    profiles: [three, five, regions]
     hostname: s2
     ports: ["127.0.0.1:4652:4646"]
-    volumes: ["s2:/var/lib/swimnomad", *acls]
+    volumes: ["s2:/var/lib/swimnomad", *settings, *acls]
   s3:
     <<: *server
-    profiles: [three, five, regions]
     hostname: s3
     ports: ["127.0.0.1:4653:4646"]
-    volumes: ["s3:/var/lib/swimnomad", *acls]
+    volumes: ["s3:/var/lib/swimnomad", *settings, *acls]
   s4:
     <<: *server
     profiles: [five]
     hostname: s4
     ports: ["127.0.0.1:4654:4646"]
-    volumes: ["s4:/var/lib/swimnomad", *acls]
+    volumes: ["s4:/var/lib/swimnomad", *settings, *acls]
   s5:
     <<: *server
     profiles: [five]
     hostname: s5
     ports: ["127.0.0.1:4655:4646"]
-    volumes: ["s5:/var/lib/swimnomad", *acls]
+    volumes: ["s5:/var/lib/swimnomad", *settings, *acls]
   c1:
     <<: *client
-    profiles: [three, five, regions]
     hostname: c1
     ports: ["127.0.0.1:4661:4646"]
-    volumes: ["c1:/var/lib/swimnomad"]
+    volumes: ["c1:/var/lib/swimnomad", *settings]
   c2:
     <<: *client
     profiles: [five]
     hostname: c2
     ports: ["127.0.0.1:4662:4646"]
-    volumes: ["c2:/var/lib/swimnomad"]
+    volumes: ["c2:/var/lib/swimnomad", *settings]
 
-  # The second region: its servers share the gossip pool, and elect a leader of their own.
+  # The second region. Its servers share the gossip pool, and elect their own leader.
   e1:
-    <<: *agent
-    command: agent --config /etc/swimnomad --profile lan --region europe --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2} --bootstrap-expect 1 --retry-join s1 --retry-join e2 --retry-interval 1s
-    profiles: [regions]
+    <<: *european
+    command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s --region europe --bootstrap-expect 3
     hostname: e1
     ports: ["127.0.0.1:4671:4646"]
-    volumes: ["e1:/var/lib/swimnomad", *acls]
-  e2: &european
-    <<: *agent
-    command: agent --config /etc/swimnomad --profile lan --region europe --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2} --retry-join e1 --retry-join s1 --retry-interval 1s
-    profiles: [regions]
+    volumes: ["e1:/var/lib/swimnomad", *settings, *acls]
+  e2:
+    <<: *european
     hostname: e2
     ports: ["127.0.0.1:4672:4646"]
-    volumes: ["e2:/var/lib/swimnomad", *acls]
+    volumes: ["e2:/var/lib/swimnomad", *settings, *acls]
   e3:
     <<: *european
     hostname: e3
     ports: ["127.0.0.1:4673:4646"]
-    volumes: ["e3:/var/lib/swimnomad", *acls]
+    volumes: ["e3:/var/lib/swimnomad", *settings, *acls]
 
-  # Commands in the network of one agent, which alone may change it: ON=s2 docker compose run --rm faults nft …
+  # Replicas for --scale: server-1, server-2, … and client-1, client-2, …. Each has a directory in
+  # its service's volume, and a port that the engine picks.
+  server:
+    <<: *agent
+    # A replica gives up its vote when it stops, because the next `up` may not start it. That needs
+    # a quorum, so it stops before the servers that it depends on.
+    command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s --leave-on-terminate
+    stop_grace_period: 30s
+    depends_on: [s1, s2, s3]
+    deploy: {mode: replicated, replicas: "${SWIMNOMAD_EXTRA_SERVERS:-0}"}
+    environment: {REPLICA_OF: server}
+    ports: ["127.0.0.1::4646"]
+    volumes: ["servers:/var/lib/swimnomad", *settings, *acls]
+  client:
+    <<: *client
+    deploy: {mode: replicated, replicas: "${SWIMNOMAD_EXTRA_CLIENTS:-0}"}
+    environment: {REPLICA_OF: client}
+    ports: ["127.0.0.1::4646"]
+    volumes: ["clients:/var/lib/swimnomad", *settings]
+
+  # Runs a command in an agent's network namespace, with permission to change it:
+  #   ON=s2 docker compose run --rm faults nft list ruleset
   faults:
     <<: *agent
     profiles: [faults]
@@ -108,4 +133,4 @@ services:
     command: ["ip", "address"]
     healthcheck: {disable: true}
 
-volumes: {s1: , s2: , s3: , s4: , s5: , c1: , c2: , e1: , e2: , e3: }
+volumes: {s1: , s2: , s3: , s4: , s5: , c1: , c2: , e1: , e2: , e3: , servers: , clients: }

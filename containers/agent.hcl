@@ -1,8 +1,8 @@
-# What an agent in a container is told beyond its flags.
-bind_addr = "0.0.0.0" # advertised is the first private address
+# Default settings of the image. Flags override them.
+bind_addr = "0.0.0.0" # The agent advertises the container's first private address.
 data_dir  = "/var/lib/swimnomad"
 
 autopilot {
-  # Whom somebody has killed stays to be looked at, as failed, until he is forced out.
+  # Keep a killed server listed as failed until `force-leave` removes it.
   cleanup_dead_servers = false
 }

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tarfile
 from contextlib import contextmanager
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 
 from swimnomad.clusters.docker.engine import ContainerEngine
@@ -153,6 +153,10 @@ def project_up(directory, *files, text=""):
         project.compose("down", "--volumes", "--timeout", "0")
 
 
+def succeeds(command):
+    return subprocess.run(command, capture_output=True).returncode == 0
+
+
 @contextmanager
 def our_cluster(directory):
     """Start `docker-compose.yml`. On an internal network, Docker publishes no port."""
@@ -160,5 +164,7 @@ def our_cluster(directory):
     services = {name: {"healthcheck": {"disable": True}} for name in PORTS}
     text = f"services: {json.dumps(services)}\n{NO_ROUTE_OUT}"
     with project_up(directory, ROOT / "docker-compose.yml", text=text) as project:
-        project.wait_until_healthy(5, has_leader=True)
+        for name in PORTS:
+            check = ["docker", "exec", f"{project.name}-{name}-1", "compose-ready"]
+            wait_for(f"{name} is ready", partial(succeeds, check), 180, interval=1)
         yield project

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
 import subprocess
 import sys
 import time
@@ -27,6 +26,7 @@ from tests.containers.containers_support import (
     wait_until_healthy,
     wait_until_seen,
 )
+from tests.containers.shipped_cluster import copy_compose_files
 
 pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
 SERVERS = {f"s{number}.global" for number in range(1, 6)}
@@ -59,14 +59,7 @@ def test_readme_compose_example_runs_from_an_installed_wheel(tmp_path):
     subprocess.run(
         [*install, "--ignore-installed", "--target", site, ROOT], env=environment, check=True
     )
-    (directory / "containers").mkdir(parents=True)
-    for name in ("docker-compose.yml", ".env", "containers/open-acls.hcl"):
-        shutil.copy(ROOT / name, directory / name)
-    # Without masquerading, the network has published ports but no route out.
-    (directory / "docker-compose.override.yml").write_text(
-        "networks:\n  default:\n    driver_opts:\n"
-        "      com.docker.network.bridge.enable_ip_masquerade: 'false'\n"
-    )
+    copy_compose_files(directory)
     environment |= {"PYTHONPATH": str(site), "PATH": f"{site / 'bin'}:{os.environ['PATH']}"}
 
     def shell(script):

@@ -8,6 +8,8 @@ from typing import Any
 import pytest
 import yaml
 
+from swimnomad.nomad.config.load import load_config
+
 ROOT = Path(__file__).resolve().parents[2]
 
 
@@ -29,5 +31,21 @@ def test_single_service_builds_shared_image(file: str) -> None:
 def test_single_variable_sets_raft_protocol_on_all_servers() -> None:
     commands = [service["command"] for service in services_of("docker-compose.yml")]
     servers = [command for command in commands if " --server " in command]
-    assert len(servers) == 8
-    assert all("--raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2}" in command for command in servers)
+    assert len(servers) == 9
+    assert all("--raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3}" in command for command in servers)
+
+
+def test_services_have_only_what_podman_compose_passes_on() -> None:
+    for service in services_of("docker-compose.yml"):
+        assert service["pull_policy"] in ("missing", "never")
+        assert "healthcheck" in service  # Its --wait ignores the image's.
+        if "deploy" in service:
+            assert service["deploy"]["mode"] == "replicated"  # Otherwise it ignores `replicas`.
+
+
+def test_debugging_and_faults_are_open_only_behind_loopback_ports() -> None:
+    image = load_config([str(ROOT / "containers" / "agent.hcl")], {"server.enabled": True}).config
+    assert (image.enable_debug, image.gossip.allow_faults) == (False, False)
+    assert "compose.hcl" not in (ROOT / "Dockerfile").read_text()
+    for service in services_of("docker-compose.yml"):
+        assert all(port.startswith("127.0.0.1:") for port in service.get("ports", ()))

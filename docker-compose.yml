@@ -12,7 +12,7 @@ x-agent: &agent
   pull_policy: never # s1, which is in every profile, builds or pulls the image.
   profiles: [three, five, regions]
   entrypoint: [tini, --, compose-entrypoint, swimnomad]
-  # Passes once a server votes, or a client has registered.
+  # Passes once a server votes and its peers know it, or a client has registered.
   healthcheck:
     test: [CMD, python3, -IS, /usr/local/bin/compose-ready]
     interval: 5s

@@ -99,6 +99,9 @@ class ShippedCluster:
             expected = [(f"{name}.{region}", True) for name in sorted(servers + added)]
             assert sorted((peer["Node"], peer["Voter"]) for peer in peers) == expected
             for server in servers:
+                members = call(server, "agent/members")["Members"]
+                alive = {member["Name"] for member in members if member["Status"] == "alive"}
+                assert alive >= {peer["Node"] for peer in peers}
                 tokens = {token["AccessorID"] for token in call(server, "acl/tokens")}
                 assert tokens == self.written[region]
         for client in (name for name in self.services if name.startswith("c")):

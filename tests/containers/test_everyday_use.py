@@ -19,7 +19,8 @@ pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
 SEEDS = [int(seed) for seed in os.environ.get("COMPOSE_SEEDS", "2").split()]
 ROUNDS = 3
 COMMANDS = [
-    "docker compose down {services}",
+    # With nothing left running, Compose removes the network that the stopped containers need.
+    'docker compose down {services}; [ -n "$(docker compose ps -q)" ] || docker compose down',
     "docker compose stop {services}",
     "docker compose kill {services}",
     "docker compose restart {services}",

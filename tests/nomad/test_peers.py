@@ -130,6 +130,17 @@ def test_address_change_replaces_server_entry() -> None:
     assert len(tables.peers["aws"]) == 1
 
 
+@pytest.mark.parametrize(("stale", "live"), [("a", "b"), ("b", "a")])
+def test_server_keeps_its_address_when_a_stale_entry_there_fails(stale: str, live: str) -> None:
+    tables = ServerTables("aws")
+    for name in "ab":
+        tables.apply(MemberJoined(member(name=name)))
+    tables.apply(MemberFailed(member(name=stale)))
+    assert [server.name for server in tables.local_peers.values()] == [live]
+    tables.apply(MemberFailed(member(name=live)))
+    assert not tables.local_peers
+
+
 def test_region_change_removes_server_from_old_region() -> None:
     tables = ServerTables("aws")
     tables.apply(MemberJoined(member()))

@@ -120,7 +120,7 @@ class Admission:
             del self._refusals[server.name]
         self._answers.pop(server.address, None)
         if server.status is not Status.ALIVE:
-            self._forget(server.address)
+            self._forget_server(server)
 
     def tidy(self) -> None:
         """Drop the records of servers that are no longer in the member list."""
@@ -135,6 +135,11 @@ class Admission:
         self._answers = {
             address: answer for address, answer in self._answers.items() if address in places
         }
+
+    def _forget_server(self, server: Server) -> None:
+        # A stale member's address may belong to another server by now.
+        if self._recognised.get(server.address) == server.name:
+            self._forget(server.address)
 
     def _forget(self, address: Address) -> None:
         if self._recognised.pop(address, None) is not None:
@@ -213,7 +218,7 @@ class Admission:
         again_at = now + min(PAUSE * 2**tries, PAUSE_MAX)
         key = (server.id, server.address)
         self._refusals[server.name] = _Refusal(key, min(tries, 30), now, again_at, reason)
-        self._forget(server.address)
+        self._forget_server(server)
         if known is None or known.reason != reason:
             text = f"skipping Raft peer: server={server.name} address={server.address}: {reason}"
             self.effects.append(Log("warn", text))

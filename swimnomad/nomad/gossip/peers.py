@@ -64,12 +64,14 @@ def _by_address(roster: Roster, region: str) -> Mapping[Address, Server]:
 class ServerTables:
     """All servers by region and name, and the local region's servers by Raft address."""
 
-    __slots__ = ("_local", "_peers", "_region")
+    __slots__ = ("_local", "_peers", "_region", "_shadowed")
 
     def __init__(self, region: str) -> None:
         self._region = region
         self._peers: dict[str, MutableMapping[str, Server]] = {}
         self._local: MutableMapping[Address, Server] = {}
+        self._shadowed: dict[str, Server] = {}
+        """Local servers whose address a later entry has too, by name. Either one may be stale."""
 
     @property
     def peers(self) -> Mapping[str, Mapping[str, Server]]:
@@ -100,6 +102,7 @@ class ServerTables:
         """Replace the contents of the tables with the servers in a roster."""
         self._peers = {region: Overlay(some) for region, some in _servers_of(roster).items()}
         self._local = Overlay(_by_address(roster, self._region))
+        self._shadowed.clear()
 
     def apply(self, event: Event) -> Event | None:
         """Apply a member event; return the resulting change, or None.
@@ -127,6 +130,8 @@ class ServerTables:
         self._forget(member.name)
         self._peers.setdefault(server.region, {})[server.name] = server
         if server.region == self._region:
+            if (other := self._local.get(server.address)) is not None:
+                self._shadowed[other.name] = other
             self._local[server.address] = server
         return ServerAdded(server)
 
@@ -141,7 +146,15 @@ class ServerTables:
                 continue
             if not servers:
                 del self._peers[region]
+            self._shadowed.pop(name, None)
             if self._local.get(server.address) is server:
-                del self._local[server.address]
+                self._release(server.address)
             return server
         return None
+
+    def _release(self, address: Address) -> None:
+        """Remove the entry for an address, in favour of any other server that has it."""
+        del self._local[address]
+        others = [server for server in self._shadowed.values() if server.address == address]
+        if others:
+            self._local[address] = self._shadowed.pop(others[-1].name)

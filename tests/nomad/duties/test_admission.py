@@ -330,6 +330,14 @@ def test_reused_address_does_not_block_admission() -> None:
     }
 
 
+def test_moved_peer_stays_known_when_the_former_holder_of_its_address_fails() -> None:
+    found = world(*three(raft_vsn="3"), peers=UUIDS)
+    found.announce(MemberFailed(member(2, Status.FAILED, raft_vsn="3")))
+    found.announce(MemberJoined(at(2, 3, raft_vsn="3")))
+    found.announce(MemberFailed(member(3, Status.FAILED, raft_vsn="3")))
+    assert found.node.servers.introduced().moved == {address(2): address(3)}
+
+
 def test_leaderless_follower_finds_moved_peer() -> None:
     """The peer may be needed for an election, and only a leader can update its entry."""
     found = world(*three(raft_vsn="3"), peers=UUIDS)

@@ -218,7 +218,8 @@ class Elections:
         own = context.config.address
         self._transition(state)
         context.in_flight.clear()
-        self._votes = {own: None}
+        # Our own vote is counted by ID: another voter may still be listed at our address.
+        self._votes.clear()
         self._votes_if_unanimous.clear()
         wait = context.randomize(context.config.election_timeout)
         context.set_timer(ElectionTimeout(), context.now + wait)

@@ -14,6 +14,7 @@ from swimnomad.protocol.raft.events import (
     VoteDenied,
 )
 from swimnomad.protocol.raft.inputs import Failure
+from swimnomad.protocol.raft.log import EntryKind, LogEntry
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
@@ -25,6 +26,7 @@ from swimnomad.protocol.raft.messages import (
     TimeoutNow,
     TimeoutNowReply,
 )
+from swimnomad.protocol.raft.servers import Configuration, Server
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.timers import ElectionTimeout, HeartbeatTick, LeaseCheck
 from tests.protocol.raft.raft_support import (
@@ -55,6 +57,15 @@ def test_election_timeout_starts_a_pre_vote() -> None:
         "c": PreVote(5, "a", 1, 1),
     }
     assert rig.events(ElectionStarted) == [ElectionStarted(5, True)]
+
+
+def test_candidate_at_another_voters_old_address_does_not_count_its_vote_twice() -> None:
+    swapped = Configuration((Server("a", "b"), Server("b", "a"), Server("c", "c")))
+    rig = Rig(entries=[LogEntry(1, 1, EntryKind.CONFIGURATION, configuration=swapped)])
+    rig.time_out()
+    assert rig.state() is State.PRE_CANDIDATE
+    rig.grant("c", pre=True)
+    assert rig.state() is State.CANDIDATE
 
 
 def test_candidate_persists_its_vote_before_requesting_votes() -> None:

@@ -11,7 +11,7 @@ from swimnomad.nomad.api.acl import Policy
 from swimnomad.nomad.state.commands import Command, UpsertPolicies, Written
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.node import RaftNode
-from swimnomad.sim.cluster import SimCluster
+from swimnomad.sim.cluster import CoreFactory, SimCluster, nomad_core
 from swimnomad.sim.servers.server import SimServer
 from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
@@ -42,9 +42,10 @@ class Region:
         journal: Journal | None = None,
         sabotage: Callable[[RaftNode], None] | None = None,
         profile: str = "local",
+        make_core: CoreFactory = nomad_core,
     ) -> None:
         self.world = World(seed, journal)
-        self.cluster = SimCluster(self.world, raft=settings or RaftSettings())
+        self.cluster = SimCluster(self.world, make_core, raft=settings or RaftSettings())
         servers = self.cluster.servers
         assert servers is not None
         self.violations: list[tuple[str, str, str, str]] = []

@@ -38,7 +38,6 @@ from swimnomad.nomad.server_core.operations import Then
 from swimnomad.nomad.server_core.recipients import (
     ANY_SERVER,
     Recipient,
-    recipient_problem,
 )
 from swimnomad.nomad.state.machine import Applier, Replace
 from swimnomad.nomad.state.snapshot import replacement
@@ -109,8 +108,6 @@ class LiveConsensus(Consensus):
         self._inbox = Inbox(INBOX_ITEMS, INBOX_BYTES)
         self._time = LiveTime(self._inbox.hasten)
         self.transport = make_transport(self._inbox)
-        self.transport.check_recipient = self._check_recipient
-        self._identity = identity
         self.hub = EventHub()
         try:
             stored = store.load()
@@ -126,11 +123,9 @@ class LiveConsensus(Consensus):
             self,
             stored.snapshot,
         )
+        core.identity = identity
+        self.transport.check_recipient = core.check_recipient
         super().__init__(core, protocol)
-
-    def _check_recipient(self, wanted: Recipient) -> str:
-        is_new = not self.kept_peers and self.node.configuration.by_id(self.node.config.id) is None
-        return recipient_problem(wanted, self._identity, is_new=is_new)
 
     async def _ask(self, begin: Callable[[float, Then], None], deadline: float) -> Any:  # noqa: ANN401
         """Submit a command and wait for its outcome.
@@ -227,12 +222,11 @@ class LiveConsensus(Consensus):
             self._log.note(event)
         self.hub.publish(event)
 
-    def send(self, effect: Send, node_id: str) -> None:
+    def send(self, effect: Send, recipient: Recipient) -> None:
         """Send a request to a peer, streaming any snapshot data from storage."""
         contents: Contents | None = None
         if isinstance(effect.request, InstallSnapshot):
             contents = partial(self._storage.pieces, effect.request.snapshot)
-        recipient = Recipient(self._identity.region, node_id)
         self.transport.send(effect.to, effect.request, effect.number, contents, recipient)
 
     def answer(self, effect: Answer) -> None:

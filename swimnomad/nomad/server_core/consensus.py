@@ -31,7 +31,10 @@ from swimnomad.nomad.server_core.effect_stream import EffectStream, Storage
 from swimnomad.nomad.server_core.leader_barrier import BARRIER_PAUSE, LeaderBarrier
 from swimnomad.nomad.server_core.operations import PendingOperations, ProcessTime, Restores, Then
 from swimnomad.nomad.server_core.recipients import (
+    ANY_SERVER,
+    Recipient,
     listed_node_id,
+    recipient_problem,
 )
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.machine import Applier
@@ -64,8 +67,8 @@ class ServerProcess(Protocol):
         """Publish a Raft event, `LeadershipReady` or `WriteCommitted`."""
         ...
 
-    def send(self, effect: Send, node_id: str) -> None:
-        """Send a Raft request to another server, whose `node_id` is empty if unknown."""
+    def send(self, effect: Send, recipient: Recipient) -> None:
+        """Send a Raft request to another server."""
         ...
 
     def answer(self, effect: Answer) -> None:
@@ -100,6 +103,7 @@ class ConsensusCore(ConsensusView):
     Attributes:
         moved: The new address of each moved peer, keyed by its address in the configuration.
         follows_addresses: Whether requests go to those. Real Nomad's do not.
+        identity: This server's region and node ID.
 
     Raises:
         UsageError: The snapshot cannot be loaded.
@@ -118,6 +122,8 @@ class ConsensusCore(ConsensusView):
         super().__init__(node, LeaderBarrier(), applier, clock)
         self.moved: Mapping[ServerAddress, ServerAddress] = {}
         self.follows_addresses = True
+        self.identity = ANY_SERVER
+        self._started_empty = snapshot is None and not node.log.last_index
         self._handle = handle or node.handle_all
         self._process = process
         self._storage = storage
@@ -267,7 +273,13 @@ class ConsensusCore(ConsensusView):
         # addresses, they could never elect one without this redirection.
         to = self.moved.get(effect.to) if self.follows_addresses else None
         redirected = effect if to is None else Send(to, effect.request, effect.number)
-        self._process.send(redirected, listed_node_id(self.node.configuration, effect.to))
+        node_id = listed_node_id(self.node.configuration, effect.to)
+        self._process.send(redirected, Recipient(self.identity.region, node_id))
+
+    def check_recipient(self, wanted: Recipient) -> str:
+        """Return why a request for this recipient must not reach Raft, or "" if it may."""
+        is_peer = self.node.configuration.by_id(self.node.config.id) is not None
+        return recipient_problem(wanted, self.identity, is_new=self._started_empty and not is_peer)
 
     def shut_down(self) -> None:
         """Notify the Raft node of a graceful shutdown. Call `end` afterwards."""

@@ -27,6 +27,7 @@ from swimnomad.nomad.interfaces.raft_api import address_of, raft_stats_of, voter
 from swimnomad.nomad.requests.status import identity_of
 from swimnomad.nomad.server_core.consensus import ConsensusCore
 from swimnomad.nomad.server_core.operations import Then
+from swimnomad.nomad.server_core.recipients import ANY_SERVER, Recipient
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.cluster_id import cluster_id_of
 from swimnomad.nomad.state.commands import Command, encode_command
@@ -46,7 +47,7 @@ from swimnomad.protocol.raft.effects import (
 )
 from swimnomad.protocol.raft.events import OperationFailed, ProposalDone, ReadReady, TransferDone
 from swimnomad.protocol.raft.log import EntryKind
-from swimnomad.protocol.raft.messages import InstallSnapshot, Request
+from swimnomad.protocol.raft.messages import InstallSnapshot, Refusal, Request
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.stored import Stored
 from swimnomad.sim.host import Host
@@ -148,6 +149,7 @@ class SimServer(ConsensusView):
             node, applier, self._storage, self.loop, self, stored.snapshot, self._handle
         )
         self.core.follows_addresses = place.settings.follows_addresses
+        self.core.identity = Recipient(core.region, core.serf.local_member.tags.get("id", ""))
         super().__init__(node, self.core.lead, applier, self.loop)
         cluster_id = cluster_id_of(self.state, stored.log)
         self._view = ServerView(core, self, self.state, cluster_id)
@@ -308,6 +310,9 @@ class SimServer(ConsensusView):
 
     def _serve(self, request: Any, visitor: Visitor) -> None:  # noqa: ANN401 - any RPC request
         if isinstance(request, Request):
+            if problem := self.core.check_recipient(visitor.recipient):
+                self._port.answer(visitor, Refusal(problem))
+                return
             ticket = raft.Ticket(next(self._tickets))
             self._visitors[ticket] = visitor, request
             self.core.give(raft.RequestReceived(ticket, request, str(visitor.remote)))
@@ -336,8 +341,9 @@ class SimServer(ConsensusView):
                 self._watch.note_answered(self._watched_name, effect.reply, request)
             self._port.answer(visitor, effect.reply)
 
-    def send(self, effect: Send, node_id: str) -> None:
-        """Send a request. It needs no `node_id`, because hosts never take over an address."""
+    def send(self, effect: Send, recipient: Recipient) -> None:
+        if self.settings.is_upstream:
+            recipient = ANY_SERVER
         request, number = effect.request, effect.number
         if self._watch is not None:
             self._watch.note_sent(self._watched_name, request)
@@ -353,7 +359,7 @@ class SimServer(ConsensusView):
                 return
             contents = kept
         report = partial(self._on_reply, number)
-        self._port.ask(address_of(effect.to), request, contents, report)
+        self._port.ask(address_of(effect.to), request, contents, report, recipient)
 
     def _on_reply(self, number: int, reply: Any) -> None:  # noqa: ANN401 - a `Reply` or `Failed`
         if isinstance(reply, Failed):

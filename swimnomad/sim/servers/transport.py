@@ -18,6 +18,7 @@ from typing import Any, ClassVar, Final
 from swimnomad.base.faults import FaultTable
 from swimnomad.base.names import Address, Stream, Value
 from swimnomad.nomad.api import operations as api
+from swimnomad.nomad.server_core.recipients import ANY_SERVER, Recipient
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.protocol.raft.lanes import (
     HANG_UPS_MAX,
@@ -49,6 +50,7 @@ class Frame(bytes):
     message: object
     contents: bytes
     """The snapshot data that follows an `InstallSnapshot` request."""
+    recipient = ANY_SERVER
 
     def __new__(cls, message: object, contents: bytes = b"") -> Frame:
         size = MESSAGE_BYTES + len(contents)
@@ -109,10 +111,11 @@ class _Line:
 class Visitor:
     """An incoming request awaiting its reply; replies are sent in request order."""
 
-    __slots__ = ("contents", "remote", "reply")
+    __slots__ = ("contents", "recipient", "remote", "reply")
 
-    def __init__(self, remote: Address, contents: bytes) -> None:
+    def __init__(self, remote: Address, contents: bytes, recipient: Recipient) -> None:
         self.remote = remote
+        self.recipient = recipient
         self.contents = contents
         self.reply: object = None
 
@@ -165,9 +168,17 @@ class RequestPort:
 
     # --- client -----------------------------------------------------------------------------------
 
-    def ask(self, to: Address, request: Request, contents: bytes, report: Report) -> None:
+    def ask(
+        self,
+        to: Address,
+        request: Request,
+        contents: bytes,
+        report: Report,
+        recipient: Recipient = ANY_SERVER,
+    ) -> None:
         """Send a Raft request on the connection for its lane."""
         call = _Call(to, Frame(request, contents), answer_time(request), report)
+        call.frame.recipient = recipient
         self._send(call, lane_of(request))
 
     def ask_status(self, to: Address, request: api.Request[Any], report: Report) -> None:
@@ -293,7 +304,7 @@ class RequestPort:
                 self._stream_network.write(end, Frame(answered.reply))
 
     def _take_request(self, stream: Stream, frame: Frame) -> None:
-        visitor = Visitor(self._remotes[stream], frame.contents)
+        visitor = Visitor(self._remotes[stream], frame.contents, frame.recipient)
         self._visits[stream].append(visitor)
         self._places[visitor] = stream
         self._serve(frame.message, visitor)

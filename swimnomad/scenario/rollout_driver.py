@@ -52,15 +52,13 @@ class RolloutDriver:
             OperationError: If a batch does not become ready.
         """
         args, workloads = self._args, self._facts.history.workloads
-        position = len(workloads)
-        if self._run.cluster.raft:
-            await self._start_writing()
+        position = await self._start_writing() if self._run.cluster.raft else None
         try:
             for first in range(0, len(names), args.batch):
                 await self._replace(tuple(names[first : first + args.batch]))
             await self._wait_for(self._has_recovered, args.timeout)
         finally:
-            if self._is_writing:
+            if position is not None:
                 self._is_writing = False
                 workloads[position] = replace(workloads[position], end=self._backend.now)
 
@@ -145,13 +143,13 @@ class RolloutDriver:
 
     # --- writes -----------------------------------------------------------------------------------
 
-    async def _start_writing(self) -> None:
-        """Write through every server from now on, starting when the first write can succeed."""
+    async def _start_writing(self) -> int:
+        """Write through every server once that can succeed, and return the workload's index."""
         backend, facts = self._backend, self._facts
         await self._wait_for(self._has_recovered, self._args.timeout)
         rng = random.Random(self._run.rng.getrandbits(64))
         clients = Clients(None, self._place, backend, facts, rng)
-        start = backend.now
+        start, position = backend.now, len(facts.history.workloads)
         facts.history.workloads.append(Workload(self._place, None, clients.prefix, start, math.inf))
         self._is_writing = True
 
@@ -165,3 +163,4 @@ class RolloutDriver:
 
         backend.do_at(start, write)
         await self._sleep(INTERVAL)  # A write from before the first restart must survive too.
+        return position

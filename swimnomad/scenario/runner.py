@@ -19,10 +19,12 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, StepDone, ignore
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
 from swimnomad.scenario.expect.programs import with_test_check
+from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.outage_watch import OutageWatch
 from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.summary import summarize, with_notes
 from swimnomad.scenario.rollout_driver import RolloutDriver
+from swimnomad.scenario.runtime.active_faults import StepIdentity
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.app_failures import (
     APP_PASSED,
@@ -58,6 +60,12 @@ POLL = 0.1
 
 def _to_nanoseconds(time: float) -> float:
     return round(time, 9)
+
+
+def _is_caused_by(fault: Fault, args: StepKind, hit: Sequence[str]) -> bool:
+    if fault.kind.ends_process:  # `restart` and `replace` stop their nodes too.
+        return any(map(fault.is_on, hit))
+    return fault.kind.word == args.fault_kind.word
 
 
 class StepFailed(Exception):
@@ -330,7 +338,8 @@ class Runner:
         start, faults = self._backend.now, self._facts.faults.all
         known = len(faults)
         hit = await self._perform(step, place)
-        fault = faults[known] if len(faults) > known else None
+        # Other steps may have injected faults while this one was waiting.
+        fault = next((one for one in faults[known:] if _is_caused_by(one, step.args, hit)), None)
         self._executed.append(ExecutedStep(step.args, start, hit, fault))
         return hit
 
@@ -340,19 +349,14 @@ class Runner:
         `place` is the step's position in its file, such as `2` or `2.1`. It identifies the faults
         of a step that has no ID.
         """
-        context, args = self._context, step.args
+        args, title = step.args, f"{place} ({step.word})"
+        identity = StepIdentity(step.id or f"step-{place}", title, args.fault_kind)
+        context = self._context.for_step(identity, step.id)
         if not args.RESOLVES_TARGETS:
             await self._wait_for_election(args)
             args = await context.settled(args)
-        context.acting = step.id
-        context.lasting.step = step.id or f"step-{place}"
-        context.lasting.title = f"{place} ({step.word})"
-        context.lasting.kind = args.fault_kind
-        try:
-            hit = await args.do(context, place)
-            context.note_hit(hit)
-        finally:
-            context.acting = ""
+        hit = await args.do(context, place)
+        context.note_hit(hit)
         return hit
 
     async def _wait_for_election(self, args: StepKind) -> None:
@@ -404,16 +408,18 @@ class Runner:
         self, rolling: TimedStep, args: RollingStep, label: str, place: str
     ) -> tuple[str, ...]:
         names = await self._select(args)
+        batch = f"{BATCH_ID} of step {place}"  # Another rolling step may run concurrently.
+        each = {f"of {BATCH_ID}": f"of {batch}"}
         for first in range(0, len(names), args.batch):
             label_here = f"{label}, batch {first // args.batch + 1}"
             if first:
-                await self.wait_for(args.between_batches, label_here)
+                await self.wait_for(with_aliases(args.between_batches, each), label_here)
             now, done = self._backend.now, first + args.batch
-            self._facts.set_hits(now, BATCH_ID, names[first:done])
+            self._facts.set_hits(now, batch, names[first:done])
             if rolling.id:
                 self._facts.set_hits(now, rolling.id, names[:done])
             end = now
-            for number, step in enumerate(args.batch_steps, 1):
+            for number, step in enumerate(with_aliases(args.batch_steps, each), 1):
                 await self.do(step, f"{label_here}, step {number}", f"{place}.{number}")
                 end = max(end, self._end_of(step, self._backend.now))
             # A batch is not done until its faults with `for` have ended.

@@ -33,10 +33,20 @@ TURN = 0.01
 """Polling interval in seconds while waiting for a concurrent fault update."""
 
 
-class Cause(Value, frozen=True):
-    """One execution of a step: the step's ID or position, and a sequence number."""
+class StepIdentity(Value, frozen=True):
+    """The step that injects a fault."""
 
-    rule: str
+    name: str = ""
+    """Its ID, or a name derived from its position."""
+    title: str = ""
+    """Its name in error messages."""
+    kind: FaultKind = FaultKind("")
+
+
+class Cause(Value, frozen=True):
+    """One execution of a step: the step, and a sequence number."""
+
+    step: StepIdentity
     turn: int
 
 
@@ -56,12 +66,6 @@ class LastingFaults:
     agenda: Agenda
 
     def __post_init__(self) -> None:
-        self.step = ""
-        """The ID of the current step, or a name derived from its position."""
-        self.title = ""
-        """The current step as named in error messages."""
-        self.kind = FaultKind("")
-        """The type of fault that the current step injects."""
         self._turns = 0
         self._logged: dict[Cause, Fault] = {}
         """The fault log entry for each active fault."""
@@ -93,12 +97,12 @@ class LastingFaults:
             self._standing.pop(name, None)
         await self.install()
 
-    async def add(self, rule: LinkRule, lasting: float | None) -> None:
+    async def add(self, step: StepIdentity, rule: LinkRule, lasting: float | None) -> None:
         """Add a link fault, which ends after `lasting` seconds unless that is None."""
         if rule.fault.blocked and not rule.is_stall:
             self.facts.excuse(rule.targets + rule.peers)
-        cause = self._next_cause()
-        name = cause.rule
+        cause = self._next_cause(step)
+        name = cause.step.name
         if lasting is not None and name in self._rules:
             name = f"{name}~{cause.turn}"  # The previous round's fault ends on its own schedule.
         self._rules[name] = rule
@@ -108,10 +112,15 @@ class LastingFaults:
         self._end_later(lasting, cause)
 
     def add_node_fault(
-        self, word: str, names: Sequence[str], lasting: float | None, order: int, undo: Undo
+        self,
+        step: StepIdentity,
+        names: Sequence[str],
+        lasting: float | None,
+        order: int,
+        undo: Undo,
     ) -> None:
-        """Record a fault of the current step, which `undo` ends on one node."""
-        cause = self._next_cause()
+        """Record a fault of a step, which `undo` ends on one node."""
+        cause, word = self._next_cause(step), step.kind.word
         for name in names:
             self._node_faults.pop((word, name), None)
             self._node_faults[word, name] = _NodeFault(cause, order, undo)
@@ -122,12 +131,12 @@ class LastingFaults:
         """End the faults of these steps, or of all steps; return the nodes whose links healed."""
         rules = [
             name
-            for step in dict.fromkeys(steps or (cause.rule for cause in self._causes.values()))
+            for step in dict.fromkeys(steps or (cause.step.name for cause in self._causes.values()))
             for name, cause in self._causes.items()
-            if cause.rule == step
+            if cause.step.name == step
         ]
         healed = await self._clear_link_faults(rules)
-        await self._clear_node_faults(lambda cause: not steps or cause.rule in steps)
+        await self._clear_node_faults(lambda cause: not steps or cause.step.name in steps)
         self._log_ends()
         return healed
 
@@ -205,7 +214,7 @@ class LastingFaults:
     ) -> None:
         self._log_ends()  # The new fault may have replaced an earlier one.
         faulty = None if nodes is None else frozenset(nodes)
-        fault = Fault(self.kind, self.backend.now, faulty, other_side)
+        fault = Fault(cause.step.kind, self.backend.now, faulty, other_side)
         self._logged[cause] = self.facts.faults.add(fault)
 
     def _log_ends(self) -> None:
@@ -213,14 +222,14 @@ class LastingFaults:
         for cause in [one for one in self._logged if one not in active]:
             self._logged.pop(cause).end = self.backend.now
 
-    def _next_cause(self) -> Cause:
+    def _next_cause(self, step: StepIdentity) -> Cause:
         self._turns += 1
-        return Cause(self.step, self._turns)
+        return Cause(step, self._turns)
 
     def _end_later(self, lasting: float | None, cause: Cause) -> None:
         if lasting is not None:
             end = self.backend.now + lasting
-            self.agenda.add(end, self.title, partial(self._end, cause))
+            self.agenda.add(end, cause.step.title, partial(self._end, cause))
 
     async def _end(self, cause: Cause) -> None:
         """End the faults of one execution of a step, if they are still active."""
@@ -256,7 +265,7 @@ class LastingFaults:
 
     def steps_in_force(self) -> dict[str, None]:
         """Return the IDs, or generated names, of the steps that have active faults."""
-        return {cause.rule: None for cause in self._active_causes()}
+        return {cause.step.name: None for cause in self._active_causes()}
 
     def isolated(self) -> dict[str, None]:
         """Return the members that cannot reach most of the others.

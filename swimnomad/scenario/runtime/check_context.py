@@ -143,10 +143,11 @@ def named(targets: Sequence[str], facts: Facts, everyone: str = "all nodes") -> 
         return everyone
     selected = TargetNodes(targets, facts)
     names = [name for name in facts.lives if name in selected]
-    return some_names(names) if names else ", ".join(map(_named, targets))
+    return some_names(names) if names else ", ".join(map(target_text, targets))
 
 
-def _named(target: str) -> str:
+def target_text(target: str) -> str:
+    """Return one unresolved target as part of a sentence."""
     if (step := of_step(target)) is None:
         return target
     return f"all but the nodes of {step.step}" if step.others else f"the nodes of {step.step}"

@@ -16,7 +16,7 @@ import msgspec
 from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
 from swimnomad.protocol.cluster_events import Life
-from swimnomad.scenario.runtime.check_context import Judgement, Scene
+from swimnomad.scenario.runtime.check_context import Judgement, Scene, target_text
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import LEAVE, FaultKind
 from swimnomad.scenario.runtime.step_context import StepContext
@@ -354,7 +354,7 @@ class TimedStep(Value, frozen=True):
     def planned_text(self) -> str:
         """Describe the step before it runs, with its targets as the file names them."""
         targets = getattr(self.args, "target", None) or getattr(self.args, "side", None) or ()
-        return self.text((targets,) if isinstance(targets, str) else targets)
+        return self.text([*map(target_text, (targets,) if isinstance(targets, str) else targets)])
 
     def waiting(self, title: str) -> str:
         """Describe what the step waits for; return an empty string if it runs immediately."""

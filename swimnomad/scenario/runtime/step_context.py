@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import random
 from collections.abc import Container, Sequence
+from copy import copy
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Self, TypeVar
 
 import msgspec
 
 from swimnomad.errors import UsageError
 from swimnomad.protocol.cluster_events import Life
-from swimnomad.scenario.runtime.active_faults import LastingFaults
+from swimnomad.scenario.runtime.active_faults import LastingFaults, StepIdentity
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.backend import Backend, Growth, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts
@@ -32,6 +33,8 @@ def _targets_in(args: msgspec.Struct, field: str) -> Sequence[str]:
 class _SettingsByNode(dict[str, NodeSettings]):
     def __init__(self, cluster: ScenarioCluster) -> None:
         self._cluster = cluster
+        self.key = cluster.key_of(True)
+        """The current gossip key, if the cluster is encrypted."""
 
     def __missing__(self, name: str) -> NodeSettings:
         return self._cluster.node_settings(name)
@@ -39,7 +42,7 @@ class _SettingsByNode(dict[str, NodeSettings]):
 
 @dataclass(eq=False, repr=False)
 class StepContext:
-    """The interface through which steps access the cluster."""
+    """The interface through which a step accesses the cluster. Each execution has its own."""
 
     cluster: ScenarioCluster
     backend: Backend
@@ -50,17 +53,20 @@ class StepContext:
     def __post_init__(self) -> None:
         self.lasting = LastingFaults(self.cluster, self.backend, self.facts, self.agenda)
         """The active faults."""
-        self.key = self.cluster.key_of(True)
-        """The current gossip key, if the cluster is encrypted."""
         self.settings = _SettingsByNode(self.cluster)
         """The settings of each node's latest start."""
-        self.acting = ""
-        """The ID of the current step; empty if it has none."""
+        self.step, self._step_id = StepIdentity(), ""
+
+    def for_step(self, step: StepIdentity, step_id: str = "") -> Self:
+        """Return the context of a step. With an ID, `of ID` selects the nodes that it chooses."""
+        context = copy(self)
+        context.step, context._step_id = step, step_id
+        return context
 
     def note_hit(self, names: Sequence[str]) -> None:
-        """Record the current step's nodes early, since running checks may refer to them."""
-        if self.acting:
-            self.facts.set_hits(self.backend.now, self.acting, tuple(names))
+        """Record the step's nodes early, since running checks may refer to them."""
+        if self._step_id:
+            self.facts.set_hits(self.backend.now, self._step_id, tuple(names))
 
     def choose(
         self,

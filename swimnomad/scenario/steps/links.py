@@ -76,7 +76,7 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
         run.facts.cut_off(run.backend.now, targets, peers, place)
         way: Literal["out", "both"] = "out" if self.one_way else "both"
         rule = LinkRule(LinkFault(blocked=True), targets, peers, way, is_partition=True)
-        await run.lasting.add(rule, self.lasting)
+        await run.lasting.add(run.step, rule, self.lasting)
         return targets
 
     def text(self, who: str) -> str:
@@ -146,7 +146,7 @@ class LinkStep(NetworkFault, frozen=True):
             with_all=self.peers == ALL_NODES,
             tcp_fault=self.tcp_fault(),
         )
-        await run.lasting.add(rule, self.lasting)
+        await run.lasting.add(run.step, rule, self.lasting)
         return targets
 
     def text(self, who: str) -> str:
@@ -319,7 +319,7 @@ class StallStep(NetworkFault, frozen=True, tag="stall"):
         peers = None if self.peers == ALL_NODES else run.draw(self.peers, all_nodes)
         for_all = self.target == ALL_NODES
         rule = stall_rule(targets, self.packets, peers=peers, for_all=for_all)
-        await run.lasting.add(rule, self.lasting)
+        await run.lasting.add(run.step, rule, self.lasting)
         return rule.targets
 
     def text(self, who: str) -> str:

@@ -43,8 +43,8 @@ class MachineFault(NodeStep, frozen=True):
 
     def record(self, run: StepContext, names: tuple[str, ...]) -> None:
         """Log the fault that these nodes now have, and schedule its end."""
-        word, undo = self.fault_kind.word, partial(self.undo, run)
-        run.lasting.add_node_fault(word, names, self.length or None, self.UNDO_ORDER, undo)
+        undo = partial(self.undo, run)
+        run.lasting.add_node_fault(run.step, names, self.length or None, self.UNDO_ORDER, undo)
 
     async def undo(self, run: StepContext, name: str) -> None:
         """End the fault on one node, whose process may have stopped in the meantime."""

@@ -224,8 +224,8 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
             await self._stop(run, names, place)
         for name in names:
             new, settings = run.facts.replace(name), run.settings[name]
-            if run.key != run.cluster.key_of(True):  # The key has been rotated.
-                settings = replace(settings, key=run.key)
+            if run.settings.key != run.cluster.key_of(True):  # The key has been rotated.
+                settings = replace(settings, key=run.settings.key)
             run.lasting.inherit(name, new)
             await run.boot(new, self.applied(run, settings), run.facts.regions[name])
             limit = run.backend.now + JOIN_WAIT
@@ -281,9 +281,9 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         """Schedule all departures. Each node is picked only when its departure is due."""
         names, title = run.choose((await run.settled(self)).target), f"{place} (churn)"
         start = run.backend.now
+        depart = partial(self._depart, run.for_step(run.step), title)  # `of ID` keeps all `names`.
         # Multiply rather than add: accumulated rounding errors could drop the last round.
         for turn in range(1, int(self.lasting / self.every + ROUNDING) + 1):
-            depart = partial(self._depart, run, title)
             run.agenda.add(start + turn * self.every, title, depart)
         return names
 

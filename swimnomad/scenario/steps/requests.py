@@ -96,9 +96,10 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
             yield Problem(key, "not supported with several labelled clusters")
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        old, run.key = run.key, run.rng.randbytes(len(run.key))
-        await self._change(run, name, KeyAction.INSTALL, run.key)
-        await self._change(run, name, KeyAction.USE, run.key)
+        old = run.settings.key
+        new = run.settings.key = run.rng.randbytes(len(old))
+        await self._change(run, name, KeyAction.INSTALL, new)
+        await self._change(run, name, KeyAction.USE, new)
         await self._change(run, name, KeyAction.REMOVE, old)
 
     async def _change(self, run: StepContext, name: str, action: KeyAction, key: bytes) -> None:

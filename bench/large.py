@@ -16,7 +16,7 @@ from pathlib import Path
 
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.crash import crash_one
 
@@ -52,7 +52,7 @@ def run_exact(text: str, nodes: int, *, has_journal: bool) -> tuple[float, bool]
         path = Path(folder) / "large.yaml"
         path.write_text(text % nodes)
         scenario = load_scenario(path, "sim")
-    result = run_scenario(scenario, has_journal=has_journal)
+    result = run_scenario(scenario, options=RunOptions(has_journal=has_journal))
     return result.cluster_seconds, result.passed
 
 

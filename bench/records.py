@@ -31,7 +31,7 @@ from rich.table import Table
 from swimnomad.protocol.cluster_events import ignore
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import find_scenario, shipped_scenarios
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.report.recorder import Recorder
 
@@ -71,7 +71,7 @@ def cpu_seconds(scenario: Scenario, record: Path | None) -> float:
     observer = ignore if record is None else Recorder(record)
     gc.collect()
     start = time.process_time()
-    run_scenario(scenario, watched_by=observer)
+    run_scenario(scenario, options=RunOptions(watched_by=observer))
     return time.process_time() - start
 
 

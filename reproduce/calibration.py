@@ -97,7 +97,7 @@ def brute_force(engine: Engine, targets: Targets, option: Option, probes: int) -
         expect=(),
         duration=seconds / RUNS,
     )
-    jobs = [Job(scenario, FRESH_SEEDS + run, has_journal=False) for run in range(RUNS)]
+    jobs = [Job(scenario, FRESH_SEEDS + run) for run in range(RUNS)]
     window = cluster.bound(targets.members).suspicion_max
     count = sum(disturbances(one.flap_episodes, window) for _, one in run_all(engine, jobs))
     return BruteForce(option.figures.false_positives_max * HOUR, count, seconds / HOUR)

@@ -20,7 +20,7 @@ import yaml
 
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.result import Result
 
 STORED = Path(__file__).with_suffix(".json")
@@ -124,7 +124,7 @@ def measure(experiment: Experiment, on: str, seed: int = 1) -> Figures:
     with tempfile.TemporaryDirectory() as kept:
         logs = NodeLogs(lambda node, line: lines.append((node, line)))
         result = run_scenario(
-            scenario, seed, on=on, keep_in=Path(kept), logs=logs, allow_commands=True
+            scenario, seed, RunOptions(on=on, keep_in=Path(kept), logs=logs, allow_commands=True)
         )
         for path in Path(kept).rglob("*.log"):
             lines += [(path.stem, line) for line in path.read_text(encoding="utf-8").splitlines()]

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from reproduce.measurements import write_section
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.programs import with_real_version
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 STORED = Path(__file__).with_suffix(".json")
 CLUSTERS_AT_ONCE = 8
@@ -96,7 +96,7 @@ CASES = [
 def measure(case: Case, cluster: str, on: str, seed: int) -> Run:
     """Run a case once."""
     scenario = with_real_version(load_text(case.text(cluster), on))
-    result = run_scenario(scenario, seed, on=on, has_journal=False)
+    result = run_scenario(scenario, seed, RunOptions(on=on, has_journal=False))
     assert result.passed, (case, result.checks)
     assert result.leader_changes is not None
     assert result.write_outage_s is not None

@@ -17,7 +17,7 @@ from reproduce.measurements import write_section
 from reproduce.skip_idle import p_value
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import library_folder
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
 from swimnomad.scenario.runtime.result import Result
 
 STORED = Path(__file__).with_suffix(".json")
@@ -35,7 +35,7 @@ SEEDS = 200
 def simulate(seeds: int) -> dict[str, list[float]]:
     """Return each figure's values in simulated runs."""
     scenario = load_text(SCENARIO.read_text(encoding="utf-8").replace("profile: local\n", CONSUL))
-    return _figures(run_scenario(scenario, seed, has_journal=False) for seed in range(1, seeds + 1))
+    return _figures(run_scenario(scenario, seed, NO_JOURNAL) for seed in range(1, seeds + 1))
 
 
 def _run_real(_number: int) -> Result:

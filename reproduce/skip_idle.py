@@ -17,7 +17,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.runtime.result import Result
 
 SIGNIFICANCE = 0.05
@@ -112,7 +112,7 @@ MEASURES: Mapping[str, Callable[[Result], float]] = {
 def run_seeds(name: str, seeds: range, *, skip_idle: bool) -> list[Result]:
     """Run one of the `SCENARIOS` with each seed."""
     scenario = replace(load_text(SCENARIOS[name], source=name), skip_idle=skip_idle)
-    return [run_scenario(scenario, seed, has_journal=False) for seed in seeds]
+    return [run_scenario(scenario, seed, NO_JOURNAL) for seed in seeds]
 
 
 def p_value(first: Sequence[float], second: Sequence[float]) -> float:

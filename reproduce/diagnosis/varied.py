@@ -11,7 +11,7 @@ from reproduce.diagnosis.scoring import UNDESCRIBED, Incident
 from swimnomad.products.catalog import product_named
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 PRODUCTS = ("consul", "consul", "nomad", "serf", "alertmanager", "loki", "mimir")
 SIZES = (3, 3, 4, 5, 5, 6, 7, 9, 12, 16)
@@ -39,7 +39,9 @@ def logs_of(scenario: str, seed: int) -> dict[str, str]:
     """Run a scenario, and return each node's log by file name."""
     lines = defaultdict(list)
     logs = NodeLogs(lambda node, line: lines[f"{node}.log"].append(line))
-    run_scenario(load_text(scenario, source="incident"), seed, has_journal=False, logs=logs)
+    run_scenario(
+        load_text(scenario, source="incident"), seed, RunOptions(has_journal=False, logs=logs)
+    )
     return {path: "\n".join(logged) for path, logged in lines.items()}
 
 

@@ -14,7 +14,7 @@ from swimnomad.products.program import OWN_AGENT
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.results.summary import with_notes
-from swimnomad.scenario.runner import POLL, Runner
+from swimnomad.scenario.runner import POLL, B_co, Run
 from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts, Report
 from swimnomad.scenario.runtime.fault_log import Fault
@@ -29,11 +29,6 @@ INTERVAL = 0.5
 """Seconds between two writes, and between two reads of the Raft state."""
 WRITE_TIME = 30.0
 """Seconds to wait for a write on a healthy cluster, before the drill stops writing."""
-
-
-def runner_for(scenario: Scenario, backend: Backend, facts: Facts, seed: int) -> Runner:
-    """Return the runner for a backend that runs the protocol."""
-    return (DrillRunner if scenario.drill else Runner)(scenario, backend, facts, seed)
 
 
 @dataclass
@@ -103,11 +98,13 @@ class _Writer:
         return max(self.longest_wait, self._backend.now - self.waiting_since)
 
 
-class DrillRunner(Runner):
-    """A runner that measures each kill, pause and partition, and waits for the recovery."""
+class DrillRun(Run[B_co]):
+    """A run that measures each kill, pause and partition, and waits for the recovery."""
 
-    def __init__(self, scenario: Scenario, backend: Backend, facts: Facts, seed: int) -> None:
-        super().__init__(scenario, backend, facts, seed)
+    def __init__(
+        self, scenario: Scenario, backend: B_co, facts: Facts, seed: int, *, is_endless: bool
+    ) -> None:
+        super().__init__(scenario, backend, facts, seed, is_endless=is_endless)
         self._has_raft = scenario.cluster.raft
         self._costs: list[FaultCost] = []
         self._trial: _Trial | None = None
@@ -124,16 +121,16 @@ class DrillRunner(Runner):
     async def open(self) -> None:
         await super().open()
         if self._has_raft:
-            self._backend.do_at(self._backend.now, self._sample)
+            self.backend.do_at(self.backend.now, self._sample)
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
         await super().wait_for(step, label)
         if step.args.DETECTED_NODES:
-            await self._wait_for_recovery()
+            await self.wait_for_recovery()
 
     async def _pause(self, seconds: float, limit: float = math.inf) -> None:
         trial = self._trial
-        if trial and trial.end > self._backend.now:
+        if trial and trial.end > self.backend.now:
             if trial.detection_time() is None:
                 fault = f"the {trial.word} of {some_names(trial.nodes)}"
                 self._progress(f"waiting for all peers to detect {fault}")
@@ -141,17 +138,12 @@ class DrillRunner(Runner):
             self._progress("waiting for membership to converge")
         await super()._pause(seconds, limit)
 
-    async def _wait_for_checks(self) -> None:
-        if not self.failed_steps:
-            await self._wait_for_recovery()
-        await super()._wait_for_checks()
-
     async def _execute(self, step: TimedStep, place: str) -> tuple[str, ...]:
         if not step.args.DETECTED_NODES:
             return await super()._execute(step, place)
         self._costs, leaders = self._all_costs(), self._leaders()
-        gaps = {pool: len(region.gaps) for pool, region in self._facts.leadership.regions.items()}
-        trial = _Trial(step.word, self._facts.running, leaders, dict(self._voters), gaps)
+        gaps = {pool: len(region.gaps) for pool, region in self.facts.leadership.regions.items()}
+        trial = _Trial(step.word, self.facts.running, leaders, dict(self._voters), gaps)
         self._trial, self._writer.longest_wait = trial, 0.0
         # The leaders are known. Asking for them again could time out on a busy machine.
         aliases = {f"leader {pool}": name for pool, name in leaders.items()}
@@ -161,16 +153,16 @@ class DrillRunner(Runner):
         trial.fault = self._executed[-1].fault
         return trial.nodes
 
-    async def _wait_for_recovery(self) -> None:
-        trial, limit = self._trial, self._backend.now + STEP_TIMEOUT
-        if trial and trial.end > self._backend.now:
+    async def wait_for_recovery(self) -> None:
+        trial, limit = self._trial, self.backend.now + STEP_TIMEOUT
+        if trial and trial.end > self.backend.now:
             return  # The scenario lets its faults overlap, or never ends this one.
         while awaited := self._awaited():
-            if self._backend.now >= limit:
+            if self.backend.now >= limit:
                 expected = f"the cluster is healthy within {show_seconds(STEP_TIMEOUT)}"
                 self._fail_step("recovery", expected, f"still waiting for {awaited}")
             self._progress(f"waiting for {awaited}")
-            await self.wait_until(self._backend.now + POLL)
+            await self.wait_until(self.backend.now + POLL)
         if trial:
             converged_since = self._converged_since() or 0.0
             trial.recovered_at = max(trial.end, converged_since, self._raft_healthy_since)
@@ -188,12 +180,12 @@ class DrillRunner(Runner):
 
     async def _wait_for_write(self) -> None:
         """Wait for a write before the first fault, so that later failures are due to faults."""
-        start = self._backend.now
+        start = self.backend.now
         while not self._why_no_writes and self._writer.succeeded_at < start:
-            if self._backend.now >= start + WRITE_TIME:
+            if self.backend.now >= start + WRITE_TIME:
                 self._why_no_writes = f"failed although there was a leader: {self._writer.problem}"
             self._progress("waiting for a write to succeed")
-            await self.wait_until(self._backend.now + POLL)
+            await self.wait_until(self.backend.now + POLL)
 
     # --- measuring --------------------------------------------------------------------------------
 
@@ -202,18 +194,18 @@ class DrillRunner(Runner):
             self._trial.detected_at.setdefault((report.observer, report.subject), report.time)
 
     def _leaders(self) -> dict[str, str]:
-        regions = self._facts.leadership.regions
+        regions = self.facts.leadership.regions
         return {pool: region.claimant for pool, region in regions.items() if region.claimant}
 
     async def _sample(self) -> None:
-        facts, now = self._facts, self._backend.now
-        self._backend.do_at(now + INTERVAL, self._sample)
+        facts, now = self.facts, self.backend.now
+        self.backend.do_at(now + INTERVAL, self._sample)
         if not self._why_no_writes:
             faulty = self._trial.nodes if self._trial else ()
             healthy = [name for name in facts.running if name not in faulty]
             servers = [name for name in healthy if name in facts.places.servers]
             self._writer.write(servers or healthy or facts.current)
-        views = await ability(self._backend, RaftAccess).raft_views(facts.running_servers)
+        views = await ability(self.backend, RaftAccess).raft_views(facts.running_servers)
         leaders = [name for name in self._leaders().values() if name in facts.running]
         if all(name in views for name in leaders):  # A slow reply says nothing about Raft.
             awaited = self._note_raft(views)
@@ -223,7 +215,7 @@ class DrillRunner(Runner):
 
     def _note_raft(self, views: Mapping[str, RaftInfo]) -> str:
         """Record the voters. Return the Raft condition that is not met yet, or an empty string."""
-        facts, leaders, awaited = self._facts, self._leaders(), ""
+        facts, leaders, awaited = self.facts, self._leaders(), ""
         for servers in facts.groups(name for name in facts.current if name in facts.places.servers):
             pool = facts.pool_of(servers[0])
             if (leader := leaders.get(pool, "")) not in views:
@@ -244,11 +236,11 @@ class DrillRunner(Runner):
             return self._costs
         recovery = None if trial.recovered_at is None else round(trial.recovered_at - trial.end, 6)
         cost = FaultCost(trial.word, trial.nodes, trial.detection_time(), recovery)
-        pool = self._facts.pool_of(trial.nodes[0])
-        if region := self._facts.leadership.regions.get(pool):
+        pool = self.facts.pool_of(trial.nodes[0])
+        if region := self.facts.leadership.regions.get(pool):
             gaps = region.gaps[trial.gap_counts.get(pool, 0) :]
             if region.leaderless_since is not None:
-                gaps.append(self._backend.now - region.leaderless_since)
+                gaps.append(self.backend.now - region.leaderless_since)
             cost = replace(
                 cost,
                 leader_before=trial.leaders.get(pool),

@@ -27,7 +27,7 @@ INTERVAL = 0.5
 
 
 class StepRunner(Protocol):
-    """The methods of `Runner` through which a rollout acts and waits."""
+    """The methods of `Run` through which a rollout acts and waits."""
 
     async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]: ...
 
@@ -35,7 +35,7 @@ class StepRunner(Protocol):
 
 
 class RolloutDriver:
-    """One execution of a rollout. `label` and `place` identify the step, as in `Runner.do`."""
+    """One execution of a rollout. `label` and `place` identify the step, as in `Run.do`."""
 
     def __init__(
         self, runner: StepRunner, run: StepContext, args: RolloutStep, label: str, place: str

@@ -1,21 +1,23 @@
-"""The public entry point for running a scenario, from the command line or from Python."""
+"""Builds the `Run` of a scenario on any backend, for files, scripts, the lab and the tools."""
 
 from __future__ import annotations
 
 import gc
 import os
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractContextManager, asynccontextmanager
 from functools import partial
 from pathlib import Path
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 from typing import TYPE_CHECKING
 
-import msgspec
+from msgspec.structs import replace
 
+from swimnomad.base.names import Value
 from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
-from swimnomad.scenario.drill import runner_for
+from swimnomad.scenario.drill import DrillRun
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.files.loader import load_attached, load_scenario
@@ -27,6 +29,7 @@ from swimnomad.scenario.programs import (
     with_real_version,
 )
 from swimnomad.scenario.results.summary import with_notes
+from swimnomad.scenario.runner import B_co, Run
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -40,12 +43,57 @@ from swimnomad.scenario.runtime.observer import (
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.quantities import LARGE
-from swimnomad.sim.collector import collected_rarely
 
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
-    from swimnomad.scenario.backends.sim.backend import Observe
+    from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
+    from swimnomad.scenario.backends.sim.application import Application
+    from swimnomad.scenario.backends.sim.backend import Observe, SimBackend
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+    from swimnomad.scenario.repeatability import Trace
+
+
+class RunOptions(Value, frozen=True, kw_only=True):
+    """Where and how a scenario runs."""
+
+    on: str = "sim"
+    """`sim`, `model`, `live`, `hosts`, `compose`, or `attach` for the cluster in `running`."""
+    running: RunningCluster | None = None
+    allow_commands: bool = False
+    """Whether `run_scenario` may run the commands that the scenario names."""
+    is_endless: bool = False
+    """Whether the caller adds steps, and the run continues after one has failed."""
+    watched_by: RunObserver = ignore
+    on_progress: OnProgress = ignore
+
+    # On real agents:
+    keep_in: Path | None = None
+    """Directory in which to keep their logs and journals."""
+    base: str | None = None
+    """On `live`, the first of their consecutive addresses; None picks any."""
+
+    # On `sim`:
+    has_journal: bool = True
+    """Whether to compute the journal's hash, which takes a quarter of the run time."""
+    journal_path: Path | None = None
+    on_unwritten: Callable[[str], None] | None = None
+    """Called with a message if the journal fills the disk. With None, the run fails instead."""
+    has_invariants: bool = False
+    """Whether to check invariants even if no check needs them. It takes a fifth of the run time."""
+    is_driven: bool = False
+    """Whether the caller advances the time, through `SimBackend.tasks`."""
+    observe: Observe | None = None
+    logs: NodeLogs | None = None
+    trace: Trace | None = None
+    app: Application | None = None
+    """The processes of the user's code, if they outlive the run."""
+    checks_repeatable: bool = False
+    """Whether to run the scenario twice, and check that the runs are the same."""
+    stops_without_quorum: bool = False
+
+
+DEFAULTS = RunOptions()
+NO_JOURNAL = RunOptions(has_journal=False)
 
 
 def run_file(
@@ -97,201 +145,178 @@ def run_file(
         )
         with describe.attach(options, "run", Path(path)) as running:
             scenario = load_attached(Path(path), describe.describe(running))
-            return run_scenario(scenario, seed, on=ATTACHED, running=running)
+            return run_scenario(scenario, seed, RunOptions(on=ATTACHED, running=running))
     scenario = load_scenario(Path(path), on, program=os.fspath(program))
     journal = None if journal_path is None else Path(journal_path)
-    return run_scenario(scenario, seed, on=on, journal_path=journal, allow_commands=allow_commands)
+    return run_scenario(
+        scenario, seed, RunOptions(on=on, journal_path=journal, allow_commands=allow_commands)
+    )
 
 
-def run_scenario(
-    scenario: Scenario,
-    seed: int = 1,
-    *,
-    on: str = "sim",
-    journal_path: Path | None = None,
-    keep_in: Path | None = None,
-    has_journal: bool = True,
-    observe: Observe | None = None,
-    on_progress: OnProgress | None = None,
-    watched_by: RunObserver = ignore,
-    base: str | None = None,
-    on_unwritten: Callable[[str], None] | None = None,
-    logs: NodeLogs | None = None,
-    allow_commands: bool = False,
-    running: RunningCluster | None = None,
-    checks_repeatable: bool = False,
-    stops_without_quorum: bool = False,
-) -> Result:
-    """Run a scenario that has been validated for this backend.
-
-    Args:
-        scenario: The scenario; no files are read.
-        seed: See `run_file`.
-        on: `sim`, `model`, `live`, `hosts` or `compose`.
-        journal_path: File for the journal on `sim`; None writes no file.
-        keep_in: Directory in which to keep the logs and journals of real agents.
-        has_journal: Whether to compute the journal's hash, which slows a run down.
-        observe: On `sim`, called with the `World` after every event. An exception ends the run.
-        on_progress: Called with a description of the current step.
-        watched_by: The observer of the run; it is closed at the end.
-        base: On `live`, the first of the agents' consecutive addresses; None picks any.
-        on_unwritten: Called with a message if the journal fills the disk. The run then continues
-            without the journal; with None it raises.
-        logs: On `sim`, receives each node's log lines.
-        allow_commands: See `run_file`.
-        running: The running cluster that the scenario was loaded for, if `on` is `attach`.
-        checks_repeatable: On `sim`, whether to run it twice, and check that the runs are the same.
-        stops_without_quorum: On `sim`, whether to end the run once it has lost its quorum.
-
-    Raises:
-        UsageError: If the scenario names a command and `allow_commands` is false.
-        OperationError: If the cluster could not be started, or the journal could not be written.
-    """
-    start = perf_counter()
-    if not allow_commands and running is None:
+def run_scenario(scenario: Scenario, seed: int = 1, options: RunOptions = DEFAULTS) -> Result:
+    """Run a scenario that has been validated for its backend. Raises as `run_file`."""
+    start, observer = perf_counter(), options.watched_by
+    if not options.allow_commands and options.running is None:
         check_commands_allowed(scenario, "pass allow_commands=True")
-    if on == "hosts":
+    if options.on == "hosts":
         scenario = with_real_version(scenario)
-    notes = program_notes(scenario, on)
-    scenario = as_configured(scenario)
-    facts = Facts(excuse_grace(scenario))
-    facts.observer = watched_by
-    facts.on_progress = on_progress or ignore
-    watched_by(RunStarted(scenario, on, seed))
+    configured = as_configured(scenario)
+    observer(RunStarted(configured, options.on, seed))
     try:
-        if on == "sim":
-            run = partial(
-                _run_simulated,
-                scenario,
-                facts,
-                seed,
-                journal_path=journal_path,
-                observe=observe,
-                has_journal=has_journal or checks_repeatable,
-                on_unwritten=on_unwritten,
-                logs=logs,
-                stops_without_quorum=stops_without_quorum,
-            )
-            result = _run_twice(run, scenario, facts, seed) if checks_repeatable else run()
-        elif on == "model":
-            result = _run_modelled(scenario, seed)
+        if options.on == "sim":
+            run = _run_twice if options.checks_repeatable else _run_simulated
+            result = run(configured, seed, options)
+        elif options.on == "model":
+            result = _run_modelled(configured, seed)
         else:
-            result = _runner_on(on, base, running)(scenario, facts, seed, keep_in)
-        result = msgspec.structs.replace(
-            with_notes(result, *notes),
-            wall_seconds=round(perf_counter() - start, 3),
-            settings=_with_launch_changes(result.settings, scenario),
-        )
-        watched_by(RunEnded(scenario.settle + result.cluster_seconds, result))
+            result = _run_real(configured, seed, options)
+        result = with_context(result, scenario, options)
+        result = replace(result, wall_seconds=round(perf_counter() - start, 3))
+        observer(RunEnded(scenario.settle + result.cluster_seconds, result))
     finally:
-        watched_by(RunClosed())
+        observer(RunClosed())
     return result
 
 
-def _run_twice(run: Callable[[], Result], scenario: Scenario, facts: Facts, seed: int) -> Result:
-    """Run a scenario silently and then with `run`, and add the check that both are the same."""
+def build_run(
+    scenario: Scenario, seed: int, options: RunOptions, make_backend: Callable[[Facts], B_co]
+) -> Run[B_co]:
+    """Return a run whose cluster has not been started yet."""
+    facts = Facts(excuse_grace(scenario))
+    facts.observer, facts.on_progress = options.watched_by, options.on_progress
+    facts.on_app_effect = options.trace.add if options.trace else None
+    kind = DrillRun if scenario.drill else Run
+    run = kind(scenario, make_backend(facts), facts, seed, is_endless=options.is_endless)
+    run.stops_without_quorum = options.stops_without_quorum
+    return run
+
+
+def simulated_run(scenario: Scenario, seed: int, options: RunOptions = DEFAULTS) -> Run[SimBackend]:
+    """Build a run on `sim`. Pass its coroutines to `SimBackend.complete`."""
+    from swimnomad.scenario.backends.sim.backend import SimBackend
+
+    report = options.on_unwritten
+    make_backend = partial(
+        SimBackend,
+        seed=seed,
+        journal_path=options.journal_path,
+        observe=options.observe,
+        has_journal=options.has_journal,
+        on_disk_full=(lambda error: report(_journal_error(options, error))) if report else None,
+        has_invariants=options.has_invariants or expects_invariants(scenario),
+        is_driven=options.is_driven or any(step.background for step in scenario.steps),
+        logs=options.logs,
+        app=options.app,
+    )
+    return build_run(scenario, seed, options, make_backend)
+
+
+@asynccontextmanager
+async def real_run(
+    scenario: Scenario, seed: int, options: RunOptions, agents: MakeBackend
+) -> AsyncIterator[Run[AgentsBackend]]:
+    """Build a run on the result of `real_agents`. Close it before leaving the block."""
+    from swimnomad.clusters.api import open_client
+
+    async with open_client() as (client, nursery):
+        yield build_run(scenario, seed, options, lambda facts: agents(facts, client, nursery))
+
+
+def real_agents(scenario: Scenario, options: RunOptions) -> AbstractContextManager[MakeBackend]:
+    """Prepare a real backend, importing only that one. Use `hosts` only in a sandbox."""
+    _check_platform(options.on)
+    if options.running is not None:
+        from swimnomad.scenario.backends.attach.backend import attached_agents
+
+        return attached_agents(options.running, options.keep_in, logs_waits=not options.is_endless)
+    if options.on == "hosts":
+        from swimnomad.scenario.backends.hosts.backend import hosts_agents
+
+        return hosts_agents(scenario, options.keep_in)
+    if options.on == "compose":
+        from swimnomad.scenario.backends.compose.backend import compose_agents
+
+        return compose_agents(options.keep_in)
+    from swimnomad.scenario.backends.live import live_agents
+
+    return live_agents(scenario, options.keep_in, options.base)
+
+
+def with_context(result: Result, scenario: Scenario, options: RunOptions) -> Result:
+    """Add to a result what the nodes ran, and how an attached cluster was left."""
+    if options.running and options.running.comparison:
+        from swimnomad.scenario.backends.attach.backend import with_comparison
+
+        result = with_comparison(result, options.running.comparison)
+    if changes := launch_changes(scenario):
+        result = replace(result, settings={**(result.settings or {}), **changes})
+    return with_notes(result, *program_notes(scenario, options.on))
+
+
+def _run_twice(scenario: Scenario, seed: int, options: RunOptions) -> Result:
+    """Run a scenario silently and then with its options, and check that both runs are the same."""
     from swimnomad.scenario.isolation import isolated
     from swimnomad.scenario.repeatability import USUAL_CAUSES, Trace, repeat_check
 
-    def run_silently() -> tuple[Result, Trace]:
-        own_facts, own_trace = Facts(excuse_grace(scenario)), Trace()
-        own_facts.on_app_effect = own_trace.add
-        return _run_simulated(scenario, own_facts, seed), own_trace
+    def traced(options: RunOptions) -> tuple[Result, Trace]:
+        trace = Trace()
+        options = replace(options, has_journal=True, trace=trace)
+        return _run_simulated(scenario, seed, options), trace
 
-    first, trace = isolated(scenario.cluster, run_silently), Trace()
-    facts.on_app_effect = trace.add
-    result = run()
+    first = isolated(scenario.cluster, partial(traced, DEFAULTS))
+    result, trace = traced(options)
     check = repeat_check(first, (result, trace))
-    facts.observer(CheckDecided(scenario.settle + result.cluster_seconds, check))
-    checks, passed = (*result.checks, check), result.passed and check.passed
-    result = msgspec.structs.replace(result, checks=checks, passed=passed)
+    options.watched_by(CheckDecided(scenario.settle + result.cluster_seconds, check))
+    result = replace(result, checks=(*result.checks, check), passed=result.passed and check.passed)
     return (
         result if check.passed else with_notes(result, f"The run is not repeatable. {USUAL_CAUSES}")
     )
 
 
-def _with_launch_changes(
-    settings: dict[str, str] | None, scenario: Scenario
-) -> dict[str, str] | None:
-    changes = launch_changes(scenario)
-    return {**(settings or {}), **changes} if changes else settings
-
-
-@collected_rarely()
-def _run_simulated(
-    scenario: Scenario,
-    facts: Facts,
-    seed: int,
-    *,
-    journal_path: Path | None = None,
-    observe: Observe | None = None,
-    has_journal: bool = True,
-    on_unwritten: Callable[[str], None] | None = None,
-    logs: NodeLogs | None = None,
-    stops_without_quorum: bool = False,
-) -> Result:
-    from swimnomad.scenario.backends.sim.backend import SimBackend
-
-    def message(error: OSError) -> str:
-        return f"the journal {journal_path} cannot be written: {error_text(error)}"
-
-    def on_disk_full(error: OSError) -> None:
-        assert on_unwritten is not None
-        on_unwritten(message(error))
-
+def _run_simulated(scenario: Scenario, seed: int, options: RunOptions) -> Result:
     try:
-        backend = SimBackend(
-            facts,
-            seed,
-            journal_path,
-            observe=observe,
-            has_journal=has_journal,
-            on_disk_full=None if on_unwritten is None else on_disk_full,
-            # Checking invariants takes a fifth of the run time, so do it only on request.
-            has_invariants=expects_invariants(scenario),
-            is_driven=any(step.background for step in scenario.steps),
-            logs=logs,
-        )
-        runner = runner_for(scenario, backend, facts, seed)
-        runner.stops_without_quorum = stops_without_quorum
-        run = runner.run()
-        return run_to_end(run) if backend.tasks is None else backend.tasks.run(run)
+        run = simulated_run(scenario, seed, options)
+        return run.backend.complete(run.run())
     except OSError as error:  # A simulation touches no other file.
-        if journal_path is None:
+        if options.journal_path is None:
             raise
-        raise OperationError(message(error), may_have_happened=False) from None
+        raise OperationError(_journal_error(options, error), may_have_happened=False) from None
+
+
+def _journal_error(options: RunOptions, error: OSError) -> str:
+    return f"the journal {options.journal_path} cannot be written: {error_text(error)}"
 
 
 def _run_modelled(scenario: Scenario, seed: int) -> Result:
-    from swimnomad.scenario.backends.model.runner import ModelRunner
+    from swimnomad.scenario.backends.model.runner import ModelRun
 
-    result = run_to_end(ModelRunner(scenario, seed, excuse_grace(scenario)).run())
+    result = run_to_end(ModelRun(scenario, seed, excuse_grace(scenario)).run())
     if result.nodes > LARGE:
         gc.collect()  # The collector counts objects, not bytes, so large arrays would pile up.
     return result
 
 
-RealRun = Callable[[Scenario, Facts, int, Path | None], Result]
+def _run_real(scenario: Scenario, seed: int, options: RunOptions) -> Result:
+    with real_agents(scenario, options) as agents:
+        if options.on != "hosts":
+            return _run_on(agents, scenario, seed, options.watched_by, options.on_progress)
+        from swimnomad.scenario.backends.hosts.backend import in_sandbox
+
+        work = partial(_run_on, agents, scenario, seed)
+        return in_sandbox(work, options.watched_by, options.on_progress)
 
 
-def _runner_on(on: str, base: str | None, running: RunningCluster | None) -> RealRun:
-    """Return the run function of a real backend, importing only that backend."""
-    _check_platform(on)
-    if running is not None:
-        from swimnomad.scenario.backends.attach.backend import run_attached
+def _run_on(
+    agents: MakeBackend, scenario: Scenario, seed: int, observer: RunObserver, progress: OnProgress
+) -> Result:
+    from swimnomad.live.runtime.nurseries import run_interruptible
 
-        return partial(run_attached, running)
-    if on == "hosts":
-        from swimnomad.scenario.backends.hosts.backend import run_hosts
+    async def main() -> Result:
+        options = RunOptions(watched_by=observer, on_progress=progress)
+        async with real_run(scenario, seed, options, agents) as run:
+            return await run.run()
 
-        return run_hosts
-    if on == "compose":
-        from swimnomad.scenario.backends.compose.backend import run_compose
-
-        return run_compose
-    from swimnomad.scenario.backends.live import run_live
-
-    return partial(run_live, base=base)
+    return run_interruptible(main)
 
 
 def check_machine(on: str, scenario: Scenario | None = None) -> None:

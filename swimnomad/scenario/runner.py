@@ -11,7 +11,7 @@ import random
 from collections.abc import Callable, Collection, Sequence
 from contextlib import nullcontext, suppress
 from functools import partial
-from typing import NoReturn
+from typing import Generic, NoReturn, TypeVar
 
 import msgspec
 
@@ -56,6 +56,7 @@ from swimnomad.sim.idle import IdleSkipper
 ELECTION_TIME = 5.0
 """Seconds for which a step on real agents waits for the leader that it needs."""
 POLL = 0.1
+B_co = TypeVar("B_co", bound=Backend, covariant=True)
 
 
 def _to_nanoseconds(time: float) -> float:
@@ -72,8 +73,8 @@ class StepFailed(Exception):
     """A step failed, which ends the run."""
 
 
-class Runner:
-    """One run of one scenario.
+class Run(Generic[B_co]):
+    """One run of one scenario, as `run.build_run` makes it. `run` is a loop over `do`.
 
     With `is_endless`, as in the lab, a failed step is recorded and the run continues.
     """
@@ -81,15 +82,15 @@ class Runner:
     def __init__(
         self,
         scenario: Scenario,
-        backend: Backend,
+        backend: B_co,
         facts: Facts,
         seed: int,
         *,
         is_endless: bool = False,
     ) -> None:
-        self._scenario = scenario = with_test_check(scenario)
-        self._backend = backend
-        self._facts = facts
+        self.scenario = scenario = with_test_check(scenario)
+        self.backend = backend
+        self.facts = facts
         self._seed = seed
         self._is_endless = is_endless or scenario.exact_timing  # A script may catch a failure.
         self.stops_without_quorum = False
@@ -101,7 +102,7 @@ class Runner:
         self._agenda = Agenda(self._snap)
         self._context = StepContext(scenario.cluster, backend, facts, self._agenda, rng)
         self._outages = OutageWatch(self._context)
-        self._origin = scenario.settle
+        self.origin = scenario.settle
         """The origin for the times in the scenario file."""
         self._traffic = TrafficMeter(backend, facts)
         self._checker = Checker(
@@ -112,7 +113,7 @@ class Runner:
         """The time at which each of the scenario's steps returned, as far as `run` has got."""
         self._in_force: Collection[str] = ()
         """The steps whose faults are active, as last reported to the observer."""
-        self._calm_since = self._origin
+        self._calm_since = self.origin
         """The time of the most recent step or fault change."""
         self._executed: list[ExecutedStep] = []
         self._recurring: dict[str, TimedStep] = {}
@@ -127,7 +128,7 @@ class Runner:
         Raises:
             OperationError: If the cluster could not be started.
         """
-        scenario, backend = self._scenario, self._backend
+        scenario, backend = self.scenario, self.backend
         try:
             await self.open()
             try:
@@ -137,32 +138,41 @@ class Runner:
                     self.step_ends.append(backend.now)
                 if scenario.attached:  # There a lasting status is printed, so it must be current.
                     self._progress("waiting for the scenario's duration and timed steps to end")
-                await self.wait_until(self._origin + scenario.duration)
+                await self.wait_until(self.origin + scenario.duration)
                 await self.wait_for_timed_faults()
                 if scenario.waits_for_effects:
                     if scenario.attached:
                         self._progress("waiting for peers to react to the last step")
                     await self._wait_for_effects()
+                if not self.failed_steps:
+                    await self.wait_for_recovery()
                 await self._wait_for_checks()
-                lives = self._facts.lives.values()
+                lives = self.facts.lives.values()
                 has_faults = "paused" in lives or self._context.lasting.steps_in_force()
                 if scenario.waits_for_convergence and not has_faults:
                     # The run continues only for its summary, which must not fail a check.
-                    if not self._facts.app_errors:
+                    if not self.facts.app_errors:
                         await self._checker.finish_passing(self._calm_since)
                     await self._wait_for_convergence()
             except StepFailed:  # Already recorded as a failure. The checks are still decided.
                 with suppress(StepFailed):
                     await self._wait_for_checks()
             await self.wait_for_crashed_tasks()
-            if app_checks(self._scenario, self._facts, self._seed) == [APP_PASSED]:
+            if app_checks(self.scenario, self.facts, self._seed) == [APP_PASSED]:
                 self._observer(CheckDecided(backend.now, APP_PASSED))
             if not self._must_stop():
                 await self._checker.finish(self._calm_since)
             return await self._with_summary(await self._result(), is_over=True)
         finally:
-            self._outages.stop()
-            await backend.close()
+            await self.close()
+
+    async def close(self) -> None:
+        """Stop the nodes, or undo the faults of an attached cluster."""
+        self._outages.stop()
+        await self.backend.close()
+
+    async def wait_for_recovery(self) -> None:
+        """In a drill, wait until the cluster has recovered from the latest fault."""
 
     async def open(self) -> None:
         """Start the cluster, and the checks that are not tied to a step.
@@ -170,20 +180,20 @@ class Runner:
         Raises:
             OperationError: If the cluster could not be started.
         """
-        scenario, backend = self._scenario, self._backend
+        scenario, backend = self.scenario, self.backend
         names = scenario.cluster.node_regions
         self._progress(f"starting {len(names)} nodes")
         labels = {name: scenario.cluster.label_of(name) for name in names}
-        self._facts.labels.update({name: label for name, label in labels.items() if label})
-        self._facts.tests = tests = scenario.cluster.test_nodes
+        self.facts.labels.update({name: label for name, label in labels.items() if label})
+        self.facts.tests = tests = scenario.cluster.test_nodes
         # With a label of its own, a test program is not expected in any member list.
-        self._facts.labels.update({name: f"test {name}" for name in tests})
-        self._facts.regions.update(names)
-        self._facts.places = scenario.cluster.all_places
-        self._facts.clients.lives = dict.fromkeys(scenario.cluster.client_places, "running")
-        self._facts.set_lives(0.0, dict.fromkeys(names, "running"))
+        self.facts.labels.update({name: f"test {name}" for name in tests})
+        self.facts.regions.update(names)
+        self.facts.places = scenario.cluster.all_places
+        self.facts.clients.lives = dict.fromkeys(scenario.cluster.client_places, "running")
+        self.facts.set_lives(0.0, dict.fromkeys(names, "running"))
         await backend.open(scenario.cluster, scenario.network)
-        self._facts.clients.begin()
+        self.facts.clients.begin()
         self._outages.start()
         await self._context.lasting.install_network(scenario.network)
         for number in range(len(scenario.network.stalls)):
@@ -193,7 +203,7 @@ class Runner:
             planned = 0.0 if scenario.exact_timing else planned_seconds(scenario)
             self._idle = backend.skip_idle(planned)
         if scenario.settle:
-            await self.wait_until(self._origin)
+            await self.wait_until(self.origin)
             await self._traffic.begin()
         await self._checker.open()
 
@@ -203,15 +213,10 @@ class Runner:
         Raises:
             StepFailed: If the step failed. The failure is already recorded.
         """
-        if self._scenario.exact_timing and self._agenda.next_time <= self._backend.now + EPSILON:
-            # A script may wait between two steps without advancing time, which runs the entries
-            # that the previous step has deferred. Its file must run them at the same point.
-            await self._do_agenda()
-            await self._checker.judge()
         await self.wait_for(step, label)
         if not step.background:
             return await self.carry_out(step, label, place)
-        self._backend.start_soon(partial(self._run_in_background, step, label, place))
+        self.backend.start_soon(partial(self._run_in_background, step, label, place))
         return ()
 
     async def _run_in_background(self, step: TimedStep, label: str, place: str) -> None:
@@ -223,9 +228,9 @@ class Runner:
         """Execute a step that is due, and start its checks; see `do`."""
         title = f"{label} ({step.word})"
         self._progress(title)
-        self._observer(StepStarted(self._backend.now, step.word, step.planned_text()))
+        self._observer(StepStarted(self.backend.now, step.word, step.planned_text()))
         checks = await self._checker.before_step(step, place)
-        start = self._backend.now
+        start = self.backend.now
         hit: tuple[str, ...] = ()
         is_reported = True
         try:
@@ -239,14 +244,14 @@ class Runner:
             else:
                 hit = await self._inject(step, place)
             if not isinstance(step.args, RolloutStep):  # That has only been waiting for a while.
-                self._calm_since = self._backend.now
+                self._calm_since = self.backend.now
             await self._checker.after_step(step, place, checks, self._end_of(step, start))
         except (OperationError, UsageError) as error:
             for pending in checks:
                 pending.check = None
             self._fail_step(title, "the step succeeds", str(error))
         except GeneratorExit:  # The run ended during this background step.
-            is_reported = not self._scenario.exact_timing  # A script lists only finished steps.
+            is_reported = not self.scenario.exact_timing  # A script lists only finished steps.
             raise
         finally:
             if is_reported:
@@ -260,10 +265,10 @@ class Runner:
             UsageError: If its nodes are not in a suitable state.
             OperationError: If it failed.
         """
-        start = self._backend.now
+        start = self.backend.now
         self._observer(StepStarted(start, step.word, step.planned_text()))
         hit = await self._inject(step, place)
-        self._calm_since = self._backend.now
+        self._calm_since = self.backend.now
         self._report_step(step, place, start, hit)
         return hit
 
@@ -274,8 +279,8 @@ class Runner:
     async def preview(self) -> Result:
         """Return the result as if the run ended now. The run can continue afterwards."""
         checks = (
-            *app_checks(self._scenario, self._facts, self._seed),
-            *crashed_task_checks(self._facts, self._seed),
+            *app_checks(self.scenario, self.facts, self._seed),
+            *crashed_task_checks(self.facts, self._seed),
             *self.failed_steps,
             *await self._checker.preview(self._calm_since),
         )
@@ -299,7 +304,7 @@ class Runner:
 
     async def _inject(self, step: TimedStep, place: str) -> tuple[str, ...]:
         """Execute a step that is not a loop, and schedule its recurrences; return its nodes."""
-        start = self._backend.now
+        start = self.backend.now
         hit = await self._execute(step, place)
         if isinstance(step.args, HealStep):
             self._stop_recurring(step.args.step)
@@ -309,7 +314,7 @@ class Runner:
         return hit
 
     def _injections(self, step: TimedStep, start: float) -> int:
-        return step.args.injections(self._origin + self._scenario.duration - start)
+        return step.args.injections(self.origin + self.scenario.duration - start)
 
     def _recur(self, step: TimedStep, place: str, previous: float, remaining: int) -> None:
         """Schedule the next injection of a recurring fault, if any remain."""
@@ -318,7 +323,7 @@ class Runner:
         async def inject() -> None:
             if place not in self._recurring:
                 return
-            start = self._backend.now
+            start = self.backend.now
             # Skip a round in which another step has killed or paused the target.
             with suppress(UsageError):
                 self._report_step(step, place, start, await self._execute(step, place))
@@ -335,7 +340,7 @@ class Runner:
 
     async def _execute(self, step: TimedStep, place: str) -> tuple[str, ...]:
         """Execute a step once and log it for the summary; return its nodes."""
-        start, faults = self._backend.now, self._facts.faults.all
+        start, faults = self.backend.now, self.facts.faults.all
         known = len(faults)
         hit = await self._perform(step, place)
         # Other steps may have injected faults while this one was waiting.
@@ -361,10 +366,10 @@ class Runner:
 
     async def _wait_for_election(self, args: StepKind) -> None:
         """Let real agents finish an election, which any stall of their machine can cause."""
-        if capabilities(self._backend.name).is_simulated:
+        if capabilities(self.backend.name).is_simulated:
             return
-        limit = self._backend.now + ELECTION_TIME
-        while self._backend.now < limit and await self._context.lacks_leader(args):
+        limit = self.backend.now + ELECTION_TIME
+        while self.backend.now < limit and await self._context.lacks_leader(args):
             await self._pause(COSTLY_POLL, limit)
 
     def _report_step(self, step: TimedStep, place: str, start: float, hit: tuple[str, ...]) -> None:
@@ -376,13 +381,13 @@ class Runner:
         name = step.id or f"step-{place}"
         if step.args.is_ended_by(HealStep) and name not in self._context.lasting.steps_in_force():
             end = start  # It left nothing to heal, as a clock jump does.
-        members = tuple(one for one in hit if one not in self._facts.clients.lives)
+        members = tuple(one for one in hit if one not in self.facts.clients.lives)
         self._observer(StepDone(start, name, step.word, step.text(hit), members, end))
         self._report_faults()
 
     def _report_faults(self) -> None:
         """Report to the observer which faults have ended and which nodes are isolated."""
-        lasting, now = self._context.lasting, self._backend.now
+        lasting, now = self._context.lasting, self.backend.now
         in_force = lasting.steps_in_force()
         for step in self._in_force:
             if step not in in_force:
@@ -395,12 +400,12 @@ class Runner:
     ) -> tuple[str, ...]:
         hit: dict[str, None] = {}
         for turn in range(1, args.times + 1):
-            start = self._backend.now
+            start = self.backend.now
             for number, step in enumerate(args.steps, 1):
                 label_here = f"{label}, round {turn}, step {number}"
                 hit.update(dict.fromkeys(await self.do(step, label_here, f"{place}.{number}")))
                 if repeat.id:
-                    self._facts.set_hits(self._backend.now, repeat.id, tuple(hit))
+                    self.facts.set_hits(self.backend.now, repeat.id, tuple(hit))
             await self.wait_until(start + args.every)
         return tuple(hit)
 
@@ -414,14 +419,14 @@ class Runner:
             label_here = f"{label}, batch {first // args.batch + 1}"
             if first:
                 await self.wait_for(with_aliases(args.between_batches, each), label_here)
-            now, done = self._backend.now, first + args.batch
-            self._facts.set_hits(now, batch, names[first:done])
+            now, done = self.backend.now, first + args.batch
+            self.facts.set_hits(now, batch, names[first:done])
             if rolling.id:
-                self._facts.set_hits(now, rolling.id, names[:done])
+                self.facts.set_hits(now, rolling.id, names[:done])
             end = now
             for number, step in enumerate(with_aliases(args.batch_steps, each), 1):
                 await self.do(step, f"{label_here}, step {number}", f"{place}.{number}")
-                end = max(end, self._end_of(step, self._backend.now))
+                end = max(end, self._end_of(step, self.backend.now))
             # A batch is not done until its faults with `for` have ended.
             await self.wait_until(end)
         return names
@@ -433,48 +438,53 @@ class Runner:
     def _end_of(self, step: TimedStep, start: float) -> float:
         """Return the expiry time of the last fault of a step that started at `start`."""
         repeats = (self._injections(step, start) - 1) * step.args.period
-        return self._backend.now + repeats + step.args.span
+        return self.backend.now + repeats + step.args.span
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
         """Wait until a step is due; see `do`."""
+        if self.scenario.exact_timing and self._agenda.next_time <= self.backend.now + EPSILON:
+            # A script may wait between two steps without advancing time, which runs the entries
+            # that the previous step has deferred. Its file must run them at the same point.
+            await self._do_agenda()
+            await self._checker.judge()
         label = f"{label} ({step.word})"
         if waiting := step.waiting(label):
             self._progress(waiting)
         match step.after:
             case None:
                 if step.at is not None:
-                    await self.wait_until(self._origin + step.at)
+                    await self.wait_until(self.origin + step.at)
             case Condition(word=word, args=args):
-                limit = self._backend.now + step.timeout
+                limit = self.backend.now + step.timeout
                 try:
                     args = await self._context.settled(args)
                 except UsageError as error:
                     self._fail_step(label, f"after {word}", str(error))
-                scene = self._checker.scene(args.waits_from(self._facts, self._backend.now))
-                with self._facts.briefly(partial(args.begun, scene)) as check:
+                scene = self._checker.scene(args.waits_from(self.facts, self.backend.now))
+                with self.facts.briefly(partial(args.begun, scene)) as check:
                     while not (await check.judge()).holds:
-                        if self._backend.now >= limit - EPSILON:
+                        if self.backend.now >= limit - EPSILON:
                             wanted = f"after {word}, within {show_seconds(step.timeout)}"
                             self._fail_step(label, wanted, check.measured())
                         pause = COSTLY_POLL if check.IS_COSTLY else POLL
                         await self._pause(pause, limit)
             case seconds:
-                await self.wait_until(self._backend.now + seconds)
+                await self.wait_until(self.backend.now + seconds)
 
     async def wait_until(self, time: float) -> None:
         """Advance to `time`, running the agenda and evaluating checks along the way."""
-        while self._backend.now < time - EPSILON:
+        while self.backend.now < time - EPSILON:
             await self._poll(time)
 
     async def wait_for_app_error(self, limit: float) -> None:
         """Like `wait_until`, but stop early if the application fails."""
-        known = len(self._facts.app_errors)
-        while self._backend.now < limit - EPSILON and len(self._facts.app_errors) == known:
+        known = len(self.facts.app_errors)
+        while self.backend.now < limit - EPSILON and len(self.facts.app_errors) == known:
             await self._poll(limit)
 
     async def wait_for_timed_faults(self) -> None:
         """After the last step, wait until the faults with `for` have ended."""
-        while self._agenda.next_time < math.inf and not self._scenario.exact_timing:
+        while self._agenda.next_time < math.inf and not self.scenario.exact_timing:
             await self.wait_until(self._agenda.next_time)
             # An overdue entry does not make `wait_until` run the agenda.
             await self._do_agenda()
@@ -482,7 +492,7 @@ class Runner:
 
     async def wait_for_crashed_tasks(self) -> None:
         """Continue until each task that has raised an exception is awaited, or fails the run."""
-        facts, backend = self._facts, self._backend
+        facts, backend = self.facts, self.backend
         waiting, limit = dict(facts.caught.crashed_tasks), backend.now + AWAIT_SECONDS
         while not facts.app_errors and waiting.items() & facts.caught.crashed_tasks.items():
             if backend.now > limit:  # Its node is paused, or has a slow clock.
@@ -497,12 +507,12 @@ class Runner:
         if self._is_idle():
             await self._poll(limit)
         else:
-            await self.wait_until(min(limit, self._backend.now + seconds))
+            await self.wait_until(min(limit, self.backend.now + seconds))
 
     def _must_stop(self) -> bool:
-        if self.stops_without_quorum and self._facts.lost_quorum:
+        if self.stops_without_quorum and self.facts.lost_quorum:
             return True
-        return bool(self._facts.app_errors) and not self._is_endless
+        return bool(self.facts.app_errors) and not self._is_endless
 
     def _is_idle(self) -> bool:
         return self._idle is not None and self._idle.is_skipping
@@ -510,7 +520,7 @@ class Runner:
     async def _poll(self, limit: float) -> None:
         if self._must_stop():
             raise StepFailed
-        backend = self._backend
+        backend = self.backend
         self._outages.poll()
         due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
         if self._is_idle():
@@ -524,7 +534,7 @@ class Runner:
         await self._checker.judge()
 
     async def _do_agenda(self) -> None:
-        while entry := self._agenda.take(self._backend.now + EPSILON):
+        while entry := self._agenda.take(self.backend.now + EPSILON):
             if entry.disturbs:
                 await self._checker.supersede()
             try:
@@ -534,41 +544,41 @@ class Runner:
                 if not self._is_endless:
                     raise StepFailed from None
             if entry.disturbs:
-                self._calm_since = self._backend.now
+                self._calm_since = self.backend.now
                 if self._observer is not ignore:
                     self._report_faults()
 
     def _node_count(self) -> int:
-        return len(self._facts.lives) - len(self._facts.successors)
+        return len(self.facts.lives) - len(self.facts.successors)
 
     def _converged_since(self) -> float | None:
-        return self._facts.converged.holds_since
+        return self.facts.converged.holds_since
 
     async def _wait_for_effects(self) -> None:
         """Give peers time to react to the last step, then wait for convergence."""
-        bound = self._scenario.cluster.bound(self._node_count())
+        bound = self.scenario.cluster.bound(self._node_count())
         await self.wait_until(self._calm_since + bound.detection)
         await self._wait_for_convergence()
-        if self._facts.clients.lives:
+        if self.facts.clients.lives:
             await self._wait_for_clients()
 
     async def _wait_for_clients(self) -> None:
         """Wait until a missed heartbeat has had its effect, and all statuses are right again."""
-        clients = self._facts.clients
-        usual, longest = heartbeat_bounds(self._scenario.cluster.agent_values, len(clients.lives))
+        clients = self.facts.clients
+        usual, longest = heartbeat_bounds(self.scenario.cluster.agent_values, len(clients.lives))
         await self.wait_until(self._calm_since + usual)
-        while self._backend.now < self._calm_since + longest - EPSILON:
+        while self.backend.now < self._calm_since + longest - EPSILON:
             # A new leader may still be waiting for a client that is cut off.
             if clients.are_settled and not self._context.lasting.steps_in_force():
                 return
-            await self.wait_until(self._backend.now + COSTLY_POLL)
+            await self.wait_until(self.backend.now + COSTLY_POLL)
 
     async def _wait_for_convergence(self) -> None:
-        if lacks_member_lists(self._scenario, self._facts):
+        if lacks_member_lists(self.scenario, self.facts):
             return
-        limit = self._calm_since + self._scenario.cluster.bound(self._node_count()).total
-        while self._converged_since() is None and self._backend.now < limit - EPSILON:
-            await self.wait_until(min(self._backend.now + POLL, limit))
+        limit = self._calm_since + self.scenario.cluster.bound(self._node_count()).total
+        while self._converged_since() is None and self.backend.now < limit - EPSILON:
+            await self.wait_until(min(self.backend.now + POLL, limit))
 
     async def _wait_for_checks(self) -> None:
         """Wait until all timed checks are decided."""
@@ -585,11 +595,11 @@ class Runner:
     def _note_failure(self, label: str, expected: str, measured: str) -> None:
         failure = CheckResult(label, False, expected, measured)
         self.failed_steps.append(failure)
-        self._observer(CheckDecided(self._backend.now, failure))
+        self._observer(CheckDecided(self.backend.now, failure))
 
     async def _result(self) -> Result:
         """Return the result, including backend statistics but without the summary."""
-        backend = self._backend
+        backend = self.backend
         await backend.collect_warnings()
         total = await backend.total_usage()
         return msgspec.structs.replace(
@@ -604,20 +614,20 @@ class Runner:
     def _figures(self) -> Result:
         """Return the partial result, computed from the facts so far."""
         checks = [
-            *app_checks(self._scenario, self._facts, self._seed),
+            *app_checks(self.scenario, self.facts, self._seed),
             *self.failed_steps,
             *self._checker.results(),
         ]
-        facts, since = self._facts, self._converged_since()
+        facts, since = self.facts, self._converged_since()
         calls = facts.close_calls
         result = Result(
-            scenario=self._scenario.name,
-            backend=self._backend.name,
+            scenario=self.scenario.name,
+            backend=self.backend.name,
             seed=self._seed,
             passed=all(check.passed for check in checks),
             checks=tuple(checks),
             wall_seconds=0.0,
-            cluster_seconds=round(self._backend.now - self._origin, 6),
+            cluster_seconds=round(self.backend.now - self.origin, 6),
             nodes=self._node_count(),
             journal_sha256=None,
             detection=detection_of(facts.detections),
@@ -628,11 +638,9 @@ class Runner:
             closest_call=calls.closest,
             convergence_s=None if since is None else round(max(since - self._calm_since, 0.0), 6),
             excused_reports=facts.excused_reports,
-            reserve_s=calls.reserve if capabilities(self._backend.name).is_simulated else None,
+            reserve_s=calls.reserve if capabilities(self.backend.name).is_simulated else None,
             flaps=facts.flaps.count,
-            skipped=skipped_time(self._idle, self._backend.now)
-            if self._scenario.skip_idle
-            else None,
+            skipped=skipped_time(self._idle, self.backend.now) if self.scenario.skip_idle else None,
             flap_episodes=facts.flaps.episodes,
             warnings=dict(facts.warnings.counts.most_common()),
             app_errors=tuple(facts.app_errors),
@@ -641,7 +649,7 @@ class Runner:
             logged_errors=facts.caught.logged if facts.has_app else None,
             first_logged_error=facts.caught.first_logged,
         )
-        return with_availability(result, self._scenario, facts, self._backend.now)
+        return with_availability(result, self.scenario, facts, self.backend.now)
 
     async def _with_summary(self, result: Result, *, is_over: bool) -> Result:
         causes = await self._outages.leaderless_causes()
@@ -652,14 +660,14 @@ class Runner:
     ) -> Result:
         if any(cause.lost_quorum for cause in causes.values()):
             result = msgspec.structs.replace(result, lost_quorum=True)
-        if self.stops_without_quorum and self._facts.lost_quorum:  # It had no time to recover.
+        if self.stops_without_quorum and self.facts.lost_quorum:  # It had no time to recover.
             result = msgspec.structs.replace(result, recovered=None)
         run = ObservedRun(
-            scenario=self._scenario,
+            scenario=self.scenario,
             result=result,
-            facts=self._facts,
+            facts=self.facts,
             steps=self._executed,
-            now=self._backend.now,
+            now=self.backend.now,
             converged_since=self._converged_since(),
             is_over=is_over,
             has_failed_step=bool(self.failed_steps),

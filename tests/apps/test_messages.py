@@ -14,7 +14,7 @@ from swimnomad import Simulation
 from swimnomad.scenario.backends.sim import socket_messages
 from swimnomad.scenario.backends.sim.socket_messages import describe_content
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.report.page import write_page
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import MessageLine, OmittedLine
@@ -52,7 +52,9 @@ time.sleep(99)
 def record(text, directory):
     """Run a scenario, and return its result and the lines of its record."""
     path = directory / "record.jsonl"
-    result = run_scenario(load_text(text), 1, watched_by=Recorder(path), allow_commands=True)
+    result = run_scenario(
+        load_text(text), 1, RunOptions(watched_by=Recorder(path), allow_commands=True)
+    )
     return result, read_record(path).lines
 
 
@@ -205,7 +207,7 @@ def test_commands_have_messages_also_after_a_replay(reported, tmp_path):
 def test_recording_does_not_change_the_run(tmp_path):
     text = RUMOURS % "{loss: {target: node-1, rate: 30%}}, {at: 5s, kill: node-3}"
     observed, lines = record(text, tmp_path)
-    plain = run_scenario(load_text(text), 1, allow_commands=True)
+    plain = run_scenario(load_text(text), 1, RunOptions(allow_commands=True))
     assert any(isinstance(line, MessageLine) for line in lines)
     assert plain.journal_sha256 is not None
     assert observed.journal_sha256 == plain.journal_sha256

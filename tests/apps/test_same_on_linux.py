@@ -9,7 +9,7 @@ import pytest
 
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import RunOptions, run_file, run_scenario
 from tests.apps.support import HOSTS
 
 PROGRAMS = Path(__file__).parent / "programs"
@@ -153,7 +153,9 @@ def test_one_seed_gives_the_same_run_twenty_times(tmp_path, name, pem):
     def log_of(seed):
         lines = []
         logs = NodeLogs(lambda node, line: lines.append((node, line)))
-        assert run_scenario(load_scenario(path), seed, logs=logs, allow_commands=True).passed
+        assert run_scenario(
+            load_scenario(path), seed, RunOptions(logs=logs, allow_commands=True)
+        ).passed
         for file in outcomes.iterdir():
             file.unlink()
         return tuple(lines)

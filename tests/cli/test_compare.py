@@ -51,8 +51,8 @@ def scenario(tmp_path: Path, text: str) -> str:
 def test_matching_runs_exit_with_0(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def run_as_live(scenario: Scenario, seed: int, *, on: str, **_: object) -> Result:
-        return msgspec.structs.replace(run_scenario(scenario, seed), backend=on)
+    def run_as_live(scenario: Scenario, seed: int, options) -> Result:
+        return msgspec.structs.replace(run_scenario(scenario, seed), backend=options.on)
 
     monkeypatch.setattr("swimnomad.scenario.run.run_scenario", run_as_live)
     outcome = swimnomad("compare", scenario(tmp_path, KILLS), "--sim-runs", "30")

@@ -21,7 +21,7 @@ from swimnomad.protocol.cluster_events import (
 )
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import library_folder
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.runtime.observer import (
     ApiListening,
     CheckDecided,
@@ -186,6 +186,6 @@ def test_control_characters_in_member_names_are_escaped() -> None:
 
 
 def test_demo_finishes_quickly() -> None:
-    results = [run_scenario(DEMO, seed, has_journal=False) for seed in range(1, 4)]
+    results = [run_scenario(DEMO, seed, NO_JOURNAL) for seed in range(1, 4)]
     assert all(result.passed for result in results)
     assert statistics.median(result.cluster_seconds for result in results) < 10

@@ -16,7 +16,7 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.backends.compose import project
 from swimnomad.scenario.backends.compose.leftovers import OWNER_LABEL
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import LifeLine, MessageLine, SeesLine, SuspicionLine
 from tests.containers.containers_support import ROOT, docker, wait_for
@@ -110,7 +110,7 @@ def test_every_action_is_supported(tmp_path: Path) -> None:
 def test_agent_exit_during_startup_aborts_the_run(monkeypatch) -> None:
     monkeypatch.setattr(project, "_START", "echo no such key")
     with pytest.raises(OperationError, match=r"^node-1 stopped: no such key$"):
-        run_scenario(load_text("cluster: {nodes: 1}", "compose"), on="compose")
+        run_scenario(load_text("cluster: {nodes: 1}", "compose"), options=RunOptions(on="compose"))
 
 
 def test_runs_in_same_process_are_isolated() -> None:
@@ -121,7 +121,9 @@ def test_runs_in_same_process_are_isolated() -> None:
     """
     scenarios = [load_text(text.replace("SOME TIME", time), "compose") for time in ("0s", "15s")]
     with ThreadPoolExecutor(2) as pool:
-        results = pool.map(lambda one: run_scenario(one, on="compose"), scenarios)
+        results = pool.map(
+            lambda one: run_scenario(one, options=RunOptions(on="compose")), scenarios
+        )
         assert [result.passed for result in results] == [True, True]
 
 

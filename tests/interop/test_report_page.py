@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.steps import STEPS
 from swimnomad.tools.report.page import write_page
 from swimnomad.tools.report.reader import read_record
@@ -106,7 +106,7 @@ def record_of(name: str, folder: Path, text: str = "") -> Path:
     if text:
         file.write_text(text)
     scenario = load_scenario(file, "sim")
-    run_scenario(scenario, 1, on="sim", has_journal=False, watched_by=Recorder(path))
+    run_scenario(scenario, 1, RunOptions(on="sim", has_journal=False, watched_by=Recorder(path)))
     return path
 
 

@@ -13,7 +13,7 @@ from swimnomad.products.catalog import PRODUCTS, product_named
 from swimnomad.products.configuration.settings import read_configuration
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_file, run_scenario
 
 INPUTS = Path(__file__).parent / "inputs"
 METALLB = json.loads((INPUTS / "metallb-settings" / "config.json").read_text())
@@ -26,7 +26,7 @@ def read(tmp_path, name, text):
 
 def run_edited(name, old, new, on="sim"):
     scenario = load_text((INPUTS / name).read_text().replace(old, new), on)
-    return run_scenario(scenario, on=on, has_journal=False)
+    return run_scenario(scenario, options=RunOptions(on=on, has_journal=False))
 
 
 @pytest.mark.parametrize(
@@ -49,7 +49,7 @@ def test_mimir_has_close_calls_under_10_percent_loss():
 def test_mimir_rollout_summary_starts_with_the_outcome():
     text = find_scenario("mimir-rollout").read_text()
     smaller = load_text(text.replace("nodes: 60", "nodes: 12").replace("batch: 15", "batch: 3"))
-    result = run_scenario(smaller, has_journal=False)
+    result = run_scenario(smaller, options=NO_JOURNAL)
     assert result.headline.startswith("No node was marked failed; membership converged")
     assert result.facts == {"Membership": "all peers have removed all 12 replaced members"}
     assert "Mimir (default settings) on 12 nodes" in result.notes[0]

@@ -16,7 +16,7 @@ from swimnomad.products.catalog import PRODUCTS, product_named
 from swimnomad.scenario.files.loader import check_scenario, load_scenario, load_text
 from swimnomad.scenario.files.schema import schema_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.tools.sweep.grid import Grid, parse_setting
@@ -39,7 +39,7 @@ def load_file(directory, cluster, on="sim"):
 
 def detection(scenario):
     """Return the median time until the last peer marks the node failed."""
-    runs = (run_scenario(scenario, seed, has_journal=False) for seed in range(1, 10))
+    runs = (run_scenario(scenario, seed, NO_JOURNAL) for seed in range(1, 10))
     return median(run.detection.max_s for run in runs)
 
 
@@ -49,7 +49,9 @@ def test_tempo_detection_time_follows_its_fixed_timings(tmp_path):
     assert detection(load_scenario(INPUTS / "as-it-is.yaml")) == pytest.approx(28.7, abs=1)
     tempo = load_file(tmp_path, f"config: {INPUTS / 'tempo.yaml'}")
     assert detection(tempo) == pytest.approx(29, abs=2)
-    assert run_scenario(tempo, on="model").detection.max_s == pytest.approx(29, abs=8)
+    assert run_scenario(tempo, options=RunOptions(on="model")).detection.max_s == pytest.approx(
+        29, abs=8
+    )
 
 
 @pytest.mark.parametrize("product", PRODUCTS, ids=lambda one: one.name)
@@ -60,7 +62,7 @@ def test_every_product_runs_and_round_trips(product):
     assert load_text(to_yaml(scenario)) == scenario
     assert not re.search("profile|compat|overrides", to_yaml(scenario))
     check_scenario(scenario, "model")
-    assert run_scenario(scenario, has_journal=False).passed
+    assert run_scenario(scenario, options=NO_JOURNAL).passed
 
 
 @pytest.mark.parametrize(
@@ -76,7 +78,7 @@ def test_every_product_runs_and_round_trips(product):
 def test_long_partition_heals_only_with_a_reconnect_loop(cluster, heals):
     rest = "steps: [{partition: {side: [node-1, node-2], for: 3m}}]\nduration: 270s\n"
     scenario = load(f"nodes: 4, {cluster}", rest + "expect: [converged]")
-    assert run_scenario(scenario, has_journal=False).passed == heals
+    assert run_scenario(scenario, options=NO_JOURNAL).passed == heals
 
 
 def test_overrides_accept_product_and_generic_names():

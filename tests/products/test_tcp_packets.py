@@ -12,7 +12,7 @@ from swimnomad.base.names import Address
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.sim.model.network import ModelLink, ModelNetwork
 from swimnomad.sim.network import Link, Network
 from swimnomad.sim.schedule import new_schedule
@@ -125,7 +125,7 @@ def test_cross_partition_dials_starve_same_side_probes(writers, is_refuting):
     duration: 2m
     expect: [flaps: 0]
     """
-    assert bool(run_scenario(load_text(text), has_journal=False).close_calls) == is_refuting
+    assert bool(run_scenario(load_text(text), options=NO_JOURNAL).close_calls) == is_refuting
 
 
 @pytest.mark.parametrize(("product", "seed"), [("loki", 5), ("loki", 6), ("alertmanager", 1)])
@@ -139,7 +139,7 @@ def test_graceful_leave_needs_no_serf_intent(product, seed):
           steps: [rolling: {{wait: converged, steps: [leave: each, restart: each]}}]
     expect: [flaps: 0]
     """
-    assert run_scenario(load_text(text), seed, has_journal=False).passed
+    assert run_scenario(load_text(text), seed, NO_JOURNAL).passed
 
 
 def scenario(product, step, on="sim"):
@@ -159,7 +159,12 @@ def scenario(product, step, on="sim"):
 )
 def test_dskit_uses_only_tcp(on, product, transport, survives):
     step = f"{{block: {{target: node-3, transport: {transport}}}}}"
-    assert run_scenario(scenario(product, step, on), on=on, has_journal=False).passed == survives
+    assert (
+        run_scenario(
+            scenario(product, step, on), options=RunOptions(on=on, has_journal=False)
+        ).passed
+        == survives
+    )
 
 
 def test_loss_step_applies_to_tcp_by_default():

@@ -20,7 +20,7 @@ import pytest
 from swimnomad import Simulation
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
 from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.scripting.simulation import ExpectationFailed
@@ -103,7 +103,7 @@ def test_harmless_fault_changes_no_time_or_reason(seed):
     harmless = f"{{at: {rng.randint(21, 60)}s, {block}}}"
     cluster = "cluster: {product: nomad, nodes: 3, clients: 3}\nduration: 90s\n"
     alone, both = (
-        run_scenario(load_text(f"{cluster}steps: [{steps}]"), seed, has_journal=False)
+        run_scenario(load_text(f"{cluster}steps: [{steps}]"), seed, NO_JOURNAL)
         for steps in (cause, f"{cause}, {harmless}")
     )
     check_outage_reasons(both)

@@ -11,7 +11,7 @@ from swimnomad import Simulation
 from swimnomad.errors import UsageError
 from swimnomad.protocol.gossip_keys import checked_key
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import RunOptions, run_file, run_scenario
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.recorder import Recorder
 from swimnomad.tools.scripting.events import event_records
@@ -52,7 +52,9 @@ def assert_saved_file_replays(sim, seed, directory):
     sim.save(str(directory / "saved.yaml"))
     record = directory / "record.jsonl"
     scenario = load_scenario(directory / "saved.yaml")
-    result = run_scenario(scenario, seed, watched_by=Recorder(record), has_journal=False)
+    result = run_scenario(
+        scenario, seed, RunOptions(watched_by=Recorder(record), has_journal=False)
+    )
     assert event_records(read_record(str(record)).lines) == sim.events()
     assert result.cluster_seconds == pytest.approx(sim.now, abs=1e-6)
     assert result.flaps == sim.result().flaps

@@ -8,7 +8,7 @@ from swimnomad.products.program import Program
 from swimnomad.scenario.backends.attach.describe import timings_of
 from swimnomad.scenario.files.loader import load_attached, load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 
 NAMES = ("web-2", "web-9", "web-10")
@@ -107,7 +107,7 @@ def test_product_is_recognized_by_its_command_line(line, product):
 @pytest.mark.parametrize("product", ["consul", "nomad", "serf", "alertmanager", "dskit"])
 def test_drill_passes_on_three_simulated_nodes_of_each_product(product):
     text = find_scenario("drill").read_text() + f"cluster: {{nodes: 3, product: {product}}}"
-    assert run_scenario(load_text(text), has_journal=False).passed
+    assert run_scenario(load_text(text), options=NO_JOURNAL).passed
 
 
 async def test_inline_hcl_settings_are_read_or_listed_as_unread():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 CHECKS = {
     "converged": "converged: ",
@@ -39,7 +39,7 @@ the correct leader.
 
 def run(steps, expect, cluster="{nodes: 3, raft: true}", on="sim"):
     text = f"cluster: {cluster}\nsteps: [{steps}]\nexpect: [{expect}]"
-    return run_scenario(load_text(text, on), 1, on=on, has_journal=False)
+    return run_scenario(load_text(text, on), 1, RunOptions(on=on, has_journal=False))
 
 
 def failed(steps, within, checks=CHECKS, **options):

@@ -8,12 +8,12 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.runtime.result import CheckResult
 
 
 def checks(text: str, seed: int = 1) -> list[CheckResult]:
-    return list(run_scenario(load_text(text), seed, has_journal=False).checks)
+    return list(run_scenario(load_text(text), seed, NO_JOURNAL).checks)
 
 
 FROZEN_LEADER = """

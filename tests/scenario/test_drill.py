@@ -5,14 +5,14 @@ import pytest
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 DRILL = find_scenario("drill").read_text()
 
 
 def run(cluster, text=DRILL, on="sim", **options):
     scenario = load_text(f"{text}\ncluster: {{{cluster}}}", on)
-    result = run_scenario(scenario, on=on, has_journal=False, **options)
+    result = run_scenario(scenario, options=RunOptions(on=on, has_journal=False, **options))
     assert result.passed, result.checks
     return result
 

@@ -8,7 +8,7 @@ import pytest
 from swimnomad import Simulation
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import RunOptions, run_file, run_scenario
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.scripting.simulation import ExpectationFailed
 
@@ -83,7 +83,7 @@ def test_saved_simulation_continues_after_a_caught_failure(tmp_path):
 def test_restarted_own_agent_asks_its_seeds_for_their_members(cluster, data, looks, tmp_path):
     steps = f"[{{at: 10s, kill: node-5}}, {{at: 11s, restart: {{target: node-5, data: {data}}}}}]"
     scenario = load_text(f"cluster: {{{cluster}}}\nsteps: {steps}\nduration: 12s")
-    run_scenario(scenario, journal_path=tmp_path / "journal")
+    run_scenario(scenario, options=RunOptions(journal_path=tmp_path / "journal"))
     lines = map(json.loads, (tmp_path / "journal").read_text().splitlines())
     streams = {one.get("stream", "") for one in lines if one.get("node") == "node-5"}
     assert sum(one.startswith("out-") and int(one[4:]) > 1 << 40 for one in streams) == looks

@@ -8,13 +8,13 @@ import pytest
 
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.runtime.check_context import grouped
 from swimnomad.scenario.runtime.result import CheckResult
 
 
 def checks(text: str) -> list[CheckResult]:
-    return list(run_scenario(load_text(text), has_journal=False).checks)
+    return list(run_scenario(load_text(text), options=NO_JOURNAL).checks)
 
 
 TOO_SOON = {

@@ -11,7 +11,7 @@ import pytest
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.results.terminal import report_lines
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 
 QUESTIONS = Path(__file__).with_name("questions")
 
@@ -22,7 +22,7 @@ def text_of(name):
 
 @cache
 def run(text):
-    return run_scenario(load_text(text), 1, has_journal=False)
+    return run_scenario(load_text(text), 1, NO_JOURNAL)
 
 
 def test_gc_pause_is_reported_in_the_first_line():

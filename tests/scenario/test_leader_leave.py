@@ -3,7 +3,7 @@
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 
 
 @pytest.mark.parametrize(("product", "low", "high"), [("nomad", 1, 4), ("consul", 0, 0.1)])
@@ -13,4 +13,4 @@ cluster: {{product: {product}, nodes: 3, raft: true}}
 steps: [{{after: leader, heal: }}, {{after: 15s, leave: leader}}]
 expect: [{{leader: , within: 1m}}]
 """)
-    assert low <= run_scenario(scenario, has_journal=False).leaderless_s <= high
+    assert low <= run_scenario(scenario, options=NO_JOURNAL).leaderless_s <= high

@@ -9,7 +9,7 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.tools.batch.runs_summary import summarize_runs
 
 QUICK = "min_heartbeat_ttl: 2s, heartbeat_grace: 2s, failover_heartbeat_ttl: 15s"
@@ -26,7 +26,7 @@ steps: [{{after: 2s, kill: leader}}, {{after: 500ms, kill: client-1}}]
 
 
 def run(text, seed=1, on="sim"):
-    return run_scenario(load_text(text, on), seed, on=on, has_journal=False)
+    return run_scenario(load_text(text, on), seed, RunOptions(on=on, has_journal=False))
 
 
 def with_clients(steps, count=6, overrides="", expect="[]"):
@@ -38,7 +38,7 @@ expect: {expect}
 
 
 def built_in(name):
-    return run_scenario(load_scenario(find_scenario(name)), 1, has_journal=False)
+    return run_scenario(load_scenario(find_scenario(name)), 1, NO_JOURNAL)
 
 
 def delays(result):

@@ -8,7 +8,7 @@ from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_events import LifeChanged, StepDone
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 FOUR = "cluster: {nodes: 4, start: converged}\n"
 ZONES = "cluster: {zones: {a: 2, b: 2, c: 2}, start: converged}\n"
@@ -28,7 +28,7 @@ class Log:
 def run(text, on="sim"):
     scenario, log = load_text(text, on), Log()
     assert load_text(to_yaml(scenario), on) == scenario
-    log.result = run_scenario(scenario, 1, on=on, has_journal=False, watched_by=log)
+    log.result = run_scenario(scenario, 1, RunOptions(on=on, has_journal=False, watched_by=log))
     return log
 
 

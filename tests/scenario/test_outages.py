@@ -9,11 +9,11 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 
 
 def run(text, seed=1):
-    return run_scenario(load_text(text), seed, has_journal=False)
+    return run_scenario(load_text(text), seed, NO_JOURNAL)
 
 
 def during_writes(cluster, *steps, seconds=35, rate=2, seed=1):
@@ -88,7 +88,7 @@ def test_disk_fault_recurs():
 
 
 def test_built_in_scenario_says_first_that_consul_does_not_fail_over():
-    result = run_scenario(load_scenario(find_scenario("slow-leader-disk")), 1, has_journal=False)
+    result = run_scenario(load_scenario(find_scenario("slow-leader-disk")), 1, NO_JOURNAL)
     assert result.headline.startswith("No write succeeded for 6")
     assert result.headline.endswith("node-1 remained the leader while its disk hung.")
 
@@ -172,7 +172,7 @@ cluster: {{zones: {{a: 10, b: 10}}, start: converged}}
 steps: [{{kill: random {target}}}]
 expect: [{{converged: , within: 1m}}, {{status: {{of: a, as: alive}}, always: true}}]
 """
-    result = run_scenario(load_text(text, on), 1, on=on, has_journal=False)
+    result = run_scenario(load_text(text, on), 1, RunOptions(on=on, has_journal=False))
     assert result.passed, result.checks
     assert result.failed_members == count
 

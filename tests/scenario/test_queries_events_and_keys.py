@@ -8,7 +8,7 @@ import pytest
 
 from swimnomad.journal.replay import replay
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 ROTATION = """
 cluster: {nodes: 3, profile: lan, encrypt: true}
@@ -25,7 +25,7 @@ expect:
 
 
 def passed(text: str, on: str = "sim", journal: Path | None = None) -> dict[str, bool]:
-    result = run_scenario(load_text(text, on), on=on, seed=1, journal_path=journal)
+    result = run_scenario(load_text(text, on), 1, RunOptions(on=on, journal_path=journal))
     return {check.name: check.passed for check in result.checks}
 
 

@@ -11,7 +11,7 @@ from swimnomad.products.launch import NodeSetup
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import as_configured, launch_changes
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"
 OTHER_KEY = "AAAAAAAAAAAAAAAAAAAAAA=="
@@ -22,7 +22,7 @@ expect: [{leader: , within: 2m, of: crash}]
 
 
 def run(text, seed=1):
-    return run_scenario(load_text(text), seed, has_journal=False)
+    return run_scenario(load_text(text), seed, NO_JOURNAL)
 
 
 def median_failover(cluster):

@@ -5,7 +5,7 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_events import StepDone
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.voter_states import ELECTION
 
 CONSUL = "nodes: 3, servers: 3, product: consul"
@@ -20,13 +20,15 @@ def scenario(cluster, arguments, checks="converged"):
 
 
 def run(cluster, arguments, checks="converged", seed=1):
-    return run_scenario(scenario(cluster, arguments, checks), seed, has_journal=False)
+    return run_scenario(scenario(cluster, arguments, checks), seed, NO_JOURNAL)
 
 
 def timeline(cluster, arguments):
     """Return the time since the first stop, the action and the nodes of each step of a rollout."""
     events = []
-    assert run_scenario(scenario(cluster, arguments), 1, watched_by=events.append).passed
+    assert run_scenario(
+        scenario(cluster, arguments), 1, RunOptions(watched_by=events.append)
+    ).passed
     steps = [event for event in events if isinstance(event, StepDone) and event.word != "rollout"]
     return [(round(step.time - steps[0].time), step.word, *step.nodes) for step in steps]
 
@@ -104,7 +106,7 @@ def test_nomad_voter_at_a_new_address_wins_an_election_and_then_removes_itself()
       - {{at: 80s, restart: {{target: [node-1, node-2], address: new}}}}
     expect: [{{leader: , at: 110s}}]
     """
-    (check,) = run_scenario(load_text(text), 1, has_journal=False).checks
+    (check,) = run_scenario(load_text(text), 1, NO_JOURNAL).checks
     assert check.measured == "node-2 follows no leader (not a Raft peer of node-3)"
 
 
@@ -124,7 +126,7 @@ def test_min_quorum_keeps_dead_servers_as_voters(min_quorum, has_leader):
     steps: [{{after: 30s, kill: node-1}}, {{after: 1m, kill: node-2}}, {{after: 1m, kill: node-3}}]
     expect: [{{leader: , at: 4m}}]
     """
-    assert run_scenario(load_text(text), 1, has_journal=False).passed is has_leader
+    assert run_scenario(load_text(text), 1, NO_JOURNAL).passed is has_leader
 
 
 @pytest.mark.parametrize(

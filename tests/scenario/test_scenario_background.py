@@ -9,7 +9,7 @@ from swimnomad.protocol.cluster_events import LifeChanged, RunEvent
 from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.sim.schedule import Schedule
 
 SCENARIO = """
@@ -38,7 +38,7 @@ def test_next_step_waits_only_for_foreground_steps(background: bool) -> None:
     scenario = load_text(SCENARIO.format(background=str(background).lower()))
     assert load_text(to_yaml(scenario)) == scenario
     lives = Lives()
-    result = run_scenario(scenario, 1, watched_by=lives)
+    result = run_scenario(scenario, 1, RunOptions(watched_by=lives))
     assert result.passed, result.checks
     (killed,) = lives.killed
     assert killed == pytest.approx(1.5) if background else killed > 1.6

@@ -10,7 +10,7 @@ import pytest
 
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import CheckResult, Result
@@ -20,14 +20,14 @@ from swimnomad.sim.world import World
 
 def run_with_journal(text: str, directory: Path) -> tuple[Result, list[dict[str, Any]]]:
     path = directory / "run.jsonl"
-    result = run_scenario(load_text(text), journal_path=path)
+    result = run_scenario(load_text(text), options=RunOptions(journal_path=path))
     return result, [json.loads(line) for line in path.read_text().splitlines()]
 
 
 def failed_check(text: str) -> CheckResult:
     return next(
         check
-        for check in run_scenario(load_text(text), has_journal=False).checks
+        for check in run_scenario(load_text(text), options=NO_JOURNAL).checks
         if not check.passed
     )
 
@@ -189,7 +189,7 @@ expect:
             if host.core is not None:
                 found[name] = host.core
 
-    assert run_scenario(scenario, observe=observe).passed
+    assert run_scenario(scenario, options=RunOptions(observe=observe)).passed
     assert list(found) == ["left", "right"]
     for core in found.values():
         config = core.serf._context.config

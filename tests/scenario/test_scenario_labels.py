@@ -12,8 +12,8 @@ from swimnomad.live.cluster.spec import ClusterSpec as LocalSpec
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_file, run_scenario
-from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
+from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.result import Result
@@ -31,7 +31,7 @@ APART = """
 
 
 def run(text: str) -> Result:
-    return run_scenario(load_text(text), has_journal=False)
+    return run_scenario(load_text(text), options=NO_JOURNAL)
 
 
 def check_results(result: Result) -> list[tuple[str, bool]]:
@@ -135,7 +135,7 @@ expect:
   - {{invariants: , always: true}}
   - converged:
 """)
-    result = run_scenario(scenario, has_journal=False)
+    result = run_scenario(scenario, options=NO_JOURNAL)
     assert result.passed, result.checks
     assert SimBackend(Facts(0.0), 1).patience(5) < 6 * 60 - 45
 
@@ -197,7 +197,7 @@ expect:{APART}
   - agree:
 """)
     facts = Facts(0.0)
-    result = run_to_end(Runner(scenario, SimBackend(facts, 1), facts, 1).run())
+    result = run_to_end(Run(scenario, SimBackend(facts, 1), facts, 1).run())
     assert result.passed, result.checks
     assert any(
         node == "a-2" and "label b'red' is not ours" in error for _, node, error in facts.errors

@@ -11,8 +11,8 @@ from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.checker import Checker
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
@@ -24,7 +24,7 @@ THREE = "cluster: {nodes: 3, profile: local, raft: true}\n"
 
 
 def run(text: str, seed: int = 1) -> Result:
-    return run_scenario(load_text(text), seed, has_journal=False)
+    return run_scenario(load_text(text), seed, NO_JOURNAL)
 
 
 def checks(text: str, seed: int = 1) -> list[CheckResult]:
@@ -113,7 +113,7 @@ expect: [{leader: {none: true}, within: 5s, of: others}]
 """
     )
     facts = Facts(0.0)
-    result = run_to_end(Runner(scenario, SimBackend(facts, 1), facts, 1).run())
+    result = run_to_end(Run(scenario, SimBackend(facts, 1), facts, 1).run())
     assert (
         "there was nothing to check" in result.checks[0].measured
     )  # Every running node is paused.
@@ -283,7 +283,7 @@ def test_missing_acknowledged_write_is_reported_as_lost(outcome: AccessOutcome, 
 def run_check(facts: Facts, word: str) -> CheckResult:
     """Return a check's result for a run with a fabricated client history."""
     text = f"{THREE}steps: [{{after: leader, write: {{rate: 10, for: 1s}}}}]\nexpect: [{word}: ]\n"
-    result = run_to_end(Runner(load_text(text), SimBackend(facts, 1), facts, 1).run())
+    result = run_to_end(Run(load_text(text), SimBackend(facts, 1), facts, 1).run())
     (check,) = result.checks
     return check
 
@@ -328,7 +328,7 @@ expect:
   - {no-lost-writes: }
 """
     )
-    result = run_scenario(load_text(text, "live"), on="live")
+    result = run_scenario(load_text(text, "live"), options=RunOptions(on="live"))
     assert result.passed, result.checks
 
 

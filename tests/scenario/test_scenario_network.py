@@ -13,7 +13,7 @@ from swimnomad.base.faults import Bandwidth, Burst, Latency
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.spec.units import parse_bytes, parse_signed, write_bytes, write_signed
 from swimnomad.scenario.spec.wiring import Way, bursts, default_link, links_of
 from swimnomad.scenario.steps.links import LossStep
@@ -39,7 +39,7 @@ expect:
 
 def journal_of(text: str, directory: Path, seed: int = 1) -> list[dict[str, Any]]:
     path = directory / "run.jsonl"
-    run_scenario(load_text(text), seed, journal_path=path)
+    run_scenario(load_text(text), seed, RunOptions(journal_path=path))
     return [json.loads(line) for line in path.read_text().splitlines()]
 
 
@@ -237,7 +237,7 @@ expect:
 
 def test_starvation_delays_reads_until_it_expires_or_is_healed(tmp_path: Path) -> None:
     path = tmp_path / "run.jsonl"
-    result = run_scenario(load_text(STARVE), journal_path=path)
+    result = run_scenario(load_text(STARVE), options=RunOptions(journal_path=path))
     lines = map(json.loads, path.read_text().splitlines())
     found = {
         (line["fault"], line["node"]): line["time"]

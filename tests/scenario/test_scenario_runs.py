@@ -14,7 +14,7 @@ from swimnomad.live.cluster import spec as cluster_spec
 from swimnomad.live.hosts import network
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.results.terminal import print_report, report_lines
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_file, run_scenario
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX
 from swimnomad.sim.world import World
@@ -433,7 +433,7 @@ def test_oversized_cluster_is_rejected_at_load_time(backend: str) -> None:
 def test_oversized_live_cluster_is_a_plain_usage_error() -> None:
     """No process starts, and the live backend raises no exception group."""
     with pytest.raises(UsageError, match="1 to 250 nodes, got 251"):
-        run_scenario(load_text(TOO_LARGE), on="live")
+        run_scenario(load_text(TOO_LARGE), options=RunOptions(on="live"))
 
 
 def test_loader_enforces_the_node_limit_of_real_backends() -> None:
@@ -472,7 +472,7 @@ def test_observer_is_called_after_every_event_without_affecting_the_run() -> Non
     def observe(world: World) -> None:
         seen.append(world.schedule.executed)
 
-    watched = run_scenario(scenario, 3, observe=observe)
+    watched = run_scenario(scenario, 3, RunOptions(observe=observe))
     assert seen == list(range(1, len(seen) + 1))
     assert len(seen) > 100
     assert watched.journal_sha256 == run_scenario(scenario, 3).journal_sha256
@@ -483,12 +483,12 @@ def test_exception_in_an_observer_ends_the_run() -> None:
         assert world.now < 2.0, "too late"
 
     with pytest.raises(AssertionError, match="too late"):
-        run_scenario(load_text(KILL.replace("WITHIN", "60s")), observe=observe)
+        run_scenario(load_text(KILL.replace("WITHIN", "60s")), options=RunOptions(observe=observe))
 
 
 def test_disabling_the_journal_does_not_change_the_outcome() -> None:
     scenario = load_text(KILL.replace("WITHIN", "60s"))
-    with_journal, without = run_scenario(scenario, 3), run_scenario(scenario, 3, has_journal=False)
+    with_journal, without = run_scenario(scenario, 3), run_scenario(scenario, 3, NO_JOURNAL)
     assert without.journal_sha256 is None
     assert without.checks == with_journal.checks
     assert without.messages == with_journal.messages

@@ -13,7 +13,7 @@ from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_events import RunEvent, ViewChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.observer import NetworkStalled
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.report.record import StepLine
@@ -41,9 +41,7 @@ def run(text: str, seed: int = 1, path: Path | None = None) -> tuple[Result, Sta
     result = run_scenario(
         load_text(HEAD + text),
         seed,
-        journal_path=path,
-        has_journal=path is not None,
-        watched_by=stalls,
+        RunOptions(journal_path=path, has_journal=path is not None, watched_by=stalls),
     )
     return result, stalls
 
@@ -92,7 +90,7 @@ def test_overlapping_stalls_are_merged(tmp_path: Path) -> None:
 def test_stalls_are_described_as_network_stalls() -> None:
     lines = []
     text = "duration: 20s\nnetwork: {stalls: {every: 1s, for: 100ms}}\n"
-    run_scenario(load_text(HEAD + text), watched_by=LineMaker(lines.append))
+    run_scenario(load_text(HEAD + text), options=RunOptions(watched_by=LineMaker(lines.append)))
     texts = [line.text for line in lines if isinstance(line, StepLine)]
     assert set(texts) == {"network stall: drop all packets to and from all nodes"}
 
@@ -107,7 +105,7 @@ duration: 3s
 expect: [{false-positives: 0}]
 """
     events = []
-    run_scenario(load_text(text, "live"), on="live", watched_by=events.append)
+    run_scenario(load_text(text, "live"), options=RunOptions(on="live", watched_by=events.append))
     assert "suspect" in {event.seen for event in events if isinstance(event, ViewChanged)}
 
 

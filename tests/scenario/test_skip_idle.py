@@ -10,7 +10,7 @@ from swimnomad import checks
 from swimnomad.journal.replay import replay
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import RunOptions, run_file, run_scenario
 from swimnomad.scenario.skipping import skipping_hint
 from swimnomad.sim import idle
 
@@ -20,7 +20,7 @@ HOUR = 3600.0
 
 def run(text, *, skip_idle=True, on="sim", has_journal=False, **options):
     scenario = replace(load_text(text, on), skip_idle=skip_idle)
-    return run_scenario(scenario, on=on, has_journal=has_journal, **options)
+    return run_scenario(scenario, options=RunOptions(on=on, has_journal=has_journal, **options))
 
 
 def test_skip_idle_key_round_trips():

@@ -261,7 +261,7 @@ def simulate(scenario: Scenario, seeds: range, *, with_program: bool = False) ->
     results: dict[int, Result] = {}
     if not with_program:
         scenario = for_simulator(scenario)
-    jobs = (Job(aged(scenario, seed), seed, has_journal=False) for seed in seeds)
+    jobs = (Job(aged(scenario, seed), seed) for seed in seeds)
     with (
         open_engine() as engine,
         closing(run_jobs(engine, jobs)) as runs,
@@ -278,21 +278,17 @@ def _run(
 ) -> list[Result]:
     from swimnomad.cli.common.interrupts import endings_as_interrupts
     from swimnomad.cli.common.progress import run_progress
-    from swimnomad.scenario.run import run_scenario
+    from swimnomad.scenario.run import RunOptions, run_scenario
 
     results = []
     echo_cluster(backend, scenario.attached)
     with endings_as_interrupts(), run_progress(len(seeds)) as progress:
+        # `load` has checked that the scenario's commands are allowed.
+        options = RunOptions(
+            on=backend, on_progress=progress.set_status, allow_commands=True, running=running
+        )
         for seed in seeds:
-            # `load` has checked that the scenario's commands are allowed.
-            result = run_scenario(
-                scenario,
-                seed,
-                on=backend,
-                on_progress=progress.set_status,
-                allow_commands=True,
-                running=running,
-            )
+            result = run_scenario(scenario, seed, options)
             results.append(result)
             progress.finish(result.passed)
     return results

@@ -58,6 +58,7 @@ if TYPE_CHECKING:
     from swimnomad.protocol.cluster_events import RunObserver
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.files.like import Likeness
+    from swimnomad.scenario.run import RunOptions
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.runtime.observer import OnProgress
     from swimnomad.scenario.runtime.result import Result
@@ -452,16 +453,20 @@ class Runs:
         from swimnomad.tools.report.recorder import Recorder
 
         record = None if directory is None else directory / RECORD_NAME
-        journal = self._journal_in(directory)
-        return Job(
-            scenario,
-            seed,
-            journal,
-            self._needs_hash,
-            record,
-            Recorder,
-            self.backend,
-            self.checks_repeatable,
+        return Job(scenario, seed, self._options(directory), record, Recorder)
+
+    def _options(self, directory: Path | None) -> RunOptions:
+        from swimnomad.scenario.run import RunOptions
+
+        return RunOptions(
+            on=self.backend,
+            running=self.running,
+            allow_commands=True,  # Checked when the scenario was loaded.
+            keep_in=directory and directory / AGENTS,
+            base=self.base,
+            has_journal=self._needs_hash,
+            journal_path=self._journal_in(directory),
+            checks_repeatable=self.checks_repeatable,
         )
 
     def _run(
@@ -472,7 +477,9 @@ class Runs:
         directory: Path | None,
         on_progress: OnProgress | None = None,
     ) -> Result:
-        from swimnomad.protocol.cluster_events import fan_out
+        from msgspec.structs import replace
+
+        from swimnomad.protocol.cluster_events import fan_out, ignore
         from swimnomad.scenario.run import run_scenario
 
         observers: list[RunObserver] = []
@@ -493,22 +500,14 @@ class Runs:
             with guard, recording as recorder, self._node_logs() as logs:
                 if recorder is not None:
                     observers.append(recorder)
-                return run_scenario(
-                    scenario,
-                    seed,
-                    on=self.backend,
-                    journal_path=self._journal_in(directory),
-                    has_journal=self._needs_hash,
-                    keep_in=directory and directory / AGENTS,
-                    on_progress=on_progress,
+                options = replace(
+                    self._options(directory),
                     watched_by=fan_out(observers),
-                    base=self.base,
+                    on_progress=on_progress or ignore,
                     on_unwritten=self._unwritten.add,
                     logs=logs,
-                    allow_commands=True,  # Checked when the scenario was loaded.
-                    running=self.running,
-                    checks_repeatable=self.checks_repeatable,
                 )
+                return run_scenario(scenario, seed, options)
         except AssertionError:
             self._report_bug(file, seed)
             raise

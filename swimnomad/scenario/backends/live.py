@@ -17,21 +17,12 @@ from swimnomad.clusters.places.local import LocalPlace
 from swimnomad.live.cluster.agent_addresses import loopback_base
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec
-from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend, run_on_agents
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet, agent_settings, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, number_journal, run_folder
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
-
-
-def run_live(
-    scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None, *, base: str | None = None
-) -> Result:
-    """Run a scenario on local agent processes; see `run_on_agents`."""
-    with live_agents(scenario, keep_in, base) as make_backend:
-        return run_on_agents(scenario, facts, seed, make_backend)
 
 
 @contextmanager

@@ -123,6 +123,7 @@ class Facts:
         """The observer of the run. This class reports lives, errors and ended suspicions to it;
         backends report member statuses, since they have more detail."""
         self.on_progress: OnProgress = ignore
+        self.on_suspicion_ended: Callable[[SuspicionEnded], None] = ignore
         self.asked: dict[tuple[type, str], float] = {}
         """When each event or query was last sent, by the class of its step and its name."""
         self.deliveries: dict[str, dict[str, list[float]]] = {}
@@ -406,6 +407,7 @@ class Facts:
 
     def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
         """Record that an observer no longer suspects a member; see `SuspicionResolved`."""
+        self.on_suspicion_ended(ended)
         is_close_call = False
         if ended.outcome == "refuted" and not self.is_apart(observer, ended.node):
             left = round(max(ended.left, 0.0), 6)

@@ -10,12 +10,12 @@ from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-import msgspec
+from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.errors import DISK_FULL, OperationError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.engines.engine import Engine
@@ -27,20 +27,15 @@ class Job(Value, frozen=True):
     The caller must check that the scenario's `app` is allowed to run.
 
     Attributes:
-        has_journal: Whether to keep a journal. Hashing it takes a quarter of the run time.
         recorder: Factory for the observer that writes to `record_path`. It is called in the worker,
             so it must be a module-level class or function.
     """
 
     scenario: Scenario
     seed: int
-    journal_path: Path | None = None
-    has_journal: bool = True
+    options: RunOptions = NO_JOURNAL
     record_path: Path | None = None
     recorder: Callable[[Path], RunObserver] | None = None
-    on: str = "sim"
-    checks_repeatable: bool = False
-    stops_without_quorum: bool = False
 
 
 def run_jobs(
@@ -71,7 +66,7 @@ def run_jobs(
             job = under_way.pop(number)
             for message in (
                 *answer.unwritten,
-                *_write(job.journal_path, answer.journal),
+                *_write(job.options.journal_path, answer.journal),
                 *_write(job.record_path, answer.record),
             ):
                 if on_unwritten is None:
@@ -95,30 +90,23 @@ def run_job(job: Job) -> Answer:
     if job.recorder is not None and job.record_path is not None:
         watched_by = job.recorder(job.record_path)
     unwritten: list[str] = []
-    result = run_scenario(
-        job.scenario,
-        job.seed,
-        on=job.on,
-        journal_path=job.journal_path,
-        has_journal=job.has_journal,
-        watched_by=watched_by,
-        on_unwritten=unwritten.append,
-        allow_commands=True,
-        checks_repeatable=job.checks_repeatable,
-        stops_without_quorum=job.stops_without_quorum,
+    options = replace(
+        job.options, watched_by=watched_by, on_unwritten=unwritten.append, allow_commands=True
     )
+    result = run_scenario(job.scenario, job.seed, options)
     return Answer(result, tuple(unwritten))
 
 
 def _run_elsewhere(job: Job) -> Answer:
     """Run a job on a worker without a shared file system, and return its output files."""
-    if job.journal_path is None and job.record_path is None:
+    if job.options.journal_path is None and job.record_path is None:
         return run_job(job)
     with TemporaryDirectory(prefix="swimnomad-") as folder:
-        journal = job.journal_path and Path(folder, "journal")
+        journal = job.options.journal_path and Path(folder, "journal")
         record = job.record_path and Path(folder, "record")
-        answer = run_job(msgspec.structs.replace(job, journal_path=journal, record_path=record))
-        return msgspec.structs.replace(answer, journal=_read(journal), record=_read(record))
+        options = replace(job.options, journal_path=journal)
+        answer = run_job(replace(job, options=options, record_path=record))
+        return replace(answer, journal=_read(journal), record=_read(record))
 
 
 def _read(path: Path | None) -> bytes | None:

@@ -14,7 +14,7 @@ from swimnomad.products.logs.lines import parse_line
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.diagnose.descriptions import period
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.incident import Incident, incident_of
@@ -150,7 +150,7 @@ def _simulated(incident: Incident, seed: int, observed: Collection[str | None]) 
             if (writer := writer.partition("+")[0]) in observed:
                 sightings.append((message.kind, writer, subject))
 
-    run_scenario(incident.scenario, seed, has_journal=False, logs=NodeLogs(note))
+    run_scenario(incident.scenario, seed, RunOptions(has_journal=False, logs=NodeLogs(note)))
     return sightings
 
 

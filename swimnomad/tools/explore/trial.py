@@ -15,15 +15,13 @@ from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.isolation import isolated
 from swimnomad.scenario.repeatability import Trace
-from swimnomad.scenario.runner import Runner
-from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.run import RunOptions, simulated_run
 from swimnomad.scenario.runtime.check_context import wrong_views
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario, word_of
 from swimnomad.scenario.runtime.linearizability import KeyAccess, judge_registers
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.sim.collector import collected_rarely
 
 LINEARIZABLE = "linearizable"
 """Failure name for a non-linearizable history of client operations."""
@@ -86,27 +84,18 @@ def run_trial(scenario: Scenario, seed: int) -> TrialOutcome:
 
 def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[TrialOutcome, float]:
     """Return the outcome, and the run duration needed to evaluate the `agreement` invariant."""
-    facts = Facts(0.0)  # No generated check uses the grace period.
-    facts.on_app_effect = None if trace is None else trace.add
     is_own_code = scenario.cluster.runs_own_code
-    backend = SimBackend(
-        facts,
-        seed,
-        has_journal=False,
-        has_invariants=not is_own_code,
-        is_driven=any(step.background for step in scenario.steps),
-    )
-    runner = Runner(scenario, backend, facts, seed)
+    options = RunOptions(has_journal=False, has_invariants=not is_own_code, trace=trace)
+    run = simulated_run(scenario, seed, options)
+    facts, backend = run.facts, run.backend
     try:
-        with collected_rarely():
-            run = runner.run()
-            result = run_to_end(run) if backend.tasks is None else backend.tasks.run(run)
+        result = backend.complete(run.run())
     except (OperationError, ConfigError):
         raise
     except Exception as error:
         text = f"{type(error).__name__}: {error}"
         return TrialOutcome(BrokenInvariant(BUG, text), "", backend.now), 0.0
-    failed = runner.failed_steps
+    failed = run.failed_steps
     cut_short = f"{failed[0].name}: {failed[0].measured}" if failed else ""
     failure: BrokenInvariant | None
     if result.app_errors:  # It may have stopped the node that a step needed.
@@ -128,7 +117,7 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
         failure,
         cut_short,
         result.cluster_seconds,
-        step_ends=tuple(runner.step_ends),
+        step_ends=tuple(run.step_ends),
         has_membership=facts.has_membership,
         tests_end=max(facts.finished.values()) if tests and all(tests) else None,
         logged_errors=facts.caught.logged,

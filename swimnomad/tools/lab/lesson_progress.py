@@ -128,7 +128,7 @@ def _is_due(moment: KeyMoment, stage: SimStage, since: float) -> bool:
     subjects = matching(lives, moment.of)
     return (
         (moment.life is None or all(lives[name] == moment.life for name in subjects))
-        and moment.partitioned in (None, bool(stage.runner.partitions()))
+        and moment.partitioned in (None, bool(stage.run.partitions()))
         and (moment.leader is None or moment.leader == _has_leader(stage))
         and (moment.seen is None or _is_seen(moment, stage, subjects))
     )

@@ -7,19 +7,18 @@ suspicion appears only in their journals.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
+from contextlib import asynccontextmanager
 from functools import partial
 
 import trio
+from msgspec.structs import replace
 
-from swimnomad.clusters.api import open_client
 from swimnomad.clusters.cluster import RunningCluster
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
-from swimnomad.scenario.backends.attach.backend import AttachedBackend
-from swimnomad.scenario.backends.live import live_agents
+from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.files.validate import can_overlap
+from swimnomad.scenario.run import real_agents, real_run
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.tools.lab.details import NodeDetails, RecordView, ask_agent, listed_by
@@ -48,10 +47,11 @@ class LiveSession(LabSession):
             OperationError: If the agents could not be started.
         """
         stage = self.stage
-        with self._agents() as make_backend:
-            async with open_client() as (client, agent_tasks):
-                self.agents = make_backend(stage.facts, client, agent_tasks)
-                stage.use(self.agents)
+        options = replace(stage.options, running=self._running)
+        with real_agents(stage.scenario, options) as agents:
+            async with real_run(stage.scenario, stage.seed, options, agents) as run:
+                self.agents = run.backend
+                stage.use(run)
                 async with plain_nursery() as nursery:
                     nursery.start_soon(self._play)
                     task_status.started()
@@ -60,16 +60,11 @@ class LiveSession(LabSession):
                         self.tick()
                         await trio.sleep(TICK)
 
-    def _agents(self) -> AbstractContextManager[MakeBackend]:
-        if self._running is None:
-            return live_agents(self.stage.scenario)
-        return nullcontext(partial(AttachedBackend, self._running))
-
     async def _play(self) -> None:
         try:
             await self.stage.play()
         finally:
-            await self.agents.close()
+            await self.stage.run.close()
 
     async def node(self, name: str) -> NodeDetails:
         stage = self.stage

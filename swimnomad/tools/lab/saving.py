@@ -12,15 +12,13 @@ import trio.lowlevel
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_events import RunEvent, RunObserver
-from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck, FlapsCheck
 from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import without_programs
-from swimnomad.scenario.run import excuse_grace, expects_invariants
-from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.run import RunOptions, simulated_run
 from swimnomad.scenario.runtime.app_failures import lacks_member_lists
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario
@@ -145,21 +143,18 @@ def _is_possible(scenario: Scenario, expectation: Expectation) -> bool:
 
 async def _try_out(scenario: Scenario, seed: int, observer: RunObserver) -> Result:
     """Run a scenario, yielding to other tasks periodically."""
-    facts, results = Facts(excuse_grace(scenario)), []
-    facts.observer = observer
-    backend = SimBackend(
-        facts, seed, has_journal=False, has_invariants=expects_invariants(scenario), is_driven=True
-    )
-    tasks = backend.tasks
+    options = RunOptions(has_journal=False, is_driven=True, watched_by=observer)
+    run = simulated_run(scenario, seed, options)
+    tasks, results = run.backend.tasks, []
     assert tasks is not None
 
-    async def run() -> None:
-        results.append(await Runner(scenario, backend, facts, seed).run())
+    async def keep_result() -> None:
+        results.append(await run.run())
 
     def is_enough() -> bool:
         return bool(results) or trio.current_time() > stop
 
-    tasks.start(run())
+    tasks.start(keep_result())
     while not results:
         stop = trio.current_time() + SLICE
         tasks.advance(math.inf, is_enough)

@@ -120,7 +120,7 @@ class LabSession(ABC):
         start, version = trio.current_time(), (self.world, stage.changes)
         is_due = stage.now != self._summary_time and (self.is_paused or start >= self._summary_due)
         if is_due or version != self._summary_version:
-            result = stage.runner.summary() if stage.is_open else None
+            result = stage.run.summary() if stage.is_open else None
             self._summary = {
                 "type": "summary",
                 "sentences": result.summary if result else (STARTING,),

@@ -6,9 +6,9 @@ import math
 from collections.abc import Sequence
 
 import trio
+from msgspec.structs import replace
 
-from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.run import expects_invariants
+from swimnomad.scenario.run import simulated_run
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.lab.stage import Action, Stage
@@ -27,14 +27,10 @@ class SimStage(Stage):
 
     def __init__(self, scenario: Scenario, seed: int, *, has_journal: bool = False) -> None:
         super().__init__(scenario, "sim", seed)
-        self.sim = SimBackend(
-            self.facts,
-            seed,
-            has_journal=has_journal,
-            has_invariants=expects_invariants(scenario),
-            is_driven=True,
-        )
-        self.use(self.sim)
+        options = replace(self.options, has_journal=has_journal, is_driven=True)
+        run = simulated_run(scenario, seed, options)
+        self.use(run)
+        self.sim = run.backend
         assert self.sim.tasks is not None
         self._tasks = self.sim.tasks
         self._tasks.start(self.play())
@@ -44,7 +40,7 @@ class SimStage(Stage):
 
     def close(self) -> None:
         """Shut down the cluster."""
-        run_to_end(self.sim.close())
+        run_to_end(self.run.close())
 
     def advance(self, until: float, cpu_budget: float = math.inf) -> bool:
         """Advance to `until` within a CPU budget; return whether it was reached."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import takewhile
@@ -17,10 +18,9 @@ import msgspec
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.files.loader import read_step
 from swimnomad.scenario.files.validate import can_overlap
-from swimnomad.scenario.run import excuse_grace
-from swimnomad.scenario.runner import Runner, StepFailed
+from swimnomad.scenario.run import RunOptions
+from swimnomad.scenario.runner import Run, StepFailed
 from swimnomad.scenario.runtime.backend import Backend
-from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Scenario, StepKind, TimedStep
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker, header_of
@@ -86,8 +86,7 @@ class Stage:
         self.head = header_of(scenario, backend, seed)
         self.lines: list[RecordLine] = []
         self.record = LineMaker(self.lines.append)
-        self.facts = Facts(excuse_grace(scenario))
-        self.facts.observer = self.record
+        self.options = RunOptions(on=backend, is_endless=True, watched_by=self.record)
         self.actions: list[Action] = []
         self.coming: list[Action] = []
         self.failures: list[str] = []
@@ -95,14 +94,11 @@ class Stage:
         """Whether the cluster is ready to accept actions."""
         self.changes = 0
         """Number of changes to the lists of actions."""
-        self.backend: Backend
-        self.runner: Runner
         self._next_step = 0
 
-    def use(self, backend: Backend) -> None:
-        """Attach the backend that runs the cluster."""
-        self.backend = backend
-        self.runner = Runner(self.scenario, backend, self.facts, self.seed, is_endless=True)
+    def use(self, run: Run[Backend]) -> None:
+        """Attach the run, which was built with `options`."""
+        self.run, self.backend, self.facts = run, run.backend, run.facts
 
     @property
     def now(self) -> float:
@@ -125,7 +121,7 @@ class Stage:
 
     def partition_groups(self) -> list[list[int]]:
         """Group node numbers by partition side; return no groups if there is no partition."""
-        sides = [set(side) for partition in self.runner.partitions() for side in partition]
+        sides = [set(side) for partition in self.run.partitions() for side in partition]
         if not sides:
             return []
         groups: dict[tuple[bool, ...], list[int]] = {}
@@ -135,14 +131,14 @@ class Stage:
 
     async def play(self) -> None:
         """Start the cluster, run the scenario's steps, and then keep running indefinitely."""
-        runner = self.runner
-        await runner.open()
+        run = self.run
+        await run.open()
         self.is_open = True
         self.changes += 1
         for number, step in enumerate(self.scenario.steps, 1):
             label, place = f"step {number}", str(number)
             try:
-                await runner.wait_for(step, label)
+                await run.wait_for(step, label)
             except StepFailed:
                 self._next_step = number
                 self.changes += 1
@@ -156,13 +152,14 @@ class Stage:
                 self.backend.start_soon(carry_out)
             else:
                 await carry_out()
-        while True:
-            await runner.wait_for_timed_faults()
-            await runner.wait_until(math.inf)
+        await run.wait_for_timed_faults()
+        with suppress(StepFailed):  # The summary reports it.
+            await run.wait_for_recovery()
+        await run.wait_until(math.inf)
 
     async def _run_planned(self, action: Action, label: str) -> None:
         try:
-            hit = await self.runner.carry_out(action.step, label, action.place)
+            hit = await self.run.carry_out(action.step, label, action.place)
             action.text = action.step.text(hit)
         except StepFailed:
             action.problem = f"scenario {label} failed"
@@ -185,7 +182,7 @@ class Stage:
         """Run an action and record its outcome."""
         self._add(action)
         try:
-            action.text = action.step.text(await self.runner.act(action.step, action.place))
+            action.text = action.step.text(await self.run.act(action.step, action.place))
         except (UsageError, OperationError) as error:
             action.problem = str(error)
             if action.is_answered:

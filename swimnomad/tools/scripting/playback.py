@@ -2,33 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING
 
-import msgspec
+from msgspec.structs import replace
 
 from swimnomad.protocol.cluster_events import RunEvent
-from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
-from swimnomad.scenario.run import excuse_grace, expects_invariants
-from swimnomad.scenario.runner import Runner, StepFailed
+from swimnomad.scenario.run import RunOptions, simulated_run
+from swimnomad.scenario.runner import StepFailed
 from swimnomad.scenario.runtime.app_failures import APP_PASSED
 from swimnomad.scenario.runtime.backend import run_to_end
-from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.observer import AppMessagesCaptured, CheckDecided
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.links import HealStep
-from swimnomad.sim.collector import collected_rarely
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker
 
 if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.application import Application
-
-T = TypeVar("T")
 
 
 class Playback:
@@ -50,22 +44,13 @@ class Playback:
         self._line_maker = LineMaker(self._lines.append)
         self._messages: list[AppMessagesCaptured] = []
         self.failures: list[CheckResult] = []
-        self.facts = Facts(excuse_grace(scenario))
-        self.facts.observer = self._observe
-        self.backend = SimBackend(
-            self.facts,
-            seed,
-            has_journal=False,
-            has_invariants=expects_invariants(scenario),
-            is_driven=True,
-            logs=logs,
-            app=app,
-        )
+        # The end is not known yet, and recurring faults must continue until then.
+        endless = replace(scenario, duration=DURATION_MAX)
+        options = RunOptions(has_journal=False, is_endless=True, is_driven=True, logs=logs, app=app)
+        self._runner = simulated_run(endless, seed, replace(options, watched_by=self._observe))
+        self.facts, self.backend = self._runner.facts, self._runner.backend
         assert self.backend.tasks is not None
         self._tasks = self.backend.tasks
-        # The end is not known yet, and recurring faults must continue until then.
-        endless = msgspec.structs.replace(scenario, duration=DURATION_MAX)
-        self._runner = Runner(endless, self.backend, self.facts, seed, is_endless=True)
 
     def replay(self, *, has_new_limit: bool = False) -> None:
         """Run the scenario's steps and duration.
@@ -73,13 +58,13 @@ class Playback:
         With `has_new_limit`, also wait for the result of the last check, which has `within`.
         """
         scenario = self._scenario
-        self._run(self._runner.open())
+        self.backend.complete(self._runner.open())
         for number, step in enumerate(scenario.steps, 1):
             self.do(step, number)
         # Poll at the same times as a file would; stopping at the duration first would shift them.
         if has_new_limit:
-            self._run(self._runner.wait_for_last_check(lambda: self._tasks.is_busy))
-        self._run(self._runner.wait_until(scenario.duration))
+            self.backend.complete(self._runner.wait_for_last_check(lambda: self._tasks.is_busy))
+        self.backend.complete(self._runner.wait_until(scenario.duration))
 
     @property
     def now(self) -> float:
@@ -99,11 +84,11 @@ class Playback:
 
     def wait_until(self, time: float) -> None:
         """Advance to a time, or until the application fails."""
-        self._run(self._runner.wait_for_app_error(time))
+        self.backend.complete(self._runner.wait_for_app_error(time))
 
     def wait_for_crashed_tasks(self) -> None:
         """Advance until each task that has raised an exception is awaited, or fails the run."""
-        self._run(self._runner.wait_for_crashed_tasks())
+        self.backend.complete(self._runner.wait_for_crashed_tasks())
 
     def wait_for(self, condition: Condition, timeout: float) -> CheckResult | None:
         """Advance until a condition holds; return the failure if it does not in time."""
@@ -115,7 +100,7 @@ class Playback:
                 return None
             return self.failures.pop()
 
-        return self._run(wait())
+        return self.backend.complete(wait())
 
     def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
         """Run a step, and return the nodes that it acted on, or None if it failed."""
@@ -125,15 +110,11 @@ class Playback:
                 return await self._runner.do(step, f"step {number}", str(number))
             return None
 
-        return self._run(do())
+        return self.backend.complete(do())
 
     def result(self) -> Result:
         """Return the result so far."""
         return run_to_end(self._runner.preview())
-
-    def _run(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        with collected_rarely():
-            return self._tasks.run(coroutine)
 
     def _observe(self, event: RunEvent) -> None:
         if isinstance(event, AppMessagesCaptured):

@@ -11,7 +11,7 @@ from pathlib import Path
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError, error_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.engines import Engine
 from swimnomad.tools.report.page import write_page
@@ -99,9 +99,8 @@ def write_run(run: RecordedRun) -> None:
         run.directory.mkdir(parents=True, exist_ok=True)
         (run.directory / SCENARIO).write_text(to_yaml(run.scenario, run.about), encoding="utf-8")
         recorder = Recorder(record)
-        run_scenario(
-            run.scenario, run.seed, has_journal=False, watched_by=recorder, allow_commands=True
-        )
+        options = RunOptions(has_journal=False, watched_by=recorder, allow_commands=True)
+        run_scenario(run.scenario, run.seed, options)
         if recorder.problem is not None:
             raise recorder.problem
         # An existing report is assumed to be complete, so it must appear atomically.

@@ -9,6 +9,7 @@ from itertools import chain
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.programs import check_commands_allowed
+from swimnomad.scenario.run import RunOptions
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.batch.forecast import Forecast, run_cost
 from swimnomad.tools.batch.many import Job, run_job
@@ -97,7 +98,8 @@ class Sweep:
         def requests() -> Iterator[Job]:
             for number, (combination, seed) in enumerate(self.missing()):
                 under_way[number] = combination, seed
-                yield Job(self.scenarios[combination], seed, on=self.grid.on, has_journal=False)
+                options = RunOptions(on=self.grid.on, has_journal=False)
+                yield Job(self.scenarios[combination], seed, options)
 
         results = run_all(engine, requests(), self.store)
         try:
@@ -160,7 +162,9 @@ def run_all(
 
 
 def _find(request: Job, store: RunStore | None) -> Result | None:
-    return None if store is None else store.get(request.scenario, request.seed, request.on)
+    if store is None:
+        return None
+    return store.get(request.scenario, request.seed, request.options.on)
 
 
 def _run_unless_cached(job: Job | Result) -> Result:

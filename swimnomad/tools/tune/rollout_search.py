@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
+from swimnomad.scenario.run import RunOptions
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.steps.loops import map_steps
@@ -286,12 +287,11 @@ class RolloutSearch:
 
         def jobs() -> Iterator[Job]:
             scenario = with_procedure(self._scenario, procedure, self._levers)
+            options = RunOptions(has_journal=False, stops_without_quorum=bool(self._trials))
             for seed in range(self._seed, self._seed + RUNS):
                 if is_dropped:
                     return
-                yield Job(
-                    scenario, seed, has_journal=False, stops_without_quorum=bool(self._trials)
-                )
+                yield Job(scenario, seed, options)
 
         # In seed order, so that the outcome does not depend on the number of workers.
         with closing(in_order(run_jobs(self._engine, jobs()))) as finished:

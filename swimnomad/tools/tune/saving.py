@@ -18,7 +18,7 @@ from swimnomad.scenario.expect.failures import (
 )
 from swimnomad.scenario.expect.nodes import LoadCheck
 from swimnomad.scenario.expect.servers import LeaderChangesCheck
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Scenario, TimedStep
 from swimnomad.scenario.spec.cluster import StallSpec
 from swimnomad.scenario.steps.links import StallStep
@@ -64,11 +64,11 @@ def _find_pair(advice: Advice, members_max: int) -> tuple[list[Scenario], bool]:
         ]
         if advice.backend == "model" and targets.scenario:
             break
-        good = run_scenario(pair[0], has_journal=False)
+        good = run_scenario(pair[0], options=NO_JOURNAL)
         if targets.has_servers:  # Some elections are necessary, as after killing the leader.
             check = Expectation(LeaderChangesCheck(good.leader_changes or 0))
             pair = [replace(one, expect=(*one.expect, check)) for one in pair]
-        if good.passed and not run_scenario(pair[1], has_journal=False).passed:
+        if good.passed and not run_scenario(pair[1], options=NO_JOURNAL).passed:
             return pair, True
         fallback = fallback or (pair if good.passed else None)
         spent += good.nodes * good.cluster_seconds

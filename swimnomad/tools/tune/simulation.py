@@ -21,10 +21,8 @@ from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.protocol.swim.suspicion import Suspicion
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.messages import Suspect
-from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.flap_text import FAULT_NOUNS
-from swimnomad.scenario.run import excuse_grace, run_scenario
-from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, excuse_grace, run_scenario, simulated_run
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.flaps import Flap
@@ -115,7 +113,9 @@ class TrialResult(Value, frozen=True):
 def run_trial(trial: Trial) -> TrialResult:
     """Run a trial in this process."""
     if trial.on == "model" or trial.kind == "crashes":
-        result = run_scenario(trial.scenario, trial.seed, on=trial.on, has_journal=False)
+        result = run_scenario(
+            trial.scenario, trial.seed, RunOptions(on=trial.on, has_journal=False)
+        )
         if trial.kind == "scenario":
             return _scenario_result(result, result.flap_episodes, ())
         return TrialResult(
@@ -183,15 +183,6 @@ class _Elections(Leadership):
         self.faults.append(_fault_text(fault.kind.word if fault else None, where))
 
 
-class _ReportingFacts(Facts):
-    """Facts that pass ended suspicions to a callback, instead of collecting close calls."""
-
-    on_ended: Callable[[SuspicionEnded], None]
-
-    def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
-        self.on_ended(ended)
-
-
 class _WatchedCluster:
     """A simulated cluster whose open suspicions are counted."""
 
@@ -199,13 +190,10 @@ class _WatchedCluster:
         self._trial = trial
         self._rng = random.Random(f"{trial.seed}/trial")
         self._grace = excuse_grace(trial.scenario)
-        self._facts = _ReportingFacts(self._grace)
-        self._facts.on_ended = self._on_ended
+        self._run = run = simulated_run(trial.scenario, trial.seed, NO_JOURNAL)
+        self._facts, self._backend, self._world = run.facts, run.backend, run.backend.world
+        self._facts.on_suspicion_ended = self._on_ended
         self._facts.leadership = self._elections = _Elections(self._facts)
-        is_driven = any(step.background for step in trial.scenario.steps)
-        self._backend = SimBackend(self._facts, trial.seed, has_journal=False, is_driven=is_driven)
-        self._world = self._backend.world
-        self._runner = Runner(trial.scenario, self._backend, self._facts, trial.seed)
         self._open = 0
         self._suspected: set[tuple[str, int]] = set()
         self._least_left: dict[int, float] = {}
@@ -219,9 +207,8 @@ class _WatchedCluster:
 
         Otherwise, any fault could be hidden by a suspicion timeout that outlasts the run.
         """
-        world, tasks, cluster = self._world, self._backend.tasks, self._trial.scenario.cluster
-        run = self._runner.run()
-        result = run_to_end(run) if tasks is None else tasks.run(run)
+        world, cluster = self._world, self._trial.scenario.cluster
+        result = self._backend.complete(self._run.run())
         probing, end = cluster.bound(result.nodes).probing, world.now + self._grace
         # Probes that started during the last fault can still fail.
         world.run_for(probing / 2)
@@ -234,7 +221,7 @@ class _WatchedCluster:
 
     def open(self) -> None:
         """Start the cluster, for `idle` or `disturb`."""
-        run_to_end(self._runner.open())
+        run_to_end(self._run.open())
         self._nodes = [gossip_node(host.core) for host in self._world.hosts.values()]
         self._config = self._nodes[0].config
         period = push_pull_interval(self._config.push_pull_interval, len(self._nodes))
@@ -276,7 +263,7 @@ class _WatchedCluster:
             for number, step in enumerate(trial.scenario.steps, 1):
                 if isinstance(step.after, float):
                     self._run_while(lambda: True, step.after)
-                run_to_end(self._runner.act(step, str(number)))
+                run_to_end(self._run.act(step, str(number)))
                 self._run_while(lambda: True, step.args.length)
         elif trial.kind == "burst":
             line = self._start_burst()
@@ -308,7 +295,7 @@ class _WatchedCluster:
                 return
             time = self._world.now + self._config.probe_interval
             is_last = time >= end
-            run_to_end(self._runner.wait_until(min(time, end)))
+            run_to_end(self._run.wait_until(min(time, end)))
 
     def _start_burst(self) -> Line:
         """Start a burst on a link that is picked in proportion to its rate of bursts."""

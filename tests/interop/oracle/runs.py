@@ -11,7 +11,7 @@ import msgspec
 
 from swimnomad.protocol.cluster_events import TrafficSampled, ViewChanged
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 
 class Fault(msgspec.Struct, frozen=True):
@@ -99,5 +99,5 @@ def _simulate(scenario, seed):
                 failed.symmetric_difference_update({pair})
                 changes.append((event.time, *pair, pair in failed))
 
-    result = run_scenario(scenario, seed, has_journal=False, watched_by=observe)
+    result = run_scenario(scenario, seed, RunOptions(has_journal=False, watched_by=observe))
     return Run(result.messages, result.bytes, sizes["push-pull"], kinds, changes)

@@ -9,7 +9,7 @@ from swimnomad.base.names import Address
 from swimnomad.protocol.cluster_events import ErrorOccurred, RunEvent
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.observer import PacketsCaptured
 
 AHEAD = 5000.0
@@ -71,7 +71,9 @@ def test_journals_contain_the_messages_that_explain_a_suspicion(tmp_path: Path) 
     path, journal = tmp_path / "frozen.yaml", tmp_path / "journal"
     path.write_text(SCENARIO)
     simulated, read = Messages(), Messages()
-    run_scenario(load_scenario(path), journal_path=journal, watched_by=simulated)
+    run_scenario(
+        load_scenario(path), options=RunOptions(journal_path=journal, watched_by=simulated)
+    )
     publish_packets(split_journal(journal, tmp_path), read, 10.0)
     assert read.errors == []
     texts = [text for *_, contents in read.found for text in contents]

@@ -12,7 +12,7 @@ from swimnomad.scenario.files.schema import scenario_schema
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import as_configured, for_simulator, program_notes
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import RunOptions, run_file, run_scenario
 from swimnomad.tools.tune.targets import read_targets
 from tests.cli.cli_support import CommandLine
 from tests.scenario.files.test_scenario_schema import Validator
@@ -151,7 +151,7 @@ def test_python_api_requires_permission_to_run_commands(tmp_path, text):
     with pytest.raises(UsageError, match=r"(?s)    touch started  .*allow_commands=True"):
         run_file(path, "hosts")
     with pytest.raises(UsageError, match="touch started"):
-        run_scenario(load_scenario(path, "hosts"), on="hosts")
+        run_scenario(load_scenario(path, "hosts"), options=RunOptions(on="hosts"))
     assert not (tmp_path / "started").exists()
 
 
@@ -161,7 +161,7 @@ def test_python_api_requires_permission_to_run_commands(tmp_path, text):
 def test_product_overrides_require_permission(key):
     scenario = load_text(f"cluster: {{program: {{product: consul, {key}}}}}" + CHECK, "hosts")
     with pytest.raises(UsageError, match="Nothing was started"):
-        run_scenario(scenario, on="hosts")
+        run_scenario(scenario, options=RunOptions(on="hosts"))
 
 
 @pytest.mark.parametrize(

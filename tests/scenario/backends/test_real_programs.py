@@ -13,7 +13,7 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.hosts.capped_log import LOG_BYTES_MAX
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_file, run_scenario
 from tests.live.hosts.ordinary_user import ordinary_user
 
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
@@ -53,7 +53,9 @@ socketserver.ThreadingTCPServer(("", 8080), Handler).serve_forever()
 
 
 def run(text, **options):
-    result = run_scenario(load_text(text, "hosts"), on="hosts", allow_commands=True, **options)
+    result = run_scenario(
+        load_text(text, "hosts"), options=RunOptions(on="hosts", allow_commands=True, **options)
+    )
     assert result.passed, result.checks
     return result
 
@@ -311,7 +313,7 @@ def test_own_leader_with_a_disk_fault_is_replaced_as_in_the_simulator(fault, fai
           - {{after: 2s, disk: {{target: leader, {fault}, for: 20s}}}}
         expect: [no-lost-writes, {{converged: , at: 40s}}]
     """
-    for result in (run(text), run_scenario(load_text(text), has_journal=False)):
+    for result in (run(text), run_scenario(load_text(text), options=NO_JOURNAL)):
         assert result.leader_changes >= 1
         assert result.failed_members == failed
 

@@ -13,7 +13,7 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_scenario, load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.result import Result
 
 SHIPPED = sorted((Path(__file__).resolve().parents[3] / "scenarios" / "hosts").glob("*.yaml"))
@@ -22,7 +22,7 @@ MIXED = "cluster: {nodes: 4, kind: {serf: [node-3, node-4]}}\n"
 
 def run(text: str, settle: float = 0.0) -> Result:
     scenario = msgspec.structs.replace(load_text(text, "hosts"), settle=settle)
-    result = run_scenario(scenario, on="hosts")
+    result = run_scenario(scenario, options=RunOptions(on="hosts"))
     assert result.passed, result.checks
     return result
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.runtime.result import Result
 
 SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios"
@@ -39,7 +39,7 @@ UPSTREAM_BUGS = ("mass-restart", "prune-the-living", "stale-alive")
 
 def simulate(path: Path, seed: int = 1) -> Result:
     """Run a file on the simulator without a journal, which saves a quarter of the time."""
-    return run_scenario(load_scenario(path), seed, has_journal=False)
+    return run_scenario(load_scenario(path), seed, NO_JOURNAL)
 
 
 def changed(path: Path, directory: Path, old: str, new: str) -> Path:

@@ -14,7 +14,7 @@ import pytest
 
 from swimnomad.scenario.expect.servers import LeaderCheck, PeersCheck
 from swimnomad.scenario.files.loader import check_scenario, load_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult
 from swimnomad.scenario.steps.links import HealStep
@@ -86,7 +86,7 @@ def with_servers(path: Path) -> Scenario:
 def test_raft_peers_converge_to_gossip_members(path: Path) -> None:
     scenario = with_servers(path)
     check_scenario(scenario)
-    result = run_scenario(scenario, has_journal=False)
+    result = run_scenario(scenario, options=NO_JOURNAL)
     assert result.passed, failure_message(path, result)
 
 
@@ -105,7 +105,7 @@ def test_raft_peers_can_differ_permanently_from_gossip_members(name: str, differ
     scenario = with_servers(path)
 
     def peers(seed: int) -> CheckResult:
-        checks = run_scenario(scenario, seed, has_journal=False).checks
+        checks = run_scenario(scenario, seed, NO_JOURNAL).checks
         return next(check for check in checks if check.name == "peers")
 
     assert any(difference in peers(seed).measured for seed in SEEDS_TO_TRY)

@@ -17,7 +17,7 @@ from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.scenario.backends.agents.fleet import agent_settings
 from swimnomad.scenario.backends.compose.project import Project, compose_file
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.spec.settings import TunedAgent
 
 TUNED = """
@@ -104,8 +104,8 @@ KNOWN = {*SWIM_TYPES, *SERF_TYPES}
 @pytest.mark.needs("time")
 def test_scenario_has_the_same_settings_on_sim_and_live(tmp_path: Path) -> None:
     scenario = load_text(TUNED, "live")
-    simulated = run_scenario(scenario, journal_path=tmp_path / "journal")
-    real = run_scenario(scenario, on="live", keep_in=tmp_path / "agents")
+    simulated = run_scenario(scenario, options=RunOptions(journal_path=tmp_path / "journal"))
+    real = run_scenario(scenario, options=RunOptions(on="live", keep_in=tmp_path / "agents"))
     assert simulated.passed
     assert real.passed, real
     assert real.journal_sha256 is None

@@ -8,7 +8,7 @@ import pytest
 
 from swimnomad.protocol.cluster_events import LeadershipChanged
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.availability import write_outages
 from swimnomad.scenario.runtime.leadership import Leadership
 from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
@@ -20,7 +20,7 @@ OK, FAILED = AccessOutcome.DONE, AccessOutcome.NOT_DONE
 
 
 def run(text, on="sim"):
-    return run_scenario(load_text(text, on=on), 1, on=on, has_journal=False)
+    return run_scenario(load_text(text, on=on), 1, RunOptions(on=on, has_journal=False))
 
 
 def test_first_election_is_not_an_outage():
@@ -42,7 +42,7 @@ def test_leader_crash_interrupts_writes():
 def test_leaderless_period_starts_when_leader_is_partitioned():
     events = []
     scenario = load_text(RAFT + "steps: [{at: 5s, partition: leader}]\nduration: 12s")
-    result = run_scenario(scenario, 1, watched_by=events.append)
+    result = run_scenario(scenario, 1, RunOptions(watched_by=events.append))
     _, second = (one for one in events if isinstance(one, LeadershipChanged) and one.node)
     assert result.leader_changes == 1
     assert result.leaderless_s == pytest.approx(second.time - 5, abs=1e-5)

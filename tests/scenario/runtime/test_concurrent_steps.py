@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from swimnomad.protocol.cluster_events import StepDone
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 
 def nodes_of(word, steps):
     """Run steps on six nodes, and return the nodes of each execution of one kind of step."""
     events = []
     scenario = load_text(f"cluster: {{nodes: 6}}\nsteps:{steps}")
-    assert run_scenario(scenario, watched_by=events.append).passed
+    assert run_scenario(scenario, options=RunOptions(watched_by=events.append)).passed
     return [one.nodes for one in events if isinstance(one, StepDone) and one.word == word]
 
 

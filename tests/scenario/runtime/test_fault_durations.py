@@ -10,7 +10,7 @@ import pytest
 
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.runtime.result import Result
 
 LINK_STEPS = {
@@ -25,13 +25,13 @@ LINK_STEPS = {
 
 
 def run(text: str, seed: int = 1) -> Result:
-    return run_scenario(load_text(text), seed, has_journal=False)
+    return run_scenario(load_text(text), seed, NO_JOURNAL)
 
 
 def faults_of(text: str, directory: Path) -> list[tuple[float, str, str]]:
     """Return the time, node and type of each fault change and process start."""
     path = directory / "run.jsonl"
-    run_scenario(load_text(text), journal_path=path)
+    run_scenario(load_text(text), options=RunOptions(journal_path=path))
     lines: list[dict[str, Any]] = [json.loads(line) for line in path.read_text().splitlines()]
     kinds = ("set-fault", "clear-faults", "starve", "feed", "boot", "kill")
     found = [line for line in lines if line.get("fault") in kinds]

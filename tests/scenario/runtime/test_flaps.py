@@ -7,7 +7,7 @@ import pytest
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.flap_text import describe_flaps, flap_rows
 from swimnomad.scenario.results.terminal import report_lines
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault, FaultKind
 from swimnomad.scenario.runtime.flaps import Flap
@@ -103,7 +103,7 @@ def test_flap_is_attributed_to_the_most_specific_fault(facts):
 
 
 def run(text, on="sim"):
-    return run_scenario(load_text(text, on), 1, on=on, has_journal=False)
+    return run_scenario(load_text(text, on), 1, RunOptions(on=on, has_journal=False))
 
 
 @pytest.mark.parametrize(("on", "limit", "passed"), [("model", 1, False), ("sim", 2, True)])
@@ -178,7 +178,7 @@ steps:
   - {after: 15s, restart: [node-1, node-2]}
 expect: [{converged: , within: 60s}]
 """
-    results = [run_scenario(load_text(text), seed, has_journal=False) for seed in range(1, 6)]
+    results = [run_scenario(load_text(text), seed, NO_JOURNAL) for seed in range(1, 6)]
     assert any(result.excused_reports for result in results)
     assert [result.flaps for result in results] == [0] * 5
 

@@ -1,7 +1,6 @@
 from __future__ import annotations
 
 import math
-import pickle
 import random
 
 import pytest
@@ -25,13 +24,6 @@ def facts() -> Facts:
         for subject in "abc":
             facts.saw(1.0, observer, subject, "alive")
     return facts
-
-
-def test_new_facts_can_be_sent_to_the_process_of_the_hosts_backend() -> None:
-    sent = pickle.loads(pickle.dumps(Facts(GRACE)))
-    sent.set_lives(0.0, {"a": "running"})
-    sent.set_lives(1.0, {"a": "killed"})
-    assert [fault.start for fault in sent.faults.all] == [1.0]
 
 
 def test_convergence_time_is_set_by_the_last_missing_update(facts: Facts) -> None:

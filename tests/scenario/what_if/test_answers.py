@@ -11,7 +11,7 @@ from swimnomad.cli import main
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 CONSUL = "cluster: {product: consul, nodes: 3, raft: true}\n"
 
@@ -21,7 +21,7 @@ def question(name):
 
 
 def run(text, seed=1, on="sim"):
-    return run_scenario(load_text(text, on), seed, on=on, has_journal=False)
+    return run_scenario(load_text(text, on), seed, RunOptions(on=on, has_journal=False))
 
 
 def summary(result):

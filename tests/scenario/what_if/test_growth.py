@@ -9,7 +9,7 @@ import pytest
 
 from swimnomad.cli import main
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 
 
 @pytest.mark.needs("time")
@@ -22,7 +22,7 @@ def test_memory_is_linear_in_nomad_clients(fault):
         )
         tracemalloc.start()
         try:
-            run_scenario(scenario, has_journal=False)
+            run_scenario(scenario, options=NO_JOURNAL)
             return tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()

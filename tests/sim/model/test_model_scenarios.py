@@ -15,7 +15,7 @@ from swimnomad.scenario.backends.model.checks import MODEL_CHECKS
 from swimnomad.scenario.backends.model.network import delay_of
 from swimnomad.scenario.files import model_vocabulary as vocabulary
 from swimnomad.scenario.files.loader import load_scenario, load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 ROOT = Path(__file__).parents[3]
 PARTS = {"cluster": "nodes: 8", "network": "", "steps": "kill: node-1", "expect": "converged"}
@@ -29,7 +29,10 @@ expect: [{expect}]
 
 def on_both(**parts):
     text = TEXT.format(**PARTS | parts)
-    return [run_scenario(load_text(text, on), on=on, has_journal=False) for on in ("sim", "model")]
+    return [
+        run_scenario(load_text(text, on), options=RunOptions(on=on, has_journal=False))
+        for on in ("sim", "model")
+    ]
 
 
 @pytest.mark.needs("time")
@@ -37,7 +40,9 @@ def test_builtin_scenarios_pass_or_are_rejected_as_unsupported() -> None:
     passed, refusals = {}, []
     for file in sorted((ROOT / "scenarios").glob("*.yaml")):
         try:
-            passed[file.stem] = run_scenario(load_scenario(file, "model"), on="model").passed
+            passed[file.stem] = run_scenario(
+                load_scenario(file, "model"), options=RunOptions(on="model")
+            ).passed
         except ConfigError as error:
             refusals.append(str(error))
     assert passed == dict.fromkeys(passed, True)

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.runtime.result import CheckResult, Detection, Load, Result
 from swimnomad.tools.batch.compare import (
     AGE_MAX,
@@ -201,7 +201,6 @@ expect:
 """
     )
     times = [
-        run_scenario(aged(healed, seed), seed, has_journal=False).checks[-1].after_s
-        for seed in range(6)
+        run_scenario(aged(healed, seed), seed, NO_JOURNAL).checks[-1].after_s for seed in range(6)
     ]
     assert max(filter(None, times)) - min(filter(None, times)) > AGE_MAX / 2

@@ -6,7 +6,7 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.batch.harm import is_safe_rollout
 from swimnomad.tools.batch.runs_summary import summarize_runs
 from tests.cli.cli_support import CommandLine
@@ -17,7 +17,7 @@ WRITE = "{after: leader, write: {rate: 5, for: 60s}}"
 
 def run(steps, checks="", **options):
     scenario = load_text(f"{SERVERS}steps: [{steps}]\nexpect: [{checks}]")
-    return run_scenario(scenario, has_journal=False, **options)
+    return run_scenario(scenario, options=RunOptions(has_journal=False, **options))
 
 
 def test_cluster_without_a_quorum_has_not_recovered_but_lost_no_data():

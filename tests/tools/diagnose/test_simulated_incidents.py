@@ -10,7 +10,7 @@ from reproduce.diagnosis.incidents import FAULTS, simulate
 from reproduce.diagnosis.scoring import HEALTHY, diagnose
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.diagnose.analysis import analyse
 from swimnomad.tools.diagnose.reading.reader import read_texts
 from swimnomad.tools.diagnose.rules import RULES
@@ -20,7 +20,7 @@ def findings_of(steps, nodes=7, duration="70s", cluster="profile: lan, compat: u
     lines = defaultdict(list)
     text = f"cluster: {{nodes: {nodes}, {cluster}}}\nduration: {duration}\nsteps: [{steps}]"
     logs = NodeLogs(lambda node, line: lines[f"{node}.log"].append(line))
-    run_scenario(load_text(text, source="test"), has_journal=False, logs=logs)
+    run_scenario(load_text(text, source="test"), options=RunOptions(has_journal=False, logs=logs))
     return analyse(read_texts({path: "\n".join(own) for path, own in lines.items()}))
 
 

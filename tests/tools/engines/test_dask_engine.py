@@ -81,7 +81,7 @@ def errors_and_interrupts_reach_the_caller(cluster: DaskCluster, tmp_path: Path)
 
 def results_survive_a_worker_crash(cluster: DaskCluster, tmp_path: Path) -> None:
     scenario = load_text(SCENARIO)
-    jobs = [Job(scenario, seed, has_journal=False) for seed in range(1, 13)]
+    jobs = [Job(scenario, seed) for seed in range(1, 13)]
     found = []
     for address in (cluster.address, None):
         with open_engine(1, address) as engine:

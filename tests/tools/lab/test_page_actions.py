@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import SeesLine
 from swimnomad.tools.report.recorder import Recorder
@@ -179,7 +179,7 @@ async def test_saved_session_replays_identically(tmp_path: Path) -> None:
     path = tmp_path / "my-lab.yaml"
     path.write_text(text)
     recorder = Recorder(tmp_path / "record.jsonl")
-    result = run_scenario(load_scenario(path, "sim"), 1, on="sim", watched_by=recorder)
+    result = run_scenario(load_scenario(path, "sim"), 1, RunOptions(on="sim", watched_by=recorder))
     assert result.passed, result
     facts = "".join(label + text for label, text in result.facts.items())
     assert " ".join(summary.split()) == result.headline + facts + " ".join(result.notes)

@@ -8,7 +8,7 @@ import pytest
 
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.report.record import RecordLine
@@ -22,7 +22,7 @@ async def test_saved_session_replays_with_the_same_events() -> None:
     assert text.startswith("# Saved from `swimnomad lab`. To replay: swimnomad run FILE --seed 3\n")
     scenario = load_text(text)
     lines: list[RecordLine] = []
-    result = run_scenario(scenario, stage.seed, watched_by=LineMaker(lines.append))
+    result = run_scenario(scenario, stage.seed, RunOptions(watched_by=LineMaker(lines.append)))
     assert result.passed, result.checks
     assert result.scenario == "my story"
     assert {"false-positives", "detected"} <= {check.name for check in result.checks}
@@ -32,12 +32,12 @@ async def test_saved_session_replays_with_the_same_events() -> None:
 
 async def assert_run_agrees(stage: SimStage, *, is_converged: bool = True) -> None:
     """Assert that the saved scenario gives the summary that the lab shows."""
-    result = run_scenario(load_text(await save(stage)), stage.seed, has_journal=False)
+    result = run_scenario(load_text(await save(stage)), stage.seed, NO_JOURNAL)
     assert result.passed, result.checks
     assert result.cluster_seconds == pytest.approx(stage.now, abs=0.002)
     assert result.flap_episodes == stage.facts.flaps.episodes
     assert result.close_calls == stage.facts.close_calls.count
-    shown = stage.runner.summary().summary
+    shown = stage.run.summary().summary
     if is_converged:
         assert result.summary == shown
     else:  # compare numbers only

@@ -10,7 +10,7 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.lab.settings import plain_scenario
 from swimnomad.tools.lab.sim_stage import SimStage
@@ -142,7 +142,7 @@ def test_lab_playback_matches_a_scenario_run(name: str) -> None:
     path = find_scenario(name)
     assert path is not None
     scenario, lines = load_scenario(path), list[RecordLine]()
-    result = run_scenario(scenario, 1, watched_by=LineMaker(lines.append))
+    result = run_scenario(scenario, 1, RunOptions(watched_by=LineMaker(lines.append)))
     end = result.cluster_seconds - 0.2  # after this, the run only waits for checks
     stage = SimStage(scenario, 1)
     assert stage.advance(end)
@@ -153,6 +153,18 @@ def test_the_runner_lists_active_partitions() -> None:
     stage = new_stage(3)
     do(stage, 1.0, partition={"side": "node-2", "for": "5s"})
     do(stage, 2.0, block="node-3")
-    assert stage.runner.partitions() == [(("node-2",), ("node-1", "node-3"))]
+    assert stage.run.partitions() == [(("node-2",), ("node-1", "node-3"))]
     assert stage.advance(7.0)
-    assert stage.runner.partitions() == []
+    assert stage.run.partitions() == []
+
+
+def test_drill_has_the_same_costs_as_in_a_scenario_run() -> None:
+    scenario = load_text("""
+        cluster: {nodes: 3, raft: true}
+        drill: true
+        steps: [{kill: {target: node-2, for: 12s}, at: 10s}, {pause: {target: node-3, for: 12s}}]
+    """)
+    result, stage = run_scenario(scenario), SimStage(scenario, 1)
+    assert stage.advance(result.cluster_seconds)
+    assert len(result.fault_costs) == 2
+    assert stage.run.summary().fault_costs == result.fault_costs

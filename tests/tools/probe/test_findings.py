@@ -6,7 +6,7 @@ import trio
 from swimnomad.cli.simulate.probe import _echo_result
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.tools.probe.request import read_request
 from swimnomad.tools.probe.result import ProbeResult
 from tests.tools.probe.fake_cluster import PORT, US, causes
@@ -176,7 +176,7 @@ def test_scenario_includes_measured_links_and_is_runnable(cluster):
     rules = {rule.between: rule for rule in scenario.network.links}
     assert rules["zone-1", "zone-2"].latency.a == pytest.approx(0.04)
     assert (rules["n1", "n2"].loss, rules["n1", "n2"].mtu) == (1.0, 1300)
-    assert run_scenario(scenario, 1, has_journal=False).passed
+    assert run_scenario(scenario, 1, NO_JOURNAL).passed
 
 
 def test_partition_seen_from_one_side_is_one_finding(cluster):

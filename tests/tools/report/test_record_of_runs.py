@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import (
@@ -63,7 +63,9 @@ def run(tmp_path):
         path = tmp_path / "scenario.yaml"
         path.write_text(text)
         record = tmp_path / "record.jsonl"
-        result = run_scenario(load_scenario(path, "sim"), seed, watched_by=Recorder(record))
+        result = run_scenario(
+            load_scenario(path, "sim"), seed, RunOptions(watched_by=Recorder(record))
+        )
         return result, read_record(record)
 
     return run
@@ -239,7 +241,9 @@ def test_aborted_run_record_has_no_end_line(tmp_path):
 
     record = Recorder(tmp_path / "record.jsonl")
     with pytest.raises(AssertionError):
-        run_scenario(load_scenario(path, "sim"), observe=fail, watched_by=record)
+        run_scenario(
+            load_scenario(path, "sim"), options=RunOptions(observe=fail, watched_by=record)
+        )
     found = read_record(tmp_path / "record.jsonl")
     assert found.ending is None
     assert found.lines[-1].time > 1

@@ -15,7 +15,7 @@ from swimnomad import ExpectationFailed, Simulation, checks, steps
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.steps import STEPS
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.recorder import Recorder
@@ -26,7 +26,9 @@ from swimnomad.tools.scripting.events import event_records
 def run_text(text, seed, tmp_path):
     """Run a scenario as `swimnomad run --report` does; return its result and events."""
     path = tmp_path / "run.jsonl"
-    result = run_scenario(load_text(text), seed, watched_by=Recorder(path), has_journal=False)
+    result = run_scenario(
+        load_text(text), seed, RunOptions(watched_by=Recorder(path), has_journal=False)
+    )
     return result, event_records(read_record(path).lines)
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines.simulation_code import SIMULATION_PARTS
@@ -25,7 +25,7 @@ from tests.tools.sweep.sweep_support import CountingEngine, kill_one
 
 def requests(first: int, last: int) -> list[Job]:
     scenario = kill_one()
-    return [Job(scenario, seed, has_journal=False) for seed in range(first, last + 1)]
+    return [Job(scenario, seed) for seed in range(first, last + 1)]
 
 
 def timeless(result: Result) -> dict[str, object]:
@@ -41,7 +41,7 @@ def test_cached_result_equals_a_fresh_run(tmp_path: Path) -> None:
         ((_, second),) = run_all(engine, requests(7, 7), store)
     assert engine.seeds == []
     assert second == first
-    assert timeless(second) == timeless(run_scenario(kill_one(), 7, has_journal=False))
+    assert timeless(second) == timeless(run_scenario(kill_one(), 7, NO_JOURNAL))
 
 
 def test_only_uncached_runs_are_executed(tmp_path: Path) -> None:
@@ -61,7 +61,7 @@ def test_requests_may_depend_on_earlier_results(tmp_path: Path) -> None:
         scenario = kill_one()
         for number in count():
             assert len(seen) == number
-            yield Job(scenario, number, has_journal=False)
+            yield Job(scenario, number)
 
     with RunStore(tmp_path) as store:
         list(run_all(CountingEngine(), requests(2, 3), store))

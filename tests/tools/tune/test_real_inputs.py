@@ -11,7 +11,7 @@ import pytest
 
 from reproduce.calibration import calibrate, random_targets
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.tune.advice import Advice, advice_of
 from swimnomad.tools.tune.search import Effort, SettingsSearch
@@ -101,7 +101,7 @@ def test_alertmanager_trade_off_does_not_use_suspicion_multiplier() -> None:
     assert "suspicion_mult" not in option.timings.changes_from(advice.targets.current)
 
     def failing_seeds(scenario) -> Iterator[int]:
-        return (n for n in range(1, 81) if not run_scenario(scenario, n, has_journal=False).passed)
+        return (n for n in range(1, 81) if not run_scenario(scenario, n, NO_JOURNAL).passed)
 
     cluster = advice.targets.cluster(option.timings, 12)
     assert len(list(islice(failing_seeds(part), 3))) == 3

@@ -19,7 +19,7 @@ from swimnomad.clusters.state.namespace import (
 from swimnomad.errors import OperationError
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.files.loader import load_scenario, load_text
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.steps.rollout import rollout_of
 from swimnomad.tools.batch.many import Answer
 from swimnomad.tools.tune.rollout_advice import advise
@@ -37,7 +37,7 @@ LOCAL_URL = "http://127.0.0.1:8500"
 
 @cache
 def template():
-    return run_scenario(load_text(f"{CLUSTER}steps: [rollout: node-1]"), has_journal=False)
+    return run_scenario(load_text(f"{CLUSTER}steps: [rollout: node-1]"), options=NO_JOURNAL)
 
 
 class OutageEngine:

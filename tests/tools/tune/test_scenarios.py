@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.tune.advice import advice_of
 from swimnomad.tools.tune.saving import demonstration
@@ -54,7 +54,7 @@ def test_consul_agent_pause_needs_only_a_small_change():
     assert defaults.figures.typical_detection == pytest.approx(5.7, abs=0.7)
     assert best.figures.typical_detection < 14.5
     assert best.figures.longest_pause >= 9.4
-    assert run_scenario(demonstration("fix", targets, best.timings), has_journal=False).passed
+    assert run_scenario(demonstration("fix", targets, best.timings), options=NO_JOURNAL).passed
 
 
 def test_suspicion_outlasting_the_run_does_not_hide_a_fault(targets_of):

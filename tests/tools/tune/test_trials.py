@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from swimnomad.base.faults import Latency
-from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.tools.tune.causes import (
     FalsePositiveCause,
     burst_causes,
@@ -39,7 +39,7 @@ def test_early_stopping_does_not_change_the_trial_outcome() -> None:
     outcomes = []
     for seed, seconds in enumerate((2.0, 7.0)):
         trial = replace(trials.survival("stall", seconds, seed), stops_at_flap=False)
-        full = run_scenario(trial.scenario, seed, has_journal=False)
+        full = run_scenario(trial.scenario, seed, NO_JOURNAL)
         outcomes.append(full.false_positives > 0)
         assert (run_trial(trial).failure_events > 0) == outcomes[-1]
     assert outcomes == [False, True]

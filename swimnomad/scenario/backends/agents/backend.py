@@ -14,13 +14,12 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Address
-from swimnomad.clusters.api import open_client
 from swimnomad.clusters.observing.observer import total_sent
 from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
 from swimnomad.errors import OperationError
 from swimnomad.live.agent.host_counters import BusyMeter
 from swimnomad.live.cluster.http_probe import NoAnswer
-from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each, run_interruptible
+from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
 from swimnomad.products.nomad import NOMAD
 from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo
 from swimnomad.protocol.gossip_keys import encode_key
@@ -34,11 +33,8 @@ from swimnomad.scenario.backends.agents.token_calls import (
 )
 from swimnomad.scenario.backends.agents.watch import POLL_INTERVAL, SILENCE_MAX, AgentsWatch
 from swimnomad.scenario.backends.shared.junk import junk
-from swimnomad.scenario.drill import runner_for
 from swimnomad.scenario.runtime.backend import Backend, Usage
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.runtime.tokens import Then, TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 
@@ -50,28 +46,6 @@ JUNK_PAUSE = 0.005
 """Seconds between batches of junk packets."""
 MakeBackend = Callable[[Facts, httpx.AsyncClient, trio.Nursery], "AgentsBackend"]
 """Creates a backend from a run's facts, its HTTP client and its nursery."""
-
-
-def run_on_agents(scenario: Scenario, facts: Facts, seed: int, make_backend: MakeBackend) -> Result:
-    """Run a scenario on real agents, and stop them all afterwards.
-
-    Args:
-        scenario: What to run.
-        facts: Receives what the nodes observe.
-        seed: Random seed for the choices that steps make.
-        make_backend: Creates the backend, with its fleet.
-
-    Raises:
-        OperationError: If the cluster could not be started.
-        UsageError: If addresses are in use, or permissions or tools are missing.
-    """
-
-    async def main() -> Result:
-        async with open_client() as (client, nursery):
-            backend = make_backend(facts, client, nursery)
-            return await runner_for(scenario, backend, facts, seed).run()
-
-    return run_interruptible(main)
 
 
 class AgentsBackend(Backend):

@@ -5,7 +5,8 @@ from __future__ import annotations
 import logging
 import secrets
 import time  # noqa: TID251 - real agents run in real time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -30,12 +31,12 @@ from swimnomad.protocol.cluster_events import (
     StepDone,
     fan_out,
 )
-from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_agents
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.observer import OnProgress
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.capabilities import ATTACHED
@@ -46,31 +47,22 @@ from swimnomad.scenario.steps.links import HealStep
 logger = logging.getLogger(__name__)
 
 
-def run_attached(
-    running: RunningCluster, scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None
-) -> Result:
-    """Run a scenario that was loaded for this cluster, and then undo its faults.
-
-    With `keep_in`, what the nodes have logged meanwhile is saved there.
-    """
-    notice, show_progress = WaitNotice(), facts.on_progress
-
-    def on_progress(status: str) -> None:
-        show_progress(status)
-        notice.update(status)
-
-    facts.on_progress = on_progress
-    result = run_on_agents(scenario, facts, seed, partial(AttachedBackend, running, notice=notice))
+@contextmanager
+def attached_agents(
+    running: RunningCluster, keep_in: Path | None, *, logs_waits: bool
+) -> Iterator[MakeBackend]:
+    """Yield the function that creates a backend, and then save the nodes' logs in `keep_in`."""
+    yield partial(AttachedBackend, running, logs_waits=logs_waits)
     if keep_in is not None:
         try:
             keep_in.mkdir(parents=True, exist_ok=True)
             run_interruptible(partial(running.place.save_logs, keep_in, is_whole=False))
         except OSError as error:  # The run's result is still valid.
             logger.warning("cannot save all agent logs in %s: %s", keep_in, error_text(error))
-    return _with_comparison(result, running.comparison) if running.comparison else result
 
 
-def _with_comparison(result: Result, comparison: Comparison) -> Result:
+def with_comparison(result: Result, comparison: Comparison) -> Result:
+    """Return the result with a note if the cluster is as it was, or else with a failed check."""
     if comparison.is_same:
         return with_notes(result, f"Found {comparison.text}.")
     check = CheckResult("restored", False, "the cluster is as it was before", comparison.text)
@@ -147,9 +139,12 @@ class AttachedBackend(AgentsBackend):
         facts: Facts,
         client: httpx.AsyncClient,
         nursery: trio.Nursery,
-        notice: WaitNotice | None = None,
+        *,
+        logs_waits: bool,
     ) -> None:
-        self._faults, self._notice = running.faults, notice or WaitNotice()
+        self._faults, self._notice = running.faults, WaitNotice()
+        if logs_waits:
+            facts.on_progress = partial(self._on_progress, facts.on_progress)
         self._ledger = running.faults.ledger
         facts.observer = fan_out([partial(_note_in_ledger, self._ledger), facts.observer])
         bind(running.place, client, nursery)
@@ -158,6 +153,10 @@ class AttachedBackend(AgentsBackend):
         """The prefix of everything that this run writes."""
         self._fence = ""
         """The first token that this run has created."""
+
+    def _on_progress(self, show: OnProgress, status: str) -> None:
+        show(status)
+        self._notice.update(status)
 
     async def wait_until(self, time: float) -> None:
         await super().wait_until(time)

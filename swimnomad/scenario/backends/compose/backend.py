@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -25,13 +25,11 @@ from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.starting import wait_until_complete
 from swimnomad.live.runtime.nurseries import run_shielded
 from swimnomad.products.program import OWN_AGENT
-from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_agents
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
 from swimnomad.scenario.backends.compose.leftovers import own_mark, remove_leftovers, remove_marked
 from swimnomad.scenario.backends.compose.project import JOURNAL, Project, agent_of, compose_file
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 
 READY_TIMEOUT = 120.0
@@ -40,15 +38,9 @@ STOP_TIME = 5.0
 """Seconds that the agents get to flush their journals at the end."""
 
 
-def run_compose(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None) -> Result:
-    """Run a scenario in containers; see `run_on_agents`.
-
-    Args:
-        scenario: What to run.
-        facts: Receives what the nodes observe.
-        seed: Random seed for the choices that steps make.
-        keep_in: Directory for the agents' logs and journals, or None to discard them.
-    """
+@contextmanager
+def compose_agents(keep_in: Path | None) -> Iterator[MakeBackend]:
+    """Yield the function that creates a backend of containers; see `RunOptions.keep_in`."""
     docker = engine.ContainerEngine.find()
     with TemporaryDirectory(prefix="swimnomad-") as directory:
 
@@ -56,7 +48,7 @@ def run_compose(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | Non
             fleet = ComposeFleet(client, nursery, docker, Path(directory), keep_in)
             return AgentsBackend(facts, fleet, nursery)
 
-        return run_on_agents(scenario, facts, seed, make)
+        yield make
 
 
 class ComposeFleet(Fleet):

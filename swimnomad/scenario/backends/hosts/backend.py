@@ -11,8 +11,8 @@ import pickle
 import shutil
 import subprocess
 import sys
-from collections.abc import Sequence
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 
@@ -29,7 +29,7 @@ from swimnomad.live.hosts.network import TOOLS
 from swimnomad.live.hosts.packet_forwarder import why_no_device
 from swimnomad.live.runtime.interrupts import interrupts_deferred
 from swimnomad.protocol.cluster_events import RunEvent, RunObserver, ignore
-from swimnomad.scenario.backends.agents.backend import AgentsBackend, run_on_agents
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.node import check_executables
@@ -121,49 +121,36 @@ class HostsBackend(AgentsBackend):
             await self._fleet.limit_cpu(name, None)
 
 
-def run_hosts(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None) -> Result:
-    """Run a scenario in network namespaces, which are cleaned up however this process exits.
+@contextmanager
+def hosts_agents(scenario: Scenario, keep_in: Path | None) -> Iterator[MakeBackend]:
+    """Yield the function that creates the backend in a sandbox. Raises as `check_requirements`.
 
-    Args:
-        scenario: What to run.
-        facts: Receives what the nodes observe.
-        seed: Random seed for the choices that steps make.
-        keep_in: Directory for the nodes' logs and journals, or None to discard them.
-
-    Raises:
-        UsageError: If this is not Linux, or a program or permission is missing.
-        OperationError: If the cluster could not be started.
+    This process creates the directories, so that it can clean them up even if the child is killed.
     """
     isolation.check_possible(TOOLS)
     check_requirements(scenario)
     for pid in isolation.remove_leftovers():
         log.warning("killed process %d and its hosts, left over from an earlier run", pid)
-    observer, facts.observer = facts.observer, ignore  # Callbacks stay in this process.
-    on_progress, facts.on_progress = facts.on_progress, ignore
     limits = "cgroup" in requirements_of(scenario)
     with (
         run_folder(list(scenario.cluster.node_regions), keep_in) as folder,
         group_folder() if limits else nullcontext() as groups,
     ):
-        task = scenario, facts, seed, folder, keep_in is not None, observer is not ignore, groups
-        outcome = _run_inside(task, on_progress, observer)
-    if isinstance(outcome, SwimnomadError):
-        raise outcome
-    return outcome
+        fleet = partial(HostsFleet, scenario, folder, has_journals=bool(keep_in), groups=groups)
+        yield partial(_make_backend, fleet)
 
 
-Task = tuple[Scenario, Facts, int, Path, bool, bool, Path | None]
-"""Input of the child process: scenario, facts, seed, working directory, whether to keep journals,
-whether to send events, and the cgroup directory if a step needs one.
-
-The parent creates the directories, so that it can clean them up even if the child is killed.
-"""
+def _make_backend(
+    fleet: partial[HostsFleet], facts: Facts, client: httpx.AsyncClient, nursery: trio.Nursery
+) -> HostsBackend:
+    return HostsBackend(facts, fleet(client, nursery), nursery)
 
 
-def _run_inside(
-    task: Task, on_progress: OnProgress, observer: RunObserver
-) -> Result | SwimnomadError:
-    """Run a scenario in a sandboxed child process, and wait for that process to exit."""
+def in_sandbox(
+    run: Callable[[RunObserver, OnProgress], Result], observer: RunObserver, on_progress: OnProgress
+) -> Result:
+    """Call a picklable function in a sandboxed child process, and wait for that to exit."""
+    task = partial(run, ignore if observer is ignore else _answer, _answer)
     # A new session keeps Ctrl-C from the child, which exits when this process does.
     process = subprocess.Popen(
         isolation.isolated(MODULE),
@@ -188,26 +175,17 @@ def _run_inside(
             process.stdin.close()
             process.stdout.close()
             process.wait()
-    assert isinstance(answer, Result | SwimnomadError)
+    if not isinstance(answer, Result):
+        raise answer
     return answer
 
 
 def main() -> None:
     """Run the pickled task from stdin, and write the replies to stdout (in the child process)."""
-    task: Task = pickle.load(sys.stdin.buffer)
-    scenario, facts, seed, folder, has_journals, is_watched, groups = task
-    facts.observer = _answer if is_watched else ignore
-    facts.on_progress = _answer
+    task = pickle.load(sys.stdin.buffer)
     isolation.end_with_the_command()
-
-    def make(facts: Facts, client: httpx.AsyncClient, nursery: trio.Nursery) -> HostsBackend:
-        fleet = HostsFleet(
-            client, nursery, scenario, folder, has_journals=has_journals, groups=groups
-        )
-        return HostsBackend(facts, fleet, nursery)
-
     try:
-        _answer(run_on_agents(scenario, facts, seed, make))
+        _answer(task())
     except SwimnomadError as error:
         _answer(error)
 
@@ -219,10 +197,7 @@ def _answer(value: str | RunEvent | Result | SwimnomadError) -> None:
 
 
 if __name__ == "__main__":
-    # Import under the real module name: the parent cannot unpickle objects from `__main__`.
-    from swimnomad.scenario.backends.hosts.backend import main as run_inside
-
-    run_inside()
+    main()
 
 
 def check_requirements(scenario: Scenario) -> None:

@@ -49,10 +49,10 @@ class HostsFleet(Fleet):
     """A fleet with one network namespace per node. It runs inside `live.hosts.isolation`.
 
     Args:
-        client: The HTTP client.
-        nursery: The nursery in which logs are read.
         scenario: The scenario.
         directory: The directory for all files.
+        client: The HTTP client.
+        nursery: The nursery in which logs are read.
         has_journals: Whether swimnomad's agents write journals.
         groups: The parent directory for cgroups, or None if no step needs them.
     """
@@ -61,10 +61,10 @@ class HostsFleet(Fleet):
 
     def __init__(
         self,
-        client: httpx.AsyncClient,
-        nursery: trio.Nursery,
         scenario: Scenario,
         directory: Path,
+        client: httpx.AsyncClient,
+        nursery: trio.Nursery,
         *,
         has_journals: bool = False,
         groups: Path | None = None,
@@ -244,7 +244,7 @@ class HostsFleet(Fleet):
 
         The limit does not survive a restart of the node.
         """
-        assert self._groups is not None, "run_hosts() must create the cgroup directory"
+        assert self._groups is not None, "hosts_agents() must create the cgroup directory"
         node = self.nodes[name]
         group = CpuGroup(self._groups / node.host)
         group.limit(share)

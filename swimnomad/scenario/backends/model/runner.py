@@ -1,6 +1,6 @@
 """Runs a scenario on the model.
 
-The shared `Runner` schedules steps and checks. This subclass replaces the parts that work per node
+The shared `Run` schedules steps and checks. This subclass replaces the parts that work per node
 or per pair: executing steps, evaluating checks and computing the result's figures.
 """
 
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from swimnomad.scenario.backends.model.backend import ModelBackend
 from swimnomad.scenario.backends.model.checks import modelled
 from swimnomad.scenario.backends.model.steps import ModelSteps
-from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
@@ -29,7 +29,7 @@ class _Context(StepContext):
         return args
 
 
-class ModelRunner(Runner):
+class ModelRun(Run[Backend]):
     """One run of a scenario that was validated for the `model` backend."""
 
     def __init__(self, scenario: Scenario, seed: int, excuse_grace: float) -> None:
@@ -46,7 +46,7 @@ class ModelRunner(Runner):
 
     async def open(self) -> None:
         """Let the cluster settle, then start the checks that apply from the start of the run."""
-        await self.wait_until(self._origin)
+        await self.wait_until(self.origin)
         self._settled = await self._model.total_usage(), self._model.node_seconds
         await self._checker.open()
 
@@ -59,7 +59,7 @@ class ModelRunner(Runner):
     async def wait_until(self, time: float) -> None:
         """Advance the model to `time`."""
         # A `repeat` updates its nodes between steps, and checks may refer to them.
-        if self._facts.hits != self._counted_hits:
+        if self.facts.hits != self._counted_hits:
             self._recount()
         await super().wait_until(time)
 
@@ -67,12 +67,12 @@ class ModelRunner(Runner):
         hit = self._steps.do(step.args, step.id or f"step-{place}", place)
         names = self._model.facts.nodes.names_of(hit)
         if step.id:
-            self._facts.set_hits(self._model.now, step.id, names)
+            self.facts.set_hits(self._model.now, step.id, names)
         self._recount()
         return names
 
     def _recount(self) -> None:
-        self._counted_hits = dict(self._facts.hits)
+        self._counted_hits = dict(self.facts.hits)
         self._model.facts.recount()
 
     async def _select(self, args: RollingStep | RolloutStep) -> tuple[str, ...]:
@@ -104,7 +104,7 @@ class ModelRunner(Runner):
         )
 
     async def _result(self) -> Result:
-        load = await self._load() if self._scenario.settle else None
+        load = await self._load() if self.scenario.settle else None
         return replace(await super()._result(), load=load)
 
     async def _load(self) -> Load | None:

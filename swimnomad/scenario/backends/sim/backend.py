@@ -6,7 +6,7 @@ import random
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
@@ -49,6 +49,7 @@ from swimnomad.scenario.spec.bounds import bound_of
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
 from swimnomad.sim.cluster import BOOT_SPACING, CoreFactory, GossipCore, NodeSpec, SimCluster
+from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle import IdleSkipper
@@ -63,6 +64,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.backends.sim.watch import SimWatch
 
+T = TypeVar("T")
 START_UP_MAX = 1.0
 """Seconds for which the next node waits while a program that has just started is computing."""
 Observe = Callable[[World], None]
@@ -125,6 +127,11 @@ class SimBackend(Backend):
     def now(self) -> float:
         """Seconds since the cluster was ready."""
         return self.world.now
+
+    def complete(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        """Return the result of a coroutine, and advance the simulated time while it waits."""
+        with collected_rarely():
+            return run_to_end(coroutine) if self.tasks is None else self.tasks.run(coroutine)
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Set up the links and boot every node; time counts from the first boot."""

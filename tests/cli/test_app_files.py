@@ -129,3 +129,32 @@ def test_example_runs_on_real_sockets(swimnomad):
         output = second.communicate(requests, timeout=60)[0]
         first.communicate(timeout=60)
     assert output.splitlines()[2::2] == [str(key * key) for key in range(6)]
+
+
+LEAKY_APP = """
+import asyncio, logging
+
+async def main(name):
+    logger = logging.getLogger("leaky." + name)
+    assert not logger.handlers, "handler installed twice"
+    logger.addHandler(logging.NullHandler())
+    await asyncio.sleep(100)
+"""
+
+
+@pytest.fixture
+def leaky(swimnomad):
+    """Return a scenario whose app fails if it has run in the same interpreter before."""
+    Path("leaky.py").write_text(LEAKY_APP)
+    Path("leaky.yaml").write_text("{cluster: {nodes: 2, app: 'leaky:main'}, duration: 3s}")
+    return "leaky.yaml"
+
+
+@pytest.mark.parametrize("jobs", ["1", "2"])
+def test_verdict_of_an_app_does_not_depend_on_jobs(swimnomad, leaky, jobs):
+    outcome = swimnomad("run", leaky, ALLOW, "--seeds", "1..3", "--jobs", jobs)
+    assert outcome.status == 0, outcome.out
+
+
+def test_run_file_leaves_no_state_for_the_next_run(leaky):
+    assert [run_file(leaky, allow_commands=True).passed for _ in range(2)] == [True, True]

@@ -377,7 +377,7 @@ class Runs:
         if self.cluster is None:
             processes = min(processes or core_count(), total)
         engine: AbstractContextManager[Engine | None] = nullcontext()
-        if self._capabilities.is_simulated and processes != 1:
+        if self._capabilities.is_simulated:
             engine = opened_engine(processes, self.cluster)
         with engine as opened:
 

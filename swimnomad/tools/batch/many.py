@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -15,6 +16,7 @@ from msgspec.structs import replace
 from swimnomad.base.names import Value
 from swimnomad.errors import DISK_FULL, OperationError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
+from swimnomad.scenario.isolation import isolated
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result
@@ -85,7 +87,11 @@ class Answer(Value, frozen=True):
 
 
 def run_job(job: Job) -> Answer:
-    """Run one job in this process."""
+    """Run one job on this machine. An `app` leaves no state behind for the next job."""
+    return isolated(job.scenario.cluster, partial(_run_here, job), preloads=True)
+
+
+def _run_here(job: Job) -> Answer:
     watched_by: RunObserver = ignore
     if job.recorder is not None and job.record_path is not None:
         watched_by = job.recorder(job.record_path)

@@ -6,11 +6,13 @@ import re
 import shutil
 from collections.abc import Generator, Mapping
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError, error_text
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.isolation import isolated
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.engines import Engine
@@ -94,6 +96,10 @@ def write_run(run: RecordedRun) -> None:
     Raises:
         OperationError: If a file cannot be written.
     """
+    isolated(run.scenario.cluster, partial(_write_run, run), preloads=True)
+
+
+def _write_run(run: RecordedRun) -> None:
     record, part = run.directory / "record.jsonl", run.directory / f"{PAGE}.part"
     try:
         run.directory.mkdir(parents=True, exist_ok=True)

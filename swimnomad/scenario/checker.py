@@ -84,9 +84,11 @@ class Checker:
             if one.is_open and one.check and one.expectation.within is not None
         )
 
-    async def open(self) -> None:
-        """Start the checks that are not tied to a step."""
+    async def open(self, origin: float) -> None:
+        """Start the checks that are not tied to a step. The scenario's time starts at `origin`."""
+        self._origin = origin
         for pending in self._pending:
+            pending.origin = origin
             expectation = pending.expectation
             if not expectation.of and (expectation.within is None or not self._scenario.steps):
                 await self._begin(pending, self.scene(self._origin))

@@ -39,6 +39,7 @@ from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, StepKind, TimedStep
 from swimnomad.scenario.runtime.observer import CheckDecided, StepStarted
 from swimnomad.scenario.runtime.outage_causes import OutageCause
+from swimnomad.scenario.runtime.readiness import wait_until_ready
 from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
 from swimnomad.scenario.runtime.stalls import StallSource
 from swimnomad.scenario.runtime.step_context import StepContext
@@ -193,6 +194,8 @@ class Run(Generic[B_co]):
         self.facts.clients.lives = dict.fromkeys(scenario.cluster.client_places, "running")
         self.facts.set_lives(0.0, dict.fromkeys(names, "running"))
         await backend.open(scenario.cluster, scenario.network)
+        if scenario.cluster.start == "ready":
+            await self._become_ready()
         self.facts.clients.begin()
         self._outages.start()
         await self._context.lasting.install_network(scenario.network)
@@ -205,7 +208,15 @@ class Run(Generic[B_co]):
         if scenario.settle:
             await self.wait_until(self.origin)
             await self._traffic.begin()
-        await self._checker.open()
+        await self._checker.open(self.origin)
+
+    async def _become_ready(self) -> None:
+        await wait_until_ready(self._context)
+        scenario, now = self.scenario, self.backend.now
+        if now and not scenario.exact_timing:  # A script's times are those of its events.
+            self.origin = self._calm_since = now + scenario.settle
+            note = f"The cluster was ready at {show_seconds(now)}; `at` counts from then."
+            self.scenario = msgspec.structs.replace(scenario, notes=(*scenario.notes, note))
 
     async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
         """Wait until a step is due, execute it, and return the nodes it acted on.
@@ -627,7 +638,7 @@ class Run(Generic[B_co]):
             passed=all(check.passed for check in checks),
             checks=tuple(checks),
             wall_seconds=0.0,
-            cluster_seconds=round(self.backend.now - self.origin, 6),
+            cluster_seconds=round(self.backend.now - self.scenario.settle, 6),
             nodes=self._node_count(),
             journal_sha256=None,
             detection=detection_of(facts.detections),

@@ -58,6 +58,14 @@ def test_numbered_nodes_of_a_scenario_get_the_real_names(apis, cli, tmp_path):
     assert "web" in json.loads(outcome.out)["headline"]
 
 
+def test_copy_of_a_healthy_cluster_starts_with_a_leader(apis, cli, tmp_path):
+    (tmp_path / "crash.yaml").write_text("{steps: [kill: n3], expect: [{leader: , within: 30s}]}")
+    for scenario in ("crash.yaml", "kill-one"):
+        outcome = cli("run", scenario, "--like", apis.url("n1"))
+        assert outcome.status == 0, outcome
+        assert "no leader was elected" not in outcome.out.lower()
+
+
 def test_sweep_varies_the_rollout_that_was_read(apis, cli, tmp_path):
     options = ("--set", "steps[0].rollout.how=kill,leave", "--seeds", "1..1", "--jobs", "1")
     outcome = cli("sweep", "rollout", "--like", apis.url("n1"), *options, "--csv", "runs.csv")

@@ -43,6 +43,8 @@ def fitted(
     aliases |= {f"client-{number}": name for number, name in enumerate(clients, 1)}
     aliases |= {name: name for name in (*found.members, *clients)}
     cluster = replace(cluster, clients=clients or 0)
+    if given.start == "ready":
+        cluster = replace(cluster, start="ready")
     is_counted = isinstance(given.nodes, int) and not (given.zones or given.regions)
     problems = [Problem("cluster.app", "not supported with --attach")] if given.app else []
     if scenario.drill and len(found.members) == 1:

@@ -50,7 +50,7 @@ _WATCHED_PAIR = RunCost(100, 60e-6)
 def estimate(scenario: Scenario) -> RunCost:
     """Estimate the cost of simulating a scenario's initial cluster."""
     nodes = sum(scenario.cluster.sizes.values())
-    is_converged = scenario.cluster.start == "converged"
+    is_converged = scenario.cluster.start != "empty"
     node, pair = (_NODE, _PAIR) if is_converged else (_JOINING_NODE, _JOINING_PAIR)
     parts = [(nodes, node), (nodes**2, pair)]
     if any(isinstance(one.args, InvariantsCheck) for one in scenario.expect):
@@ -69,7 +69,7 @@ def capacity_problems(scenario: Scenario) -> Problems:
     cost, free = estimate(scenario), max(free_bytes() - RESERVE_BYTES, 0)
     if cost.memory_bytes <= free:
         return
-    hint = "" if scenario.cluster.start == "converged" else "`start: converged`, "
+    hint = "" if scenario.cluster.start != "empty" else "`start: converged`, "
     yield Problem(
         "cluster",
         f"{nodes:,} nodes need about {cost.memory_bytes / 1e9:,.1f} GB of memory, and "

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import listed, plural, some_names, times
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
-from swimnomad.scenario.results.executed import ObservedRun
+from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
+from swimnomad.scenario.runtime.kinds import word_of
 from swimnomad.scenario.runtime.leadership import RegionLeadership
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.result import MtuTraffic, Result, WriteOutage
@@ -36,6 +38,9 @@ def leaders(run: ObservedRun) -> Clauses:
     for name, region in list(regions.items())[:ITEMS_MAX]:
         text = _describe_leader(region, run.now, because.get(name, ""))
         has_changed = bool(region.gaps) or len(region.leaders) > 1
+        first_at = region.elected_at[0]
+        if not has_changed and region.leaderless_since is None and _fault_before(run, first_at):
+            text = f"{region.leaders[0]} became the first leader at {show_seconds(first_at)}"
         if region.leaderless_since is not None:
             topic = Topic.NO_LEADER
         elif _has_notable_outage(run.result):
@@ -45,6 +50,25 @@ def leaders(run: ObservedRun) -> Clauses:
         else:
             topic = Topic.LEADER_CHANGE if has_changed else Topic.SAME_LEADER
         yield topic, f"in {name}, {text}" if len(regions) > 1 else text
+
+
+def notes(run: ObservedRun) -> Iterator[str]:
+    """Warn if a fault hit a cluster that was still bootstrapping Raft."""
+    # The first election of an attached cluster was not observed.
+    if run.scenario.attached or run.scenario.cluster.start == "ready":
+        return
+    regions = run.facts.leadership.regions
+    pools = map(run.facts.pool_of, run.scenario.cluster.server_names)
+    elections = [regions[pool].elected_at[0] if pool in regions else math.inf for pool in pools]
+    if elections and (step := _fault_before(run, max(elections))):
+        yield (
+            f"The {word_of(type(step.args))} step at {show_seconds(step.time)} came before the "
+            "first election; to begin with a leader, set `start: ready` in `cluster`."
+        )
+
+
+def _fault_before(run: ObservedRun, time: float) -> ExecutedStep | None:
+    return next((step for step in run.steps if step.fault and step.time < time), None)
 
 
 def writes(run: ObservedRun) -> Clauses:

@@ -133,6 +133,7 @@ def _errors(run: ObservedRun) -> Clauses:
 
 def _notes(run: ObservedRun) -> Iterator[str]:
     yield printable(describe_steps(run))
+    yield from availability.notes(run)
     yield from run.scenario.notes
     if not (run.facts.has_membership or run.result.app_errors or run.checks(FinishedCheck)):
         yield (

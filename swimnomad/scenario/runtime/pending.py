@@ -15,7 +15,7 @@ class Pending:
 
     def __init__(self, expectation: Expectation, origin: float) -> None:
         self.expectation = expectation
-        self._origin = origin
+        self.origin = origin
         self.check: CheckKind | None = None
         """The running check; None while it is waiting for its step."""
         self.start = 0.0
@@ -48,7 +48,7 @@ class Pending:
     def due(self) -> float:
         """The check's deadline; infinity if it is finalized at the end of the run."""
         at = self.expectation.at
-        return self.deadline if at is None else self._origin + at
+        return self.deadline if at is None else self.origin + at
 
     async def judge(self) -> Judgement:
         """Evaluate the check now."""

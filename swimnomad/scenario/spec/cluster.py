@@ -96,8 +96,9 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     """Whether the leader forces out failed servers. Default: as the product does, or false."""
     encrypt: bool = False
     """Whether gossip is encrypted. All nodes start with the same key."""
-    start: Literal["empty", "converged"] = "empty"
-    """`empty`: nodes boot alone and join. `converged`: all nodes already know each other."""
+    start: Literal["empty", "converged", "ready"] = "empty"
+    """`empty`: nodes boot alone and join. `converged`: all nodes already know each other.
+    `ready`: they also have a leader, every server votes, and the clients are registered."""
     servers: Selection = ()
     """The nodes that run Raft: a number per region, spread over the zones, or targets. The other
     nodes are clients, which only gossip. This implies `raft`; without it, all nodes are servers."""

@@ -85,8 +85,9 @@ def _app(cluster: ScenarioCluster, on: str) -> Problems:
         yield Problem("cluster.app", f"not supported on {on}; use --on sim")
     elif cluster.product or cluster.raft:
         yield Problem("cluster.app", "requires a scenario without `product`, `raft` and `servers`")
-    elif cluster.start == "converged":
-        yield Problem("cluster.start", "cannot be converged with `app`, which joins by itself")
+    elif cluster.start != "empty":
+        text = f"cannot be {cluster.start} with `app`, which joins by itself"
+        yield Problem("cluster.start", text)
 
 
 def _raft(cluster: ScenarioCluster) -> Problems:

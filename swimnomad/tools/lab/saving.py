@@ -53,11 +53,11 @@ async def save(stage: Stage, name: str = "") -> str:
     if not wanted:
         check_scenario(msgspec.structs.replace(scenario, expect=()), "sim")
     kept: list[Expectation] = []
-    for one, after in await _passing(scenario, wanted, stage.seed):
+    for one, after in await _passing(scenario, wanted, stage):
         if not any(_implies(other, one) for other in kept):
             kept.append(one if one in scenario.expect else _narrowed(one, after))
     # Rerun with the tighter limits: a failure event may have become moot only much later.
-    kept = [one for one, _ in await _passing(scenario, kept, stage.seed)]
+    kept = [one for one, _ in await _passing(scenario, kept, stage)]
     where = "" if stage.backend.name == "sim" else f" --on {stage.backend.name}"
     if stage.scenario.attached:
         where = " --attach TARGET"
@@ -72,7 +72,7 @@ async def save(stage: Stage, name: str = "") -> str:
 
 
 async def _passing(
-    scenario: Scenario, wanted: Sequence[Expectation], seed: int
+    scenario: Scenario, wanted: Sequence[Expectation], stage: Stage
 ) -> list[tuple[Expectation, float | None]]:
     """Return the passing expectations, each with its elapsed time in seconds.
 
@@ -81,8 +81,10 @@ async def _passing(
     """
     if not wanted:
         return []
-    late = _LateChecks(scenario.duration)
-    result = await _try_out(msgspec.structs.replace(scenario, expect=tuple(wanted)), seed, late)
+    late = _LateChecks(stage.run.origin + scenario.duration)
+    result = await _try_out(
+        msgspec.structs.replace(scenario, expect=tuple(wanted)), stage.seed, late
+    )
     checks = result.checks[-len(wanted) :]  # failed steps come first
     return [
         (one, check.after_s)

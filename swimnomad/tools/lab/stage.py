@@ -212,14 +212,16 @@ class Stage:
             if action.step.args.period:
                 changes["args"] = self._without_future_rounds(action)
             if action not in as_planned:
-                changes |= {"at": round(action.at, 6), "after": None, "timeout": STEP_TIMEOUT}
+                at = round(max(action.at - self.run.origin, 0.0), 6)
+                changes |= {"at": at, "after": None, "timeout": STEP_TIMEOUT}
             steps.append(msgspec.structs.replace(action.step, **changes))
-        return msgspec.structs.replace(self.scenario, steps=tuple(steps), duration=self.now)
+        duration = max(self.now - self.run.origin, 0.0)
+        return msgspec.structs.replace(self.scenario, steps=tuple(steps), duration=duration)
 
     def _without_future_rounds(self, action: Action) -> StepKind:
         """Return a recurring fault with `times` set to the number of rounds run so far."""
         args = action.step.args
-        planned = args.injections(self.scenario.duration - action.at)
+        planned = args.injections(self.run.origin + self.scenario.duration - action.at)
         started = math.floor((self.now - action.at) / args.period) + 1
         return msgspec.structs.replace(args, times=min(planned, started))
 

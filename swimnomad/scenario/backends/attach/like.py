@@ -129,7 +129,7 @@ def _with_members(
         raft=bool(servers),
         servers=servers if len(servers) < len(names) else (),
         clients=clients if cluster.definition is NOMAD else 0,
-        start="converged",
+        start="ready",
     )
 
 

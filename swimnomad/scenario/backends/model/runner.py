@@ -48,7 +48,7 @@ class ModelRun(Run[Backend]):
         """Let the cluster settle, then start the checks that apply from the start of the run."""
         await self.wait_until(self.origin)
         self._settled = await self._model.total_usage(), self._model.node_seconds
-        await self._checker.open()
+        await self._checker.open(self.origin)
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
         """Wait until a step is due."""

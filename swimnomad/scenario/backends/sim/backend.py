@@ -174,7 +174,7 @@ class SimBackend(Backend):
         self._names.update(
             {f"{name}.{region}": name for name, region in cluster.node_regions.items()}
         )
-        if cluster.start == "converged" and not cluster.runs_commands:
+        if cluster.start != "empty" and not cluster.runs_commands:
             for name, region in cluster.node_regions.items():
                 self.cluster.start(self._cores.initial_spec(name, region))
             clusters: dict[str, list[Host]] = {}

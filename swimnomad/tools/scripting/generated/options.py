@@ -31,7 +31,7 @@ class ClusterOptions(TypedDict, total=False):
     raft_protocol: Literal["2", "3"] | None
     cleanup: bool | None
     encrypt: bool
-    start: Literal["empty", "converged"]
+    start: Literal["empty", "converged", "ready"]
     servers: int | str | Sequence[str]
     version: str
     clients: int | Sequence[str]

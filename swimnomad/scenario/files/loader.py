@@ -31,6 +31,7 @@ from swimnomad.scenario.files.network_file import read_named
 from swimnomad.scenario.files.outside import outside
 from swimnomad.scenario.files.program_file import find_program, with_files
 from swimnomad.scenario.files.reading import Reader, parse_or
+from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.programs import with_default_timings
 from swimnomad.scenario.runtime.kinds import (
@@ -236,7 +237,7 @@ def _load(
             scenario, missing = fitted(scenario, found, reader.lines)
             reader.report(iter(missing))
         if on:
-            scenario = with_fault_targets(scenario)
+            scenario = with_fault_targets(with_role_names(scenario))
             if found is None and like is None and "cluster.raft" not in reader.lines:
                 scenario = with_assumed_servers(scenario, on)
             reader.report(parser.certain(problems(scenario, on)))

@@ -158,3 +158,10 @@ def test_verdict_of_an_app_does_not_depend_on_jobs(swimnomad, leaky, jobs):
 
 def test_run_file_leaves_no_state_for_the_next_run(leaky):
     assert [run_file(leaky, allow_commands=True).passed for _ in range(2)] == [True, True]
+
+
+def test_python_script_is_not_read_as_a_scenario(swimnomad):
+    Path("script.py").write_text("import swimnomad\nwith swimnomad.Simulation() as sim: pass\n")
+    outcome = swimnomad("run", "script.py")
+    assert outcome.status == 2
+    assert "run it with `python script.py`" in outcome.err

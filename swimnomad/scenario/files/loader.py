@@ -7,6 +7,7 @@ together and on the chosen backend; its errors get their line numbers here.
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
@@ -88,7 +89,11 @@ def read_tree(path: Path, like: Likeness | None = None) -> yaml.MappingNode:
     Raises:
         ConfigError: If the file is unreadable, is not YAML, or exceeds a limit.
     """
-    root = compose(read_file(path, TEXT_BYTES_MAX), str(path))
+    data = read_file(path, TEXT_BYTES_MAX)
+    if path.suffix == ".py":
+        remedy = f"run it with `python {shlex.quote(str(path))}`"
+        raise ConfigError(f"{path}: this is a Python script, not a scenario file; {remedy}")
+    root = compose(data, str(path))
     return root if like is None else like.edited(root)
 
 

@@ -15,6 +15,7 @@ BENCHMARKS = (
     "app",
     "program",
     "sim",
+    "scripts",
     "rpc",
     "raft",
     "elections",

@@ -87,6 +87,8 @@ MARKED = {
 """The Python type for each marker of `scenario/spec/quantities.py`."""
 DEPENDS_ON_PRODUCT = {("loss", "transport")}
 """The arguments whose default the loader chooses."""
+POSITIONAL = {("partition", "against")}
+"""The optional arguments that need no keyword."""
 OMITTED = ("nodes", "app", "app_members")
 """The keys of `cluster` that `Simulation` declares itself."""
 CLASSES = {Latency: "Delay", Condition: "CheckSpec", TimedStep: "StepSpec", type(None): "None"}
@@ -133,6 +135,7 @@ def method(word: str, kind: type[StepKind] | type[CheckKind]) -> str:
     doc = (inspect.getdoc(kind) or "").replace("`for` a time", "for a `duration`")
     first = [key for key in fields if key == standard_key(kind, kind.SHORT)]
     positional = [*first, *(key for key in fields if fields[key].required and key not in first)]
+    positional += [key for key in fields if (word, key) in POSITIONAL]
     parameters, values = ["self"], []
     for key in [*positional, *(key for key in fields if key not in positional)]:
         name = python_name(key)

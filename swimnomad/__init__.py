@@ -18,7 +18,8 @@ TYPE_CHECKING = False  # Importing `typing` would take longer than the rest of t
 _EXPORTS = {
     name: f"swimnomad.{module}"
     for module, names in {
-        "tools.scripting.simulation": "Simulation StepResult MemberView ExpectationFailed",
+        "tools.scripting.simulation": "Simulation StepResult ExpectationFailed",
+        "tools.scripting.driver": "MemberView",
         "tools.scripting.generated.options": "ClusterOptions",
         "tools.scripting.events": "EventRecord EventKind",
         "scenario.runtime.result": "Result CheckResult",
@@ -120,11 +121,11 @@ if TYPE_CHECKING:
         Targets,
     )
     from swimnomad.tools.scripting.builders import checks, steps
+    from swimnomad.tools.scripting.driver import MemberView
     from swimnomad.tools.scripting.events import EventKind, EventRecord
     from swimnomad.tools.scripting.generated.options import ClusterOptions
     from swimnomad.tools.scripting.simulation import (
         ExpectationFailed,
-        MemberView,
         Simulation,
         StepResult,
     )

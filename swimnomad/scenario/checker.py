@@ -5,19 +5,21 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from copy import copy
+from functools import partial
 
 import msgspec
 
 from swimnomad.scenario.expect.nodes import LoadCheck
 from swimnomad.scenario.runtime.agenda import Action, Agenda
-from swimnomad.scenario.runtime.backend import Backend
-from swimnomad.scenario.runtime.check_context import Scene
+from swimnomad.scenario.runtime.backend import Backend, Inspection
+from swimnomad.scenario.runtime.check_context import Counts, Scene
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, NETWORK_STALL, Fault
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.observer import CheckDecided
 from swimnomad.scenario.runtime.pending import Pending
 from swimnomad.scenario.runtime.result import CheckResult
+from swimnomad.scenario.runtime.timeline import Subscriptions
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.links import HealStep
@@ -50,11 +52,26 @@ class Checker:
         self._observer = facts.observer
         self._agenda = agenda
         self._node_count = node_count
-        self._converged_since = converged_since
+        self._convergence = converged_since
+        self._violations = backend.violations if isinstance(backend, Inspection) else tuple
         self._origin = scenario.settle
         self._pending = [Pending(one, self._origin) for one in scenario.expect]
+        self._undecided = list(self._pending)
+        """The checks to poll. It is replaced, not changed, since a task may be iterating."""
         self._late: list[tuple[str, Action]] = []
         """Deferred checks: the ID of the step whose fault must end first, and a start callback."""
+
+    # `LateChecker` answers the next three for a time in the past.
+
+    @property
+    def _now(self) -> float:
+        return self._backend.now
+
+    def _recent_faults(self) -> Sequence[Fault]:
+        return self._facts.faults.recent(self._now)
+
+    def _converged_since(self) -> float | None:
+        return self._convergence()
 
     def results(self) -> list[CheckResult]:
         """Return the results so far, in file order."""
@@ -71,9 +88,9 @@ class Checker:
 
     def next_deadline(self) -> float:
         """Return the next time at which a check is due; infinity if there is none."""
-        now = self._backend.now
+        now = self._now + EPSILON  # A wait that is rounded to nanoseconds may end just before.
         return min(
-            (one.due for one in self._pending if one.is_open and one.due > now), default=math.inf
+            (one.due for one in self._undecided if one.is_open and one.due > now), default=math.inf
         )
 
     def needs_polling(self) -> bool:
@@ -100,7 +117,7 @@ class Checker:
         checks = [pending for pending in self._pending if self._belongs(pending, step)]
         # Start them first: a leave takes seconds, and what is seen meanwhile must count.
         for pending in checks:
-            if not _waits_for_end(pending.expectation, step):
+            if not waits_for_end(pending.expectation, step):
                 await self._begin(pending, self._scene_of(step, place))
         return checks
 
@@ -108,17 +125,21 @@ class Checker:
         self, step: TimedStep, place: str, checks: Sequence[Pending], end: float
     ) -> None:
         """Update the checks that `before_step` returned. The step's faults last until `end`."""
-        now = self._backend.now
         for pending in checks:
-            if _waits_for_end(pending.expectation, step):
+            if waits_for_end(pending.expectation, step):
                 await self._begin_later(pending, step, place, end)
-                continue
-            pending.step_done, pending.follows_disturbance = now, step.args.DISTURBS
-            # Starting a real process takes time, whereas a simulated one starts at once.
-            if isinstance(step.args, StartStep | RestartStep):
-                pending.acted = now
+            else:
+                note_step_done(pending, step, self._now)
         if isinstance(step.args, HealStep):
             await self._begin_healed(step.args.step)
+
+    def step_failed(self, step: TimedStep, checks: Sequence[Pending]) -> None:
+        """Stop the checks that `before_step` returned."""
+        for pending in checks:
+            pending.check = None
+
+    def note_irregular_poll(self) -> None:
+        """Note that this evaluation has not come after the usual interval."""
 
     async def after_faults(self, end: float) -> None:
         """Start the checks whose time limit counts from the end of the last step or fault."""
@@ -128,26 +149,28 @@ class Checker:
 
     async def judge(self) -> None:
         """Evaluate the running checks, and finalize any whose outcome is known."""
-        now = self._backend.now
-        for pending in self._pending:
-            if pending.result is not None or pending.check is None:
-                continue
-            expectation = pending.expectation
-            if expectation.at is not None:
-                if now >= pending.due - EPSILON:
-                    judgement = await pending.judge()
-                    self._decide(pending, judgement.holds, f"at {show_seconds(expectation.at)}")
-                continue
-            rest = min(pending.judged_at + COSTLY_POLL, pending.deadline)
-            if pending.check.IS_COSTLY and now < rest - EPSILON:
-                continue
-            pending.judged_at = now
-            if expectation.within is not None:
-                await self._judge_within(pending, now)
-            elif expectation.always:
+        now = self._now
+        for pending in self._undecided:
+            if pending.result is None and pending.check is not None:
+                await self._judge(pending, now)
+
+    async def _judge(self, pending: Pending, now: float) -> None:
+        expectation = pending.expectation
+        if expectation.at is not None:
+            if now >= pending.due - EPSILON:
                 judgement = await pending.judge()
-                if not judgement.holds or judgement.broken is not None:
-                    self._decide(pending, False, "always")
+                self._decide(pending, judgement.holds, f"at {show_seconds(expectation.at)}")
+            return
+        rest = min(pending.judged_at + COSTLY_POLL, pending.deadline)
+        if expectation.args.IS_COSTLY and now < rest - EPSILON:
+            return
+        pending.judged_at = now
+        if expectation.within is not None:
+            await self._judge_within(pending, now)
+        elif expectation.always:
+            judgement = await pending.judge()
+            if not judgement.holds or judgement.broken is not None:
+                self._decide(pending, False, "always")
 
     async def _judge_within(self, pending: Pending, now: float, *, is_final: bool = False) -> None:
         """Finalize a `within` check if possible. `is_final` means the next fault is imminent."""
@@ -179,7 +202,7 @@ class Checker:
         if check.KIND != "state":
             return -math.inf
         if check.expects_health:
-            faults = self._facts.faults.recent(self._backend.now)
+            faults = self._recent_faults()
             starts = [fault.start for fault in faults if self._may_still_act(fault, pending)]
             reaction = check.reaction_time(self._scenario.cluster, self._node_count())
             time = max(starts, default=-math.inf) + reaction
@@ -195,7 +218,7 @@ class Checker:
         # A leave has taken effect when its step returns.
         if fault.start > pending.step_done or fault.kind in (LEAVE, NETWORK_STALL):
             return False
-        has_ended = fault.end <= self._backend.now
+        has_ended = fault.end <= self._now
         if fault.kind == CRASH and self._converged_since() is not None:
             # Peers have detected the crash, or the node has rejoined.
             return not (pending.has_changed or has_ended)
@@ -203,27 +226,32 @@ class Checker:
 
     async def supersede(self) -> None:
         """Finalize the checks of earlier steps where possible, before the next fault."""
-        for pending in self._pending:
-            if pending.is_open and pending.step_done < math.inf:
-                if pending.is_unconfirmed:
-                    await self._judge_within(pending, self._backend.now, is_final=True)
-                pending.is_superseded = True
+        for pending in self._undecided:
+            await self._supersede(pending)
+
+    async def _supersede(self, pending: Pending) -> None:
+        if pending.is_open and pending.step_done < math.inf:
+            if pending.is_unconfirmed:
+                await self._judge_within(pending, self._now, is_final=True)
+            pending.is_superseded = True
 
     def _decide(
         self, pending: Pending, passed: bool, when: str, after: float | None = None, hint: str = ""
     ) -> None:
         """Record a result, as `Pending.decide` does, and notify the observer."""
-        self._observer(
-            CheckDecided(self._backend.now, pending.decide(passed, when, after, hint=hint))
-        )
+        self._undecided = [one for one in self._undecided if one is not pending]
+        self._facts.unsubscribe(pending.subscriptions)
+        pending.subscriptions = Subscriptions()
+        self._observer(CheckDecided(self._now, pending.decide(passed, when, after, hint=hint)))
 
     async def _begin(self, pending: Pending, scene: Scene) -> None:
         """Start a check. Its time limit is measured from the start of its context."""
         expectation, start = pending.expectation, scene.start
-        if isinstance(expectation.args, LoadCheck):
+        if isinstance(expectation.args, LoadCheck) and scene.usage is None:
             usage = await self._backend.usage()
             scene = msgspec.structs.replace(scene, usage=usage)
-        pending.check = expectation.args.begun(scene)
+        begin = partial(expectation.args.begun, scene)
+        pending.check, pending.subscriptions = self._facts.subscribe(begin)
         pending.start = pending.acted = start
         if expectation.within == "bound":
             pending.deadline = start + self._time_needed(expectation.args)
@@ -236,7 +264,7 @@ class Checker:
         async def begin() -> None:
             if pending.check is None:  # in a repeat, the first round to end counts
                 await self._begin(pending, self._scene_of(step, place))
-                pending.step_done, pending.follows_disturbance = self._backend.now, True
+                pending.step_done, pending.follows_disturbance = self._now, True
 
         if step.args.RUNS_STEPS:
             await begin()
@@ -269,18 +297,22 @@ class Checker:
         for pending in self._pending:
             if pending.result is None:
                 pending.result = await self._final(pending, calm_since)
-                self._observer(CheckDecided(self._backend.now, pending.result))
+                self._observer(CheckDecided(self._now, pending.result))
 
     async def finish_passing(self, calm_since: float) -> None:
         """Like `finish`, but leave open the checks that would fail, which may only need time."""
         for pending, result in zip(self._pending, await self.preview(calm_since), strict=True):
             if pending.result is None and result.passed:
                 pending.result = result
-                self._observer(CheckDecided(self._backend.now, result))
+                self._observer(CheckDecided(self._now, result))
 
     async def preview(self, calm_since: float) -> list[CheckResult]:
         """Return every check's result as if the run ended now, without finalizing any."""
-        return [one.result or await self._final(copy(one), calm_since) for one in self._pending]
+        return [await self.result_of(one, calm_since) for one in self._pending]
+
+    async def result_of(self, pending: Pending, calm_since: float) -> CheckResult:
+        """Return one check's result as if the run ended now."""
+        return pending.result or await self._final(copy(pending), calm_since)
 
     async def _final(self, pending: Pending, calm_since: float) -> CheckResult:
         if pending.check is None:
@@ -294,7 +326,7 @@ class Checker:
 
     def _why_too_soon(self, expectation: Expectation, calm_since: float) -> str:
         """Return advice for a check that failed only because the run ended too soon."""
-        word, steps, now = expectation.word, self._scenario.steps, self._backend.now
+        word, steps, now = expectation.word, self._scenario.steps, self._now
         needed, passed = self._time_needed(expectation.args), now - calm_since
         kind = expectation.args.KIND
         if kind not in ("state", "news", "story") or passed >= needed:
@@ -310,19 +342,36 @@ class Checker:
 
     def scene(self, start: float) -> Scene:
         """Return the context for a check with this start time."""
-        return Scene(self._facts, self._backend, self._scenario.cluster, start)
+        facts = self._facts
+        before = Counts(
+            flaps=facts.flaps.count,
+            false_positives=len(facts.false_positives),
+            errors=facts.error_count,
+            violations=len(self._violations()),
+            leader_changes=facts.leadership.changes,
+            leaders=frozenset(region.claimant for region in facts.leadership.regions.values()),
+        )
+        return Scene(facts, self._backend, self._scenario.cluster, start, before)
 
     def _scene_of(self, step: TimedStep, place: str) -> Scene:
         """Return the context for a check that starts now, and is tied to a step."""
-        scene = self.scene(self._backend.now)
+        scene = self.scene(self._now)
         return msgspec.structs.replace(scene, detected_nodes=step.args.DETECTED_NODES, place=place)
+
+
+def note_step_done(pending: Pending, step: TimedStep, time: float) -> None:
+    """Record when the step of a running check has returned."""
+    pending.step_done, pending.follows_disturbance = time, step.args.DISTURBS
+    # Starting a real process takes time, whereas a simulated one starts at once.
+    if isinstance(step.args, StartStep | RestartStep):
+        pending.acted = time
 
 
 def _follows_faults(expectation: Expectation) -> bool:
     return expectation.args.FOLLOWS_FAULTS and expectation.within is not None and not expectation.of
 
 
-def _waits_for_end(expectation: Expectation, step: TimedStep) -> bool:
+def waits_for_end(expectation: Expectation, step: TimedStep) -> bool:
     """Return whether a check's time limit starts when its step's faults have ended.
 
     While more faults are still to come, a cluster that looks healthy proves nothing.

@@ -16,12 +16,13 @@ from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.runner import POLL, B_co, Run
 from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
-from swimnomad.scenario.runtime.facts import Facts, Report
+from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Scenario, TimedStep
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.outage_causes import OutageCause
 from swimnomad.scenario.runtime.result import FaultCost, Result
+from swimnomad.scenario.runtime.timeline import Report
 from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.units import show_seconds
 

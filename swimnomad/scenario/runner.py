@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import nullcontext, suppress
 from functools import partial
 from typing import Generic, NoReturn, TypeVar
@@ -20,6 +20,7 @@ from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, Step
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
 from swimnomad.scenario.expect.programs import with_test_check
 from swimnomad.scenario.files.attaching import with_aliases
+from swimnomad.scenario.late_checker import LateChecker
 from swimnomad.scenario.outage_watch import OutageWatch
 from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.summary import summarize, with_notes
@@ -36,7 +37,7 @@ from swimnomad.scenario.runtime.availability import with_availability
 from swimnomad.scenario.runtime.backend import Backend, IdleSkipping, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
-from swimnomad.scenario.runtime.kinds import Condition, Scenario, StepKind, TimedStep
+from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, StepKind, TimedStep
 from swimnomad.scenario.runtime.observer import CheckDecided, StepStarted
 from swimnomad.scenario.runtime.outage_causes import OutageCause
 from swimnomad.scenario.runtime.readiness import wait_until_ready
@@ -106,7 +107,8 @@ class Run(Generic[B_co]):
         self.origin = scenario.settle
         """The origin for the times in the scenario file."""
         self._traffic = TrafficMeter(backend, facts)
-        self._checker = Checker(
+        is_script = is_endless and scenario.exact_timing and not scenario.settle
+        self._checker = (LateChecker if is_script else Checker)(
             scenario, backend, facts, self._agenda, self._node_count, self._converged_since
         )
         self.failed_steps: list[CheckResult] = []
@@ -119,6 +121,7 @@ class Run(Generic[B_co]):
         self._executed: list[ExecutedStep] = []
         self._recurring: dict[str, TimedStep] = {}
         """Recurring faults that have not been healed, by step position."""
+        self._background_steps = 0
         self._idle: IdleSkipper | None = None
         if loss := scenario.network.highest_loss:
             facts.faults.add(Fault(NETWORK_LOSS._replace(severity=loss), -math.inf, None))
@@ -227,6 +230,7 @@ class Run(Generic[B_co]):
         await self.wait_for(step, label)
         if not step.background:
             return await self.carry_out(step, label, place)
+        self._background_steps += 1
         self.backend.start_soon(partial(self._run_in_background, step, label, place))
         return ()
 
@@ -234,6 +238,7 @@ class Run(Generic[B_co]):
         """Execute a background step."""
         with suppress(StepFailed):  # Already recorded as a failure.
             await self.carry_out(step, label, place)
+        self._background_steps -= 1
 
     async def carry_out(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
         """Execute a step that is due, and start its checks; see `do`."""
@@ -258,8 +263,7 @@ class Run(Generic[B_co]):
                 self._calm_since = self.backend.now
             await self._checker.after_step(step, place, checks, self._end_of(step, start))
         except (OperationError, UsageError) as error:
-            for pending in checks:
-                pending.check = None
+            self._checker.step_failed(step, checks)
             self._fail_step(title, "the step succeeds", str(error))
         except GeneratorExit:  # The run ended during this background step.
             is_reported = not self.scenario.exact_timing  # A script lists only finished steps.
@@ -299,15 +303,23 @@ class Run(Generic[B_co]):
         result = msgspec.structs.replace(await self._result(), checks=checks, passed=passed)
         return await self._with_summary(result, is_over=False)
 
-    async def wait_for_last_check(self, has_tasks: Callable[[], bool]) -> None:
-        """Advance until the last check, which is timed, has a result or can no longer start.
+    async def add_check(self, expectation: Expectation) -> None:
+        """Start a check in a script's run, at its step or at the start; see `LateChecker.add`."""
+        assert isinstance(self._checker, LateChecker)
+        await self._checker.add(expectation)
+        expect = (*self.scenario.expect, expectation)
+        self.scenario = msgspec.structs.replace(self.scenario, expect=expect)
 
-        Args:
-            has_tasks: Returns whether a background step is still running.
-        """
+    async def wait_for_last_check(self, earliest: float) -> CheckResult:
+        """Advance to `earliest`, or further for `within`, and return the last check's result."""
         last = self._checker.last
-        while last.is_open and (last.check or has_tasks() or self._agenda.next_time < math.inf):
+        # Poll at the same times as a file would; stopping at `earliest` first would shift them.
+        while last.is_open and last.expectation.within is not None:
+            if not (last.check or self._background_steps or self._agenda.next_time < math.inf):
+                break
             await self._poll(math.inf)
+        await self.wait_until(earliest)
+        return await self._checker.result_of(last, self._calm_since)
 
     def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
         """Return the two sides of each active partition."""
@@ -453,11 +465,7 @@ class Run(Generic[B_co]):
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
         """Wait until a step is due; see `do`."""
-        if self.scenario.exact_timing and self._agenda.next_time <= self.backend.now + EPSILON:
-            # A script may wait between two steps without advancing time, which runs the entries
-            # that the previous step has deferred. Its file must run them at the same point.
-            await self._do_agenda()
-            await self._checker.judge()
+        await self._do_deferred()
         label = f"{label} ({step.word})"
         if waiting := step.waiting(label):
             self._progress(waiting)
@@ -465,22 +473,35 @@ class Run(Generic[B_co]):
             case None:
                 if step.at is not None:
                     await self.wait_until(self.origin + step.at)
-            case Condition(word=word, args=args):
-                limit = self.backend.now + step.timeout
-                try:
-                    args = await self._context.settled(args)
-                except UsageError as error:
-                    self._fail_step(label, f"after {word}", str(error))
-                scene = self._checker.scene(args.waits_from(self.facts, self.backend.now))
-                with self.facts.briefly(partial(args.begun, scene)) as check:
-                    while not (await check.judge()).holds:
-                        if self.backend.now >= limit - EPSILON:
-                            wanted = f"after {word}, within {show_seconds(step.timeout)}"
-                            self._fail_step(label, wanted, check.measured())
-                        pause = COSTLY_POLL if check.IS_COSTLY else POLL
-                        await self._pause(pause, limit)
+            case Condition():
+                if failure := await self.wait_for_condition(step.after, step.timeout):
+                    self._fail_step(label, failure.expected, failure.measured)
             case seconds:
                 await self.wait_until(self.backend.now + seconds)
+
+    async def wait_for_condition(self, condition: Condition, timeout: float) -> CheckResult | None:
+        """Wait until a condition is met. Return the failure, without recording it, if it is not."""
+        await self._do_deferred()
+        word, limit = condition.word, self.backend.now + timeout
+        try:
+            args = await self._context.settled(condition.args)
+        except UsageError as error:
+            return CheckResult(word, False, f"after {word}", str(error))
+        scene = self._checker.scene(args.waits_from(self.facts, self.backend.now))
+        with self.facts.briefly(partial(args.begun, scene)) as check:
+            while not (await check.judge()).holds:
+                if self.backend.now >= limit - EPSILON:
+                    wanted = f"after {word}, within {show_seconds(timeout)}"
+                    return CheckResult(word, False, wanted, check.measured())
+                await self._pause(COSTLY_POLL if check.IS_COSTLY else POLL, limit)
+        return None
+
+    async def _do_deferred(self) -> None:
+        if self.scenario.exact_timing and self._agenda.next_time <= self.backend.now + EPSILON:
+            # A script may wait between two steps without advancing time, which runs the entries
+            # that the previous step has deferred. Its file must run them at the same point.
+            await self._do_agenda()
+            await self._checker.judge()
 
     async def wait_until(self, time: float) -> None:
         """Advance to `time`, running the agenda and evaluating checks along the way."""
@@ -539,8 +560,12 @@ class Run(Generic[B_co]):
             await ability(backend, IdleSkipping).wait_while(
                 self._is_idle, self._snap(min(limit, backend.now + pause, *due))
             )
+            self._checker.note_irregular_poll()
         else:
-            await backend.wait_until(self._snap(min(limit, backend.now + POLL, *due)))
+            regular = min(backend.now + POLL, *due)
+            await backend.wait_until(self._snap(min(limit, regular)))
+            if limit < regular - EPSILON:
+                self._checker.note_irregular_poll()
         await self._do_agenda()
         await self._checker.judge()
 

@@ -16,10 +16,10 @@ from swimnomad.scenario.runtime.check_context import (
     named,
     some,
 )
-from swimnomad.scenario.runtime.facts import Report
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.runtime.nomad_clients import clients_in
 from swimnomad.scenario.runtime.outages import Outage
+from swimnomad.scenario.runtime.timeline import Report
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
@@ -38,6 +38,7 @@ class DetectedCheck(CheckKind, tag="detected"):
     Requires `within`.
     """
 
+    HAS_HISTORY: ClassVar[bool] = True
     IS_UNIVERSAL: ClassVar[bool] = True
     SHORT: ClassVar[str] = "of"
     NEEDS_TWO: ClassVar[bool] = True
@@ -98,12 +99,7 @@ class DetectedCheck(CheckKind, tag="detected"):
         """Return each outage with each of its observers whose process is still running."""
         facts = self.scene.facts
         # A restarted peer may never learn of a member that is already gone.
-        exits = {
-            name: fault.start
-            for fault in facts.faults.all
-            if fault.kind.ends_process
-            for name in fault.nodes or ()
-        }
+        exits = facts.ended
         return [
             (outage, observer)
             for outage in self._selected()
@@ -162,19 +158,15 @@ class FlapsCheck(CheckKind, tag="flaps"):
         """Describe the limit."""
         return f"at most {plural(self.max, 'flap')}" if self.max else "no flaps"
 
-    def begin(self, scene: Scene) -> None:
-        super().begin(scene)
-        self._before = scene.facts.flaps.count
-
     async def judge(self) -> Judgement:
         """Compare the number of flaps with the limit."""
-        count = self.scene.facts.flaps.count - self._before
+        count = self.scene.facts.flaps.count - self.scene.before.flaps
         return Judgement(count <= self.max, looked=self.scene.backend.now > self.scene.start)
 
     def measured(self) -> str:
         """Return the number of flaps and, if there are too many, who flapped and why."""
         flaps = [one for one in self.scene.facts.flaps.episodes if not one.across_partition]
-        del flaps[: self._before]
+        del flaps[: self.scene.before.flaps]
         if len(flaps) > self.max:
             return describe_flaps(flaps)
         return f"{plural(len(flaps), 'flap')} (limit {self.max})" if self.max else "no flaps"
@@ -196,19 +188,16 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
         """Describe the limit."""
         return f"at most {plural(self.max, 'false positive')}" if self.max else NO_FALSE_POSITIVES
 
-    def begin(self, scene: Scene) -> None:
-        super().begin(scene)
-        self._before = len(scene.facts.false_positives)
-
     async def judge(self) -> Judgement:
         """Compare the number of false positives with the limit."""
         facts = self.scene.facts
         looked = self.scene.backend.now > self.scene.start and len(facts.running) > 1
-        return Judgement(len(facts.false_positives) - self._before <= self.max, looked=looked)
+        count = len(facts.false_positives) - self.scene.before.false_positives
+        return Judgement(count <= self.max, looked=looked)
 
     def measured(self) -> str:
         """Return the number of false positives, and the first few."""
-        found = self.scene.facts.false_positives[self._before :]
+        found = self.scene.facts.false_positives[self.scene.before.false_positives :]
         shown = [f"{r.observer} about {r.subject} at {show_seconds(r.time)}" for r in found]
         if not found:
             return NO_FALSE_POSITIVES
@@ -257,6 +246,7 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
     If `of` selects several nodes, this applies to each of them.
     """
 
+    HAS_HISTORY: ClassVar[bool] = True
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "story"
     NEEDS_TWO: ClassVar[bool] = True

@@ -100,6 +100,7 @@ def _since(now: int | None, before: int | None) -> int:
 class ArrivalCheck(CheckKind):
     """Base class for checks that the event or query `name` was delivered."""
 
+    HAS_HISTORY: ClassVar[bool] = True
     NEEDS_SERF: ClassVar[bool] = True
     KIND: ClassVar = "news"
     SHORT: ClassVar[str] = "name"
@@ -190,22 +191,18 @@ class NoErrorsCheck(CheckKind, tag="no-errors"):
     KIND: ClassVar = "count"
     EXPECTED: ClassVar[str] = "no errors"
 
-    def begin(self, scene: Scene) -> None:
-        super().begin(scene)
-        self._before = scene.facts.error_count
-
     async def judge(self) -> Judgement:
         """Evaluate the check against the current count."""
         facts = self.scene.facts
         looked = self.scene.backend.now > self.scene.start and bool(facts.running)
-        return Judgement(facts.error_count == self._before, looked=looked)
+        return Judgement(facts.error_count == self.scene.before.errors, looked=looked)
 
     def measured(self) -> str:
         """Return the number of errors, and the first few."""
         facts = self.scene.facts
-        errors = facts.errors[self._before :]
+        errors = facts.errors[self.scene.before.errors :]
         shown = [f"{node} at {show_seconds(time)}: {text}" for time, node, text in errors]
-        count = facts.error_count - self._before
+        count = facts.error_count - self.scene.before.errors
         found = plural(count, "error") if count else "no errors"
         return f"{found}: {some(shown)}" if shown else found
 
@@ -261,9 +258,7 @@ class InvariantsCheck(CheckKind, tag="invariants"):
     def begin(self, scene: Scene) -> None:
         """Start counting. A check from time 0 also covers the boot of the cluster."""
         super().begin(scene)
-        self._before = (
-            len(ability(scene.backend, Inspection).violations()) if scene.start > 0 else 0
-        )
+        self._before = scene.before.violations if scene.start > 0 else 0
 
     def _found(self) -> Sequence[str]:
         return ability(self.scene.backend, Inspection).violations()[self._before :]

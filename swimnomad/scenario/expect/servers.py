@@ -108,7 +108,6 @@ class LeaderCheck(CheckKind, tag="leader"):
         self._leaders: list[str] = []
         self._wrong: list[tuple[str, str, str]] = []
         """The servers that report a different leader, as input for `grouped`."""
-        self._initial_leaders = {one.claimant for one in scene.facts.leadership.regions.values()}
 
     async def judge(self) -> Judgement:
         facts, backend = self.scene.facts, self.scene.backend
@@ -123,7 +122,7 @@ class LeaderCheck(CheckKind, tag="leader"):
             self._since = max(self.scene.start, backend.now)
         # On real agents a step takes time, so a leader may step down before it is first asked.
         broken = None
-        if self.none and not self._initial_leaders.isdisjoint(asked):
+        if self.none and not self.scene.before.leaders.isdisjoint(asked):
             broken, self._has_failed = self.scene.start, True
         return Judgement(self._since is not None, self._since, broken, looked=bool(asked))
 
@@ -172,13 +171,9 @@ class LeaderChangesCheck(CheckKind, tag="leader-changes"):
     def expected(self) -> str:
         return f"at most {plural(self.max, 'leader change')}" if self.max else "no leader change"
 
-    def begin(self, scene: Scene) -> None:
-        super().begin(scene)
-        self._before = scene.facts.leadership.changes
-
     async def judge(self) -> Judgement:
         leadership = self.scene.facts.leadership
-        self._count = leadership.changes - self._before
+        self._count = leadership.changes - self.scene.before.leader_changes
         return Judgement(self._count <= self.max, looked=bool(leadership.regions))
 
     def measured(self) -> str:

@@ -17,9 +17,10 @@ from swimnomad.scenario.runtime.check_context import (
     some,
     wrong_views,
 )
-from swimnomad.scenario.runtime.facts import Facts, Report
+from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.runtime.pair_watch import PairWatch
+from swimnomad.scenario.runtime.timeline import Report
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.targets import is_late, of_step
@@ -34,6 +35,7 @@ Pair = tuple[str, str]
 class ConvergedCheck(CheckKind, tag="converged"):
     """Every running node lists exactly the running nodes as alive, at their current addresses."""
 
+    HAS_HISTORY: ClassVar[bool] = True
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "state"
     NEEDS_TWO: ClassVar[bool] = True
@@ -138,6 +140,7 @@ class StatusCheck(CheckKind, tag="status"):
     The statuses are `alive`, `failed`, `left` and `none` (not listed).
     """
 
+    HAS_HISTORY: ClassVar[bool] = True
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "state"
     HAS_BOUND: ClassVar[bool] = True
@@ -206,6 +209,7 @@ class TransitionsCheck(CheckKind, tag="transitions"):
     The first status is the one at the start of the check.
     """
 
+    HAS_HISTORY: ClassVar[bool] = True
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "story"
     NEEDS_TWO: ClassVar[bool] = True

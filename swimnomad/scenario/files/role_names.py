@@ -37,11 +37,16 @@ def role_names(scenario: Scenario) -> dict[str, str]:
     return names
 
 
+def uses_role_names(scenario: Scenario) -> bool:
+    """Return whether a target looks like `s3` or `c*`."""
+    targets = _targets_in((scenario.steps, scenario.expect, scenario.network))
+    return any(map(_NAME_OR_GLOB.match, targets))
+
+
 def with_role_names(scenario: Scenario) -> Scenario:
     """Return the scenario with the real name for each such target."""
     # Listing the nodes takes seconds on the model, and must not be tried beyond its limit.
-    targets = _targets_in((scenario.steps, scenario.expect, scenario.network))
-    if not any(map(_NAME_OR_GLOB.match, targets)) or any(size_problems(scenario.cluster, "model")):
+    if not uses_role_names(scenario) or any(size_problems(scenario.cluster, "model")):
         return scenario
     return renamed(scenario, role_names(scenario))
 

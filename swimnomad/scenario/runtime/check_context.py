@@ -30,6 +30,17 @@ class Judgement(Value, frozen=True):
     looked: bool = True
 
 
+class Counts(Value, frozen=True):
+    """The counters of a run, and its leaders, at one time."""
+
+    flaps: int
+    false_positives: int
+    errors: int
+    violations: int
+    leader_changes: int
+    leaders: frozenset[str | None]
+
+
 class Scene(Value, frozen=True):
     """The context in which a check starts."""
 
@@ -38,6 +49,8 @@ class Scene(Value, frozen=True):
     cluster: ScenarioCluster
     start: float
     """The check's start time: its step's start time, or 0."""
+    before: Counts
+    """The counters at the start of the check."""
     usage: Mapping[str, Usage] | None = None
     """The traffic of each node at the start of the check."""
     detected_nodes: str = ""

@@ -53,6 +53,15 @@ from swimnomad.scenario.runtime.outage_causes import CauseLog
 from swimnomad.scenario.runtime.outages import Cause, Outage, Outages
 from swimnomad.scenario.runtime.pair_watch import Allowed, KindOf, PairWatch
 from swimnomad.scenario.runtime.result import AppError
+from swimnomad.scenario.runtime.timeline import (
+    HitsChanged,
+    LivesChanged,
+    LivesChanging,
+    Report,
+    Subscriptions,
+    Timeline,
+    ViewReported,
+)
 from swimnomad.scenario.runtime.tokens import History
 from swimnomad.scenario.spec.targets import NodePlaces, OfStep
 from swimnomad.sim.traffic import MtuCounts, Traffic
@@ -64,15 +73,6 @@ ERRORS_KEPT_MAX = 1000
 Begun = TypeVar("Begun")
 
 
-class Report(Value, frozen=True):
-    """A change in a subject's status in an observer's member list."""
-
-    time: float
-    observer: str
-    subject: str
-    seen: Seen
-
-
 class Facts:
     """The process states, member lists, failure events, user events and errors of one run.
 
@@ -81,6 +81,7 @@ class Facts:
     """
 
     def __init__(self, excuse_grace: float) -> None:
+        self.timeline = Timeline()
         self.lives: dict[str, Life] = {}
         """The process of each member of the gossip pool."""
         self.clients = NomadClients()
@@ -96,11 +97,12 @@ class Facts:
         """For each replacement, the first node in its line."""
         self.hits: dict[str, tuple[str, ...]] = {}
         """The nodes that each step with an ID acted on most recently."""
-        self.ended: set[str] = set()
-        """Nodes whose process has exited at least once, even if they are running again."""
+        self.ended: dict[str, float] = {}
+        """When the process of each node last exited, even if it is running again."""
         self.views: dict[str, MutableMapping[str, Seen]] = {}
         self.outages = Outages()
         """The ongoing kills, pauses and partitions, and which peers have detected them."""
+        self.outages.followers.append(self.timeline.add)
         self.detections: list[float] = []
         """Seconds from a kill to each observer's failure event, for all kills."""
         self.kills_detected = 0
@@ -203,14 +205,15 @@ class Facts:
         """Note that a node is being replaced, and return the name of the new node."""
         origin = self.origins.get(name, name)
         new = next(one for turn in count(1) if (one := f"{origin}-r{turn}") not in self.lives)
-        self.successors[name], self.origins[new] = new, origin
+        self.timeline.put(self.successors, name, new)
+        self.origins[new] = origin
         return new
 
     def set_label(self, name: str, label: str) -> None:
         """Set the label that a stopped node will boot with."""
         assert self.lives.get(name) not in ("running", "paused")
         if label or self.labels:
-            self.labels[name] = label
+            self.timeline.put(self.labels, name, label)
 
     def is_apart(self, one: str, other: str) -> bool:
         """Return whether two nodes have different labels, and so are in different clusters."""
@@ -259,7 +262,8 @@ class Facts:
         """Record the nodes that a step acts on."""
         if self.hits.get(step) == names:
             return
-        self.hits[step] = names
+        self.timeline.put(self.hits, step, names)
+        self.timeline.add(HitsChanged(now))
         for watch in self.watches:
             if watch.follows_steps:
                 watch.recount(now)
@@ -288,6 +292,7 @@ class Facts:
             self._note_life_fault(now, name, lives[name])
             self.clients.lives[name] = lives[name]
         lives = {name: life for name, life in lives.items() if name not in self.clients.lives}
+        self.timeline.add(LivesChanging(lives))
         counted = [watch.count_pairs_of(lives) for watch in self.watches]
         for name, life in lives.items():
             before = self.lives.get(name, "absent")
@@ -298,7 +303,7 @@ class Facts:
             elif life == "running":
                 self.outages.end(name, "kill", "pause")
             if life == "running" and before != "paused":
-                self.views[name] = {}
+                self.timeline.put(self.views, name, {})
                 self.finished.pop(name, None)
             if life == "running" and before == "killed":
                 self.close_calls.restarted(name, now + self._grace)
@@ -307,10 +312,11 @@ class Facts:
             if life == "running" and before != "absent":
                 self.end_excuse(now, (name,))
             if life in ("killed", "left"):
-                self.ended.add(name)
+                self.timeline.put(self.ended, name, now)
             self._note_life(now, name, life)
-            self.lives[name] = life
+            self.timeline.put(self.lives, name, life)
             self.observer(LifeChanged(now, name, self.regions.get(name, ""), life))
+        self.timeline.add(LivesChanged(now, lives))
         for watch, before_it in zip(self.watches, counted, strict=True):
             watch.add_pairs(now, watch.count_pairs_of(lives), before_it)
 
@@ -329,12 +335,15 @@ class Facts:
         elif life in ("killed", "left"):
             self._flap_tracker.exited(now, name)
             for observers in self.wrong_addresses.values():
-                observers.discard(name)
+                if name in observers:
+                    observers.remove(name)
+                    self.timeline.forget()
         if life == "killed":  # A leader that leaves keeps leading until it has handed over.
             self.leadership.stepped_down(now, name)
 
     def moves(self, name: str) -> None:
         """Note that a dead node is about to restart at a new address."""
+        self.timeline.forget()
         self.wrong_addresses[name] = {one for one, views in self.views.items() if name in views}
 
     def saw_address(self, now: float, observer: str, subject: str, *, is_right: bool) -> None:
@@ -343,6 +352,7 @@ class Facts:
         if (observer not in observers) == is_right or observer == subject:
             return
         observers ^= {observer}
+        self.timeline.forget()
         # With any other status the view is wrong, or right, at either address.
         if self.views.get(observer, {}).get(subject) == "alive":
             for watch in self.watches:
@@ -399,7 +409,9 @@ class Facts:
             self._on_failed(report)
         elif before == "failed":
             self._flap_tracker.unmarked(now, observer, subject)
-        views[subject] = seen
+        self.timeline.put(views, subject, seen)
+        if self.timeline.is_kept:
+            self.timeline.add(ViewReported(report, before))
         for watch in self.watches:
             watch.observe(now, observer, subject, before, seen)
         for listener in self.listeners:
@@ -417,11 +429,11 @@ class Facts:
 
     def saw_user_event(self, now: float, observer: str, name: str) -> None:
         """Record that a user event reached a node."""
-        self.deliveries.setdefault(name, {}).setdefault(observer, []).append(now)
+        self.timeline.append(self.deliveries.setdefault(name, {}).setdefault(observer, []), now)
 
     def saw_reply(self, now: float, node: str, query: str) -> None:
         """Record that a node's reply reached the sender of a query."""
-        self.replies.setdefault(query, {}).setdefault(node, []).append(now)
+        self.timeline.append(self.replies.setdefault(query, {}).setdefault(node, []), now)
 
     def saw_error(self, now: float, observer: str, text: str) -> None:
         """Count an error that a node reported, and keep the first few messages."""
@@ -451,23 +463,36 @@ class Facts:
 
         Any that other tasks add in the meantime are kept, since the run continues during a wait.
         """
-        watches, listeners = len(self.watches), len(self.listeners)
-        begun = begin()
-        own_watches, own_listeners = self.watches[watches:], self.listeners[listeners:]
+        begun, subscriptions = self.subscribe(begin)
         try:
             yield begun
         finally:
-            for watch in own_watches:
-                self.watches.remove(watch)
-            for listener in own_listeners:
-                self.listeners.remove(listener)
+            self.unsubscribe(subscriptions)
+
+    def subscribe(self, begin: Callable[[], Begun]) -> tuple[Begun, Subscriptions]:
+        """Return the result of `begin`, and the watches and callbacks that it has added."""
+        followers = self.outages.followers
+        watching, listening, following = len(self.watches), len(self.listeners), len(followers)
+        begun = begin()
+        added = self.watches[watching:], self.listeners[listening:], followers[following:]
+        return begun, Subscriptions(*added)
+
+    def unsubscribe(self, subscriptions: Subscriptions) -> None:
+        """Stop notifying a check."""
+        for watch in subscriptions.watches:
+            self.watches.remove(watch)
+        for listener in subscriptions.listeners:
+            self.listeners.remove(listener)
+        for follower in subscriptions.followers:
+            self.outages.followers.remove(follower)
 
     def _on_failed(self, report: Report) -> None:
         subject, observer = report.subject, report.observer
         life = self.lives.get(subject, "absent")
         if self.lives.get(observer) != "running":
             return
-        for outage in self.outages.report(report.time, observer, subject):
+        for outage in self.outages.undetected(observer, subject):
+            self.timeline.put(outage.reported, observer, report.time - outage.time)
             if outage.cause == "kill":
                 self.detections.append(outage.reported[observer])
                 self.kills_detected += len(outage.reported) == 1

@@ -83,7 +83,7 @@ class FaultLog:
     def __init__(self, grace: float) -> None:
         self.all: list[Fault] = []
         self._recent: list[Fault] = []
-        self._grace = grace
+        self.grace = grace
         self.on_added: Callable[[], None] | None = None
 
     def add(self, fault: Fault) -> Fault:
@@ -96,7 +96,7 @@ class FaultLog:
 
     def recent(self, now: float) -> Sequence[Fault]:
         """Return the faults that are active, or ended less than the grace period ago."""
-        self._recent = [fault for fault in self._recent if now <= fault.end + self._grace]
+        self._recent = [fault for fault in self._recent if now <= fault.end + self.grace]
         return self._recent
 
     def blame(self, now: float, observer: str, subject: str) -> Blame:

@@ -218,6 +218,8 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     that only grows. Steps can wait for the first two; the first three need time to pass."""
     IS_COSTLY: ClassVar[bool] = False
     """Whether the check queries every node, and so must not be evaluated too often."""
+    HAS_HISTORY: ClassVar[bool] = False
+    """Whether the check reads only what `timeline.py` keeps, so it can start in the past."""
     NEEDS_TWO: ClassVar[bool] = False
     """Whether the check needs one node's view of another."""
     NEEDS_TIME: ClassVar[bool] = False

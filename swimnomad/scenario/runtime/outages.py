@@ -52,11 +52,7 @@ class Outages:
             if left:
                 self._open[subject] = left
 
-    def report(self, time: float, observer: str, subject: str) -> Sequence[Outage]:
-        """Record a failure event; return the outages that the observer had not yet detected."""
-        news: list[Outage] = []
-        for outage in self.of(subject):
-            if observer in outage.observers and observer not in outage.reported:
-                outage.reported[observer] = time - outage.time
-                news.append(outage)
-        return news
+    def undetected(self, observer: str, subject: str) -> Sequence[Outage]:
+        """Return the outages of a node that an observer has yet to detect."""
+        outages = (one for one in self.of(subject) if observer in one.observers)
+        return [one for one in outages if observer not in one.reported]

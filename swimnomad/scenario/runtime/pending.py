@@ -8,6 +8,8 @@ from swimnomad.base.texts import printable
 from swimnomad.scenario.runtime.check_context import Judgement
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation
 from swimnomad.scenario.runtime.result import CheckResult
+from swimnomad.scenario.runtime.timeline import Subscriptions
+from swimnomad.scenario.spec.units import show_seconds
 
 
 class Pending:
@@ -18,6 +20,9 @@ class Pending:
         self.origin = origin
         self.check: CheckKind | None = None
         """The running check; None while it is waiting for its step."""
+        self.subscriptions = Subscriptions()
+        self.unwatched = 0.0
+        """Seconds after its step in which it was not evaluated, because a script added it later."""
         self.start = 0.0
         self.acted = 0.0
         """When the step took effect. This is after its start time if it launched processes."""
@@ -77,6 +82,9 @@ class Pending:
         measured = check.measured() if self.has_looked else "there was nothing to check"
         if hint and self.has_looked and not passed:
             measured = f"{measured}; {hint}"
+        if self.unwatched:
+            measured += f"; not checked in the first {show_seconds(self.unwatched)}"
+            after = None if after is None else max(after, self.unwatched)
         self.result = CheckResult(
             name=self.expectation.word,
             passed=passed and self.has_looked,

@@ -1,129 +1,144 @@
-"""A simulated run that the caller advances step by step."""
+"""A run that a script advances call by call, and its record, on any backend."""
 
 from __future__ import annotations
 
-from contextlib import suppress
-from typing import TYPE_CHECKING
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from swimnomad.protocol.cluster_events import RunEvent
-from swimnomad.scenario.backends.sim.node_logs import NodeLogs
-from swimnomad.scenario.run import RunOptions, simulated_run
-from swimnomad.scenario.runner import StepFailed
-from swimnomad.scenario.runtime.app_failures import APP_PASSED
-from swimnomad.scenario.runtime.backend import run_to_end
-from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
+from swimnomad.protocol.cluster_events import Life, RunEvent, ViewChanged
+from swimnomad.scenario.late_checker import PastNotKept
+from swimnomad.scenario.run import RunOptions, with_context
+from swimnomad.scenario.runner import Run, StepFailed
+from swimnomad.scenario.runtime.app_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
+from swimnomad.scenario.runtime.backend import Backend
+from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.observer import AppMessagesCaptured, CheckDecided
-from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.runtime.result import AppError, CheckResult, Result
 from swimnomad.scenario.spec.units import DURATION_MAX
-from swimnomad.scenario.steps.links import HealStep
-from swimnomad.tools.report.record import RecordLine
+from swimnomad.tools.report.record import CheckLine, MeetsLine, MessageLine, RecordLine, SentLine
 from swimnomad.tools.report.recorder import LineMaker
-
-if TYPE_CHECKING:
-    from swimnomad.scenario.backends.sim.application import Application
+from swimnomad.tools.scripting.events import EventRecord, event_records
 
 
 class Playback:
-    """The runner of scenario files, held between steps. Call `replay` first.
+    """The calls of a script. Their arguments and results can be pickled.
 
     Attributes:
-        failures: The steps and checks that have failed, in order, without the application's errors.
+        run: The run, which the caller builds from `scenario` and `options`.
     """
 
-    def __init__(
-        self,
-        scenario: Scenario,
-        seed: int,
-        logs: NodeLogs | None = None,
-        app: Application | None = None,
-    ) -> None:
-        self._scenario = scenario
-        self._lines: list[RecordLine] = []
-        self._line_maker = LineMaker(self._lines.append)
-        self._messages: list[AppMessagesCaptured] = []
-        self.failures: list[CheckResult] = []
+    run: Run[Backend]
+
+    def __init__(self, scenario: Scenario, options: RunOptions) -> None:
         # The end is not known yet, and recurring faults must continue until then.
-        endless = replace(scenario, duration=DURATION_MAX)
-        options = RunOptions(has_journal=False, is_endless=True, is_driven=True, logs=logs, app=app)
-        self._runner = simulated_run(endless, seed, replace(options, watched_by=self._observe))
-        self.facts, self.backend = self._runner.facts, self._runner.backend
-        assert self.backend.tasks is not None
-        self._tasks = self.backend.tasks
+        self.scenario = replace(scenario, duration=DURATION_MAX)
+        self.options = replace(options, is_endless=True, watched_by=self._observe)
+        self._lines: list[RecordLine] = []
+        self._written_at: list[float] = []
+        """The exact time at which each line was written. Its own time is rounded."""
+        self._decided_at = self._view_changed_at = 0.0
+        self._line_maker = LineMaker(self._add_line)
+        self._messages: list[AppMessagesCaptured] = []
+        self._failures: list[CheckResult] = []
 
-    def replay(self, *, has_new_limit: bool = False) -> None:
-        """Run the scenario's steps and duration.
+    # --- advancing --------------------------------------------------------------------------------
 
-        With `has_new_limit`, also wait for the result of the last check, which has `within`.
-        """
-        scenario = self._scenario
-        self.backend.complete(self._runner.open())
-        for number, step in enumerate(scenario.steps, 1):
-            self.do(step, number)
-        # Poll at the same times as a file would; stopping at the duration first would shift them.
-        if has_new_limit:
-            self.backend.complete(self._runner.wait_for_last_check(lambda: self._tasks.is_busy))
-        self.backend.complete(self._runner.wait_until(scenario.duration))
+    async def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
+        """Run a step, and return the nodes that it acted on, or None if it failed."""
+        try:
+            return await self.run.do(step, f"step {number}", str(number))
+        except StepFailed:  # Already in `failures`.
+            return None
 
-    @property
+    async def wait_until(self, time: float) -> None:
+        """Advance to a time, or until the application fails."""
+        await self.run.wait_for_app_error(time)
+
+    async def wait_for_crashed_tasks(self) -> None:
+        """Advance until each task that has raised an exception is awaited, or fails the run."""
+        await self.run.wait_for_crashed_tasks()
+
+    async def wait_for(self, condition: Condition, timeout: float) -> CheckResult | None:
+        """Advance until a condition holds; return the failure if it does not in time."""
+        return await self.run.wait_for_condition(condition, timeout)
+
+    async def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
+        """Add a check, and return its result; see `Run.add_check` and `last_check`."""
+        known = len(self.lines())
+        await self.run.add_check(expectation)
+        if len(self._lines) > known and self.options.on == "sim" and expectation.at is None:
+            self._backdate_check()
+        return await self.last_check(earliest)
+
+    def _backdate_check(self) -> None:
+        """Move the line of a check that was decided in the past to where a file would have it."""
+        times, time = self._written_at, self._decided_at
+        line, _ = self._lines.pop(), times.pop()
+        position = bisect_right(times, time)
+        simultaneous = self._lines[bisect_left(times, time) : position]
+        if not all(isinstance(one, CheckLine | MessageLine | SentLine) for one in simultaneous):
+            raise PastNotKept("its order among simultaneous events is unknown")
+        self._lines.insert(position, line)
+        times.insert(position, time)
+
+    async def last_check(self, earliest: float) -> CheckResult:
+        """Advance to `earliest` at least, and return the result of the last check."""
+        run = self.run
+        result = await run.wait_for_last_check(earliest)
+        needs_lists = run.scenario.expect[-1].args.NEEDS_LISTS
+        lacks_lists = needs_lists and lacks_member_lists(run.scenario, run.facts)
+        return NO_MEMBER_LIST if lacks_lists else result
+
+    # --- reading ----------------------------------------------------------------------------------
+
     def now(self) -> float:
-        """Simulated seconds since the first node started."""
-        return self.backend.now
+        """Return the run's time in seconds."""
+        return self.run.backend.now
 
-    @property
+    def lives(self) -> dict[str, Life]:
+        """Return the state of each member's process."""
+        return dict(self.run.facts.lives)
+
+    def failures(self) -> list[CheckResult]:
+        """Return the steps and checks that have failed, without the application's errors."""
+        return self._failures
+
+    def app_errors(self) -> list[tuple[AppError, BaseException | None]]:
+        """Return the application's errors, each with its exception if that still exists."""
+        return list(self.run.facts.app_errors.items())
+
     def lines(self) -> list[RecordLine]:
-        """The lines of the run's record so far."""
+        """Return the lines of the run's record so far."""
         self._line_maker.finish_line()
         return self._lines
 
-    def report_lines(self) -> list[RecordLine]:
-        """Return `lines`, and the application's messages, which only a report needs."""
-        pending = self.backend.watch.messages.pending() if self.backend.watch else []
-        return [*self.lines, *self._line_maker.preview([*self._messages, *pending])]
+    def message_lines(self, pending: Iterable[RunEvent]) -> list[RecordLine]:
+        """Return the lines for the application's messages, and for unpublished events."""
+        return list(self._line_maker.preview([*self._messages, *pending]))
 
-    def wait_until(self, time: float) -> None:
-        """Advance to a time, or until the application fails."""
-        self.backend.complete(self._runner.wait_for_app_error(time))
+    def events(self) -> list[EventRecord]:
+        """Return the events so far, in chronological order."""
+        return event_records(self.lines(), self.run.facts.deliveries)
 
-    def wait_for_crashed_tasks(self) -> None:
-        """Advance until each task that has raised an exception is awaited, or fails the run."""
-        self.backend.complete(self._runner.wait_for_crashed_tasks())
-
-    def wait_for(self, condition: Condition, timeout: float) -> CheckResult | None:
-        """Advance until a condition holds; return the failure if it does not in time."""
-        waiting = TimedStep(HealStep(), after=condition, timeout=timeout)  # The step never runs.
-
-        async def wait() -> CheckResult | None:
-            with suppress(StepFailed):
-                await self._runner.wait_for(waiting, "run")
-                return None
-            return self.failures.pop()
-
-        return self.backend.complete(wait())
-
-    def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
-        """Run a step, and return the nodes that it acted on, or None if it failed."""
-
-        async def do() -> tuple[str, ...] | None:
-            with suppress(StepFailed):  # Already in `failures`.
-                return await self._runner.do(step, f"step {number}", str(number))
-            return None
-
-        return self.backend.complete(do())
-
-    def result(self) -> Result:
+    async def result(self) -> Result:
         """Return the result so far."""
-        return run_to_end(self._runner.preview())
+        return with_context(await self.run.preview(), self.scenario, self.options)
+
+    def _add_line(self, line: RecordLine) -> None:
+        self._lines.append(line)
+        # A `MeetsLine` is held back in case more members follow.
+        self._written_at.append(self._view_changed_at if type(line) is MeetsLine else self.now())
 
     def _observe(self, event: RunEvent) -> None:
         if isinstance(event, AppMessagesCaptured):
             self._messages.append(event)
             return
         self._line_maker(event)
-        if (
-            isinstance(event, CheckDecided)
-            and not event.result.passed
-            and event.result.name != APP_PASSED.name
-        ):
-            self.failures.append(event.result)
+        if isinstance(event, ViewChanged):
+            self._view_changed_at = event.time
+        elif isinstance(event, CheckDecided):
+            self._decided_at = event.time
+            if not event.result.passed and event.result.name != APP_PASSED.name:
+                self._failures.append(event.result)

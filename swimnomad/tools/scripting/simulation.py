@@ -1,9 +1,7 @@
-"""A simulated cluster that a Python script drives.
+"""A cluster that a Python script drives.
 
-The runner of scenario files executes everything, and a `Script` records it. Runs are deterministic,
-so the state can be rebuilt from the script. That starts a check in the past, undoes a step that
-failed, and recovers from a `KeyboardInterrupt`. An application is not run again: its recorded
-effects are replayed, and its processes then continue in the rebuilt cluster.
+Each call is parsed and validated as part of a scenario, executed by a `Driver`, and recorded in a
+`Script`.
 """
 
 from __future__ import annotations
@@ -12,34 +10,27 @@ import html
 import operator
 import os
 import sys
-import weakref
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from copy import copy
 from pathlib import Path
-from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self, Unpack, get_args
 
 import msgspec
 from msgspec.structs import replace
 
 from swimnomad.base.inputs import check_outputs, files_read
-from swimnomad.base.names import address_at
 from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.errors import ConfigError, SwimnomadError, UsageError
 from swimnomad.protocol.cluster_events import Life
-from swimnomad.scenario.backends.sim.app_choice import application_of
 from swimnomad.scenario.backends.sim.application import Application
-from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.checker import EPSILON
 from swimnomad.scenario.expect.failures import DetectedCheck
+from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.programs import program_notes
-from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.runner import POLL
-from swimnomad.scenario.runtime.app_failures import NO_MEMBER_LIST, app_check, lacks_member_lists
+from swimnomad.scenario.runtime.app_failures import app_check
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
@@ -59,16 +50,17 @@ from swimnomad.tools.scripting.arguments import (
     timed,
     validate,
 )
-from swimnomad.tools.scripting.events import EventKind, EventRecord, event_records
+from swimnomad.tools.scripting.driver import Driver, MemberView
+from swimnomad.tools.scripting.events import EventKind, EventRecord
 from swimnomad.tools.scripting.generated.options import ClusterOptions, cluster_section
 from swimnomad.tools.scripting.generated.steps import StepMethods
 from swimnomad.tools.scripting.playback import Playback
 from swimnomad.tools.scripting.script import PLACES, Script, is_endless
+from swimnomad.tools.scripting.sim_driver import SimDriver
 
 if TYPE_CHECKING:
     import httpx
 
-    from swimnomad.tools.scripting.outside import Outside
 
 MOMENT = 0.001
 """Seconds between a step and a check that follows it immediately."""
@@ -108,21 +100,6 @@ class StepResult(NamedTuple):
     id: str
     time: float
     nodes: tuple[str, ...]
-
-
-class MemberView(NamedTuple):
-    """An entry in a node's member list.
-
-    Attributes:
-        status: `alive`, `leaving`, `left` or `failed`, as `serf members` shows it.
-        suspected: Whether the node suspects the member. Its status is still `alive` then.
-    """
-
-    name: str
-    address: str
-    status: str
-    suspected: bool
-    tags: dict[str, str]
 
 
 class Simulation(StepMethods[StepResult]):
@@ -168,36 +145,33 @@ class Simulation(StepMethods[StepResult]):
         with files_read() as self._inputs:
             top = {"name": name, "cluster": section, "network": network, "skip-idle": skip_idle}
             setup = replace(parse(given(top)), exact_timing=True)
+        setup = with_role_names(setup)
         validate(setup)
-        self._script = Script(setup)
-        self._wall_seconds = 0.0
-        self._playback: Playback | None = None
         self._reported = self._app_reported = 0
         """Numbers of the playback's failures and application errors that have been raised."""
-        self._app: Application | None = None
-        self._outside: Outside | None = None
-        if app:
-            from swimnomad.scenario.backends.sim.app_function import FunctionApp
+        main = None if isinstance(app, str) else app
+        lister = None if isinstance(members, str) else members
+        self._driver: Driver = SimDriver(setup, self._seed, main, lister)
+        with self._driver.advancing():
+            self._script.started(self._driver.read(Playback.now))
 
-            main = None if isinstance(app, str) else app
-            lister = None if isinstance(members, str) else members
-            self._app = FunctionApp(setup.cluster, main, lister, is_recorded=True)
-        elif setup.cluster.runs_commands:
-            self._app = application_of(setup.cluster, is_recorded=True)
-        if self._app is not None:
-            weakref.finalize(self, self._app.close)
-        with self._advancing() as playback:
-            self._script.started(playback.now)
+    @property
+    def _script(self) -> Script:
+        return self._driver.script
+
+    @property
+    def _app(self) -> Application | None:
+        return self._driver.app
 
     @property
     def now(self) -> float:
         """Simulated seconds since the first node started. Nodes start 10 ms apart."""
-        return round((self._playback or self._script).now, PLACES)
+        return round(self._driver.now, PLACES)
 
     @property
     def nodes(self) -> dict[str, Life]:
         """The true state of each node's process: `running`, `paused`, `killed` or `left`."""
-        return dict(self._current().facts.lives)
+        return self._driver.read(Playback.lives)
 
     def run(
         self,
@@ -210,8 +184,8 @@ class Simulation(StepMethods[StepResult]):
 
         Args:
             duration: How long to run.
-            until: Instead of a duration, a condition from `checks`, a function that is called every
-                100 ms until it returns true, or a time.
+            until: Instead of a duration, a condition from `checks` or its name, a function that is
+                called every 100 ms until it returns true, or a time.
             timeout: Maximum wait for a condition or function; the default is 5 minutes.
 
         Raises:
@@ -223,6 +197,8 @@ class Simulation(StepMethods[StepResult]):
         self._raise_app_failure()
         start = self._script.now
         limit = STEP_TIMEOUT if timeout is None else seconds_of("timeout", timeout)
+        if isinstance(until, str) and until[:1].isalpha():
+            until = CheckSpec(until.replace("_", "-"), {})
         if isinstance(until, CheckSpec):
             self._wait_for(self._condition(until, "until"), limit)
         elif callable(until):
@@ -246,8 +222,9 @@ class Simulation(StepMethods[StepResult]):
     ) -> CheckResult:
         """Assert that a check passes now, and add it to the result and the saved scenario.
 
-        A check needs to observe the run from its start, so each call simulates the run again,
-        though not its `app`. To wait for a condition in a long run, use `run`.
+        A check starts in the past, from the history of the member lists. If it needs more, as
+        `leader` does with `within` once time has passed, the run is simulated again, though not
+        its `app`.
 
         Args:
             check: A check from `checks`.
@@ -282,23 +259,20 @@ class Simulation(StepMethods[StepResult]):
         end = self.now if script.has_waited or within else round(self.now + MOMENT, PLACES)
         if within is None and not always:
             expectation = replace(expectation, at=end)
-        before = script.scenario()
-        scenario = replace(before, expect=(*before.expect, expectation), duration=end)
-        validate(scenario, f"expect[{len(before.expect)}]")
+        scenario = replace(script.scenario(), expect=(expectation,), duration=end)
+        validate(scenario, "expect[0]")
         kind = expectation.args
         if within is not None and (kind.KIND == "state" or kind.FOLLOWS_FAULTS):
             for step in all_steps(scenario.steps):
                 if step.id == of and is_endless(step):
                     text = f"{step.word} recurs without end, and `within` counts from its end"
                     raise ConfigError(f"within: {text}; pass `times` to the step")
-        with self._timed():
-            playback = self._replay(scenario, has_new_limit=within is not None)
-            script.add_check(expectation, playback.now)
+        with self._driver.advancing():
+            result = self._driver.expect(expectation, end)
+            script.add_check(expectation, self._driver.now)
         self._raise_app_failure()
-        lacks_lists = expectation.args.NEEDS_LISTS and lacks_member_lists(scenario, playback.facts)
-        result = NO_MEMBER_LIST if lacks_lists else playback.result().checks[-1]
         if not result.passed:
-            self._reported = len(playback.failures)
+            self._reported = len(self._driver.read(Playback.failures))
             raise ExpectationFailed(result)
         self._raise_failures()
         return result
@@ -339,28 +313,14 @@ class Simulation(StepMethods[StepResult]):
         Raises:
             UsageError: If the node does not exist, or has no such default port.
         """
-        from swimnomad.tools.scripting.http import SimulatedClient
-        from swimnomad.tools.scripting.outside import Outside
-
-        if self._app is None:
-            raise UsageError("http() requires an app or a program")
-        if node not in self.nodes:
-            raise UsageError(f"unknown node {node!r}{did_you_mean(node, self.nodes)}")
-        if self._outside is None:
-            self._outside = Outside(
-                lambda: self._current().backend.cluster,
-                lambda seconds: self._wait_until(round(self._script.now + seconds, PLACES)),
-            )
-        scheme = "https" if "verify" in options else "http"
-        url = f"{scheme}://{node}:{port or self._outside.only_port(node)}"
-        client = SimulatedClient(self._outside.call, lambda: self.now, base_url=url, **options)
-        self._outside.process.resources.callback(client.connections.close)
+        node = self._node_named(node, [*self.nodes, *self._script.setup.cluster.client_places])
+        client = self._driver.http(node, port, options, self._wait_until)
+        self._driver.has_sent_requests = True
         return client
 
     def close(self) -> None:
         """Unwind the application's tasks, as leaving a `with` block or garbage collection does."""
-        if self._app is not None:
-            self._app.close()
+        self._driver.close()
 
     def __enter__(self) -> Self:
         return self
@@ -376,9 +336,9 @@ class Simulation(StepMethods[StepResult]):
     def _finish_app(self) -> None:
         """Raise the application's last failure, which may be a task that is never awaited."""
         __tracebackhide__ = True
-        with self._advancing() as playback:
-            playback.wait_for_crashed_tasks()
-            self._script.waited(playback.now)
+        with self._driver.advancing():
+            self._driver.call(Playback.wait_for_crashed_tasks)
+            self._script.waited(self._driver.now)
         self._raise_app_failure()
 
     def members(self, node: str) -> list[MemberView]:
@@ -387,42 +347,7 @@ class Simulation(StepMethods[StepResult]):
         Raises:
             UsageError: If the node does not exist or its process has ended.
         """
-        playback = self._current()
-        lives, cluster = playback.facts.lives, playback.backend.cluster
-        if node not in lives:
-            raise UsageError(f"unknown node {node!r}{did_you_mean(node, lives)}")
-        if node in cluster.app_lists:
-            statuses = {**cluster.app_lists[node], node: "alive"}
-            return [
-                MemberView(
-                    name=name,
-                    address=cluster.host(name).address.host,
-                    status="alive" if statuses[name] == "suspect" else statuses[name],
-                    suspected=statuses[name] == "suspect",
-                    tags={},
-                )
-                for name in lives
-                if name in statuses
-            ]
-        core = cluster.core(node)
-        if core is None or lives[node] not in ("running", "paused"):
-            raise UsageError(f"{node} has no member list, because it is not running")
-        names = {cluster.specs[name].member_name: name for name in lives}
-        listed = core.serf.members
-        views = []
-        for name in {**names, **listed}:
-            if member := listed.get(name):
-                entry = core.serf.swim.table.get(name)
-                views.append(
-                    MemberView(
-                        name=names.get(name, name),
-                        address=str(address_at(member.ip, member.port)),
-                        status=member.status.text,
-                        suspected=entry is not None and entry.suspicion is not None,
-                        tags=dict(member.tags),
-                    )
-                )
-        return views
+        return self._driver.members(self._node_named(node, self.nodes))
 
     def events(self, *kinds: EventKind) -> list[EventRecord]:
         """Return the events so far in chronological order, or only those of some kinds.
@@ -434,24 +359,16 @@ class Simulation(StepMethods[StepResult]):
             if kind not in known:
                 expected = choices(str(kind), known)
                 raise UsageError(f"unknown kind {kind!r}; expected one of {expected}")
-        playback = self._current()
-        events = event_records(playback.lines, playback.facts.deliveries)
+        events = self._driver.read(Playback.events)
         return [event for event in events if event["kind"] in kinds] if kinds else events
 
     def logs(self) -> dict[str, str]:
         """Return what each node would log, in Serf's wording, and what its application logged."""
-        lines: dict[str, list[str]] = {}
-        logs = NodeLogs(lambda node, line: lines.setdefault(node, []).append(f"{line}\n"))
-        if self._app is None:
-            Playback(self._script.scenario(), self._seed, logs).replay()
-        else:  # The processes move to the new cluster.
-            self._replay(self._script.scenario(), logs)
-        return {node: "".join(its) for node, its in lines.items()}
+        return self._driver.logs()
 
     def result(self) -> Result:
         """Return the result so far, with the fields that `swimnomad run --json` writes."""
-        result = with_notes(self._current().result(), *program_notes(self._script.setup, "sim"))
-        return replace(result, wall_seconds=round(self._wall_seconds, 3))
+        return self._driver.result()
 
     def report(self, path: str | os.PathLike[str]) -> None:
         """Write the report, a single HTML file that works offline. A notebook shows it inline."""
@@ -470,7 +387,7 @@ class Simulation(StepMethods[StepResult]):
             )
         comment = f"Saved from Python. To replay: swimnomad run FILE --seed {self._seed}"
         comment += " --allow-commands" if self._app else ""
-        comment += "\nThe requests of `http` are missing." if self._outside else ""
+        comment += "\nThe requests of `http` are missing." if self._driver.has_sent_requests else ""
         return to_yaml(self._script.finished(), comment)
 
     def save(self, path: str | os.PathLike[str]) -> None:
@@ -500,13 +417,9 @@ class Simulation(StepMethods[StepResult]):
             self._wait_until(script.now + step.after if step.after else step.at or 0.0)
         self._raise_failures()
         step, start = replace(step, at=None, after=None), self.now
-        with self._advancing() as playback:
-            nodes = playback.do(step, len(steps) + 1)
-            if nodes is None and playback.now == script.now:
-                if self._app is None:  # An application cannot go back in time.
-                    self._script = before  # Undo the wait for the step as well.
-                raise UsageError(f"{python_name(step.word)}: {playback.failures[-1].measured}")
-            script.add_step(step, playback.now)
+        with self._driver.advancing():
+            nodes = self._driver.do(step, before)
+            script.add_step(step, self._driver.now)
         self._raise_failures()
         return StepResult(step.id, start, nodes or ())
 
@@ -521,7 +434,8 @@ class Simulation(StepMethods[StepResult]):
 
     def _parse(self, section: str, entry: object) -> Scenario:
         product = self._script.setup.cluster.product  # Some defaults depend on it.
-        return parse({"cluster": {"product": product or None}, section: [entry]})
+        part = parse({"cluster": {"product": product or None}, section: [entry]})
+        return self._driver.resolved(part)
 
     def _validate(self, step: TimedStep) -> None:
         before = self._script.scenario()
@@ -532,9 +446,9 @@ class Simulation(StepMethods[StepResult]):
         if not self._script.now - EPSILON <= time <= DURATION_MAX:
             now, wanted = show_seconds(self.now), show_seconds(time)
             raise ConfigError(f"expected a time between now ({now}) and one week, got {wanted}")
-        with self._advancing() as playback:
-            playback.wait_until(time)
-            self._script.waited(playback.now)
+        with self._driver.advancing():
+            self._driver.call(Playback.wait_until, time)
+            self._script.waited(self._driver.now)
         self._raise_app_failure()
 
     def _wait_for(self, condition: Condition, timeout: float) -> None:
@@ -547,11 +461,9 @@ class Simulation(StepMethods[StepResult]):
     def _try_waiting(self, condition: Condition, timeout: float) -> CheckResult | None:
         if timeout <= 0:
             raise ConfigError("timeout: must be greater than 0 s")
-        with self._advancing() as playback:
-            failure = playback.wait_for(condition, timeout)
-            self._script.waited(playback.now, None if failure else (condition, timeout))
-        if failure:
-            self._playback = None  # It has recorded a failed step.
+        with self._driver.advancing():
+            failure = self._driver.call(Playback.wait_for, condition, timeout)
+            self._script.waited(self._driver.now, None if failure else (condition, timeout))
         return failure
 
     def _poll(self, condition: Callable[[], object], timeout: float) -> None:
@@ -565,51 +477,23 @@ class Simulation(StepMethods[StepResult]):
         if isinstance(answer, CheckSpec):
             raise TypeError(f"call the check: until=checks.{python_name(answer.name)}()")
 
-    def _current(self) -> Playback:
-        return self._playback or self._replay(self._script.scenario())
-
-    def _replay(
-        self, scenario: Scenario, logs: NodeLogs | None = None, *, has_new_limit: bool = False
-    ) -> Playback:
-        self._playback = playback = Playback(scenario, self._seed, logs, self._app)
-        try:
-            playback.replay(has_new_limit=has_new_limit)
-        except BaseException:
-            self._playback = None
-            raise
-        return playback
-
-    @contextmanager
-    def _advancing(self) -> Iterator[Playback]:
-        with self._timed():
-            yield self._current()
-
-    @contextmanager
-    def _timed(self) -> Iterator[None]:
-        """Discard the playback if the block raises, since it may be ahead of the script."""
-        if self._app is not None and self._app.is_closed:
-            raise UsageError("the application was closed or interrupted; start a new Simulation")
-        start = perf_counter()
-        try:
-            yield
-        except BaseException as error:
-            self._playback = None
-            if not isinstance(error, UsageError):
-                self.close()
-            raise
-        self._wall_seconds += perf_counter() - start
+    def _node_named(self, name: str, known: Collection[str]) -> str:
+        node = name if name in known else self._driver.names().get(name, name)
+        if node not in known:
+            raise UsageError(f"unknown node {name!r}{did_you_mean(name, known)}")
+        return node
 
     def _raise_app_failure(self) -> None:
         """Raise the application's first new exception, which explains any other failure."""
         __tracebackhide__ = True
-        errors = list(self._current().facts.app_errors.items()) if self._app else []
+        errors = self._driver.read(Playback.app_errors)
         new, self._app_reported = errors[self._app_reported :], len(errors)
         for failure, error in new:
             raise ExpectationFailed(app_check(failure, self._seed)) from error
 
     def _raise_failures(self) -> None:
         self._raise_app_failure()
-        failures = self._current().failures
+        failures = self._driver.read(Playback.failures)
         new, self._reported = failures[self._reported :], len(failures)
         if new:
             raise ExpectationFailed(new[0])
@@ -617,7 +501,7 @@ class Simulation(StepMethods[StepResult]):
     def _page(self) -> str:
         ending = Ending(self.now, msgspec.to_builtins(self.result()))
         header = header_of(self._script.setup, "sim", self._seed)
-        return make_page(RunRecord(header, tuple(self._current().report_lines()), ending))
+        return make_page(RunRecord(header, tuple(self._driver.report_lines()), ending))
 
     def _write(self, path: str | os.PathLike[str], text: str) -> None:
         check_outputs(self._inputs, {"path": Path(path)})

@@ -197,7 +197,7 @@ class StepMethods(Generic[T]):
         }, options))
 
     def partition(
-        self, side: Targets, *, against: Targets = "*", one_way: bool = False,
+        self, side: Targets, against: Targets = "*", *, one_way: bool = False,
         duration: Duration | None = None, every: Duration | None = None, times: int | None = None,
         **options: Unpack[StepOptions]
     ) -> T:

@@ -1,0 +1,152 @@
+"""The history of a run's member lists, from which a check can start in the past.
+
+`Facts` logs each change of its tables, and each notification that running checks got. To start a
+check late, the tables are rewound in place, the check starts as it would have then, and the changes
+are applied again. Only the new check is notified, and no node takes part.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, MutableMapping, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple, TypeVar
+
+from swimnomad.base.names import Value
+from swimnomad.protocol.cluster_views import Seen
+from swimnomad.scenario.runtime.outages import Outage
+from swimnomad.scenario.runtime.pair_watch import PairWatch
+
+V = TypeVar("V")
+
+
+class Report(Value, frozen=True):
+    """A change in a subject's status in an observer's member list."""
+
+    time: float
+    observer: str
+    subject: str
+    seen: Seen
+
+
+class Subscriptions(NamedTuple):
+    """What one check has registered with the facts."""
+
+    watches: Sequence[PairWatch] = ()
+    listeners: Sequence[Callable[[Report], None]] = ()
+    followers: Sequence[Callable[[Outage], None]] = ()
+
+
+class ViewReported(Value, frozen=True):
+    """A member list has changed."""
+
+    report: Report
+    before: Seen
+
+
+class LivesChanging(Value, frozen=True):
+    """The processes of these nodes are about to change."""
+
+    names: Collection[str]
+
+
+class LivesChanged(Value, frozen=True):
+    """The processes of these nodes have changed."""
+
+    time: float
+    names: Collection[str]
+
+
+class HitsChanged(Value, frozen=True):
+    """A step has chosen its nodes."""
+
+    time: float
+
+
+@dataclass(slots=True)
+class _Edit:
+    table: MutableMapping[str, Any]
+    key: str
+    other: object
+    """The value that the table does not have at the moment; None for a missing key."""
+
+    def swap(self) -> None:
+        value, self.other = self.other, self.table.get(self.key)
+        if value is None:
+            del self.table[self.key]
+        else:
+            self.table[self.key] = value
+
+
+class _Appended(Value, frozen=True):
+    times: list[float]
+    time: float
+
+
+class Timeline:
+    """A log of changes and notifications, which stays empty unless it `is_kept`.
+
+    Attributes:
+        earliest: The first position in `entries` to which the tables can be rewound.
+    """
+
+    def __init__(self) -> None:
+        self.is_kept = False
+        self.entries: list[object] = []
+        self.earliest = 0
+
+    def put(self, table: MutableMapping[str, V], key: str, value: V) -> None:
+        """Set an item of a table, so that `rewind` can undo it."""
+        if self.is_kept:
+            self.entries.append(_Edit(table, key, table.get(key)))
+        table[key] = value
+
+    def append(self, times: list[float], time: float) -> None:
+        """Add a time to a list, so that `rewind` can undo it."""
+        self.add(_Appended(times, time))
+        times.append(time)
+
+    def add(self, entry: object) -> None:
+        """Log a notification, or any other entry that `forward` should yield."""
+        if self.is_kept:
+            self.entries.append(entry)
+
+    def forget(self) -> None:
+        """Note a change that cannot be undone."""
+        self.earliest = len(self.entries)
+
+    def rewind(self, position: int) -> None:
+        """Undo the changes from a position on. Exhaust `forward` before anything else runs."""
+        for entry in reversed(self.entries[position:]):
+            if type(entry) is _Edit:
+                entry.swap()
+            elif type(entry) is _Appended:
+                entry.times.pop()
+
+    def forward(self, position: int, check: Subscriptions) -> Iterator[object]:
+        """Apply the changes again, notify one check, and yield the entries of other types."""
+        counted: list[tuple[int, int]] = []
+        for entry in self.entries[position:]:
+            if type(entry) is _Edit:
+                entry.swap()
+            elif type(entry) is ViewReported:
+                report, before = entry.report, entry.before
+                for watch in check.watches:
+                    watch.observe(report.time, report.observer, report.subject, before, report.seen)
+                for listener in check.listeners:
+                    listener(report)
+            elif type(entry) is _Appended:
+                entry.times.append(entry.time)
+            elif type(entry) is LivesChanging:
+                counted = [watch.count_pairs_of(entry.names) for watch in check.watches]
+            elif type(entry) is LivesChanged:
+                for watch, pairs in zip(check.watches, counted, strict=True):
+                    watch.add_pairs(entry.time, watch.count_pairs_of(entry.names), pairs)
+            elif type(entry) is HitsChanged:
+                for watch in check.watches:
+                    if watch.follows_steps:
+                        watch.recount(entry.time)
+            elif type(entry) is Outage:
+                for follow in check.followers:
+                    follow(entry)
+            else:
+                yield entry

@@ -1,0 +1,232 @@
+"""Runs a script's cluster in the simulator.
+
+Runs are deterministic, so the state can be rebuilt from the script. That undoes a step that failed,
+recovers from a `KeyboardInterrupt`, and starts a check whose past was not kept. An application is
+not run again: its recorded effects are replayed, and its processes then continue in the rebuilt
+cluster.
+"""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
+from typing import (
+    TYPE_CHECKING,
+    Any,
+)
+
+from msgspec.structs import replace
+
+from swimnomad.base.names import address_at
+from swimnomad.errors import UsageError
+from swimnomad.scenario.backends.sim.app_choice import application_of
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+from swimnomad.scenario.expect.programs import with_test_check
+from swimnomad.scenario.late_checker import PastNotKept
+from swimnomad.scenario.run import RunOptions, expects_invariants, simulated_run
+from swimnomad.scenario.runner import Run
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.kinds import (
+    Expectation,
+    Scenario,
+    TimedStep,
+)
+from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.tools.report.record import RecordLine
+from swimnomad.tools.scripting.arguments import (
+    python_name,
+)
+from swimnomad.tools.scripting.driver import Call, Driver, MemberView, P, T
+from swimnomad.tools.scripting.playback import Playback
+from swimnomad.tools.scripting.script import PLACES, Script
+
+if TYPE_CHECKING:
+    import httpx
+
+    from swimnomad.scenario.backends.sim.app_function import Main
+    from swimnomad.sim.app.member_list import Members
+    from swimnomad.tools.scripting.outside import Outside
+
+
+class _SimPlayback(Playback):
+    run: Run[SimBackend]
+
+
+class SimDriver(Driver):
+    """Implements `Driver` in this process. `main` and `members` are functions of the `app`."""
+
+    on = "sim"
+
+    def __init__(
+        self, setup: Scenario, seed: int, main: Main | None, members: Members | None
+    ) -> None:
+        self.script, self._seed = Script(setup), seed
+        self._wall_seconds = 0.0
+        self._exact_failures = 0
+        self._playback: _SimPlayback | None = None
+        self._outside: Outside | None = None
+        if setup.cluster.app:
+            from swimnomad.scenario.backends.sim.app_function import FunctionApp
+
+            self.app = FunctionApp(setup.cluster, main, members, is_recorded=True)
+        elif setup.cluster.runs_commands:
+            self.app = application_of(setup.cluster, is_recorded=True)
+        if self.app is not None:
+            weakref.finalize(self, self.app.close)
+
+    @property
+    def now(self) -> float:
+        return self._playback.now() if self._playback else self.script.now
+
+    def read(self, query: Callable[[Playback], T]) -> T:
+        return query(self._current())
+
+    @contextmanager
+    def advancing(self) -> Iterator[None]:
+        """Discard the playback if the block raises, since it may be ahead of the script."""
+        if self.app is not None and self.app.is_closed:
+            raise UsageError("the application was closed or interrupted; start a new Simulation")
+        start = perf_counter()
+        try:
+            yield
+        except BaseException as error:
+            self._playback = None
+            if not isinstance(error, UsageError):
+                self.close()
+            raise
+        self._wall_seconds += perf_counter() - start
+
+    def call(self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        playback = self._current()
+        return playback.run.backend.complete(method(playback, *args, **kwargs))
+
+    def do(self, step: TimedStep, before: Script) -> tuple[str, ...] | None:
+        nodes = self.call(Playback.do, step, len(self.script.steps) + 1)
+        if nodes is None and self.now == self.script.now:
+            if self.app is None:  # An application cannot go back in time.
+                self.script = before  # Undo the wait for the step as well.
+            problem = self.read(Playback.failures)[-1].measured
+            raise UsageError(f"{python_name(step.word)}: {problem}")
+        return nodes
+
+    def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
+        before = self.script.scenario()
+        scenario = replace(before, expect=(*before.expect, expectation))
+        # A check with `always` may have failed at the end of a wait, where a file does not stop.
+        failures = len(self.read(Playback.failures))
+        is_exact = failures == self._exact_failures or not any(one.always for one in before.expect)
+        self._exact_failures = failures
+        if is_exact and _build_of(scenario) == _build_of(before):
+            with suppress(PastNotKept):
+                return self.call(Playback.expect, expectation, earliest)
+        self._replay_steps(scenario)
+        return self.call(Playback.last_check, earliest)
+
+    def members(self, node: str) -> list[MemberView]:
+        run = self._current().run
+        lives, cluster = run.facts.lives, run.backend.cluster
+        if node in cluster.app_lists:
+            statuses = {**cluster.app_lists[node], node: "alive"}
+            return [
+                MemberView(
+                    name=name,
+                    address=cluster.host(name).address.host,
+                    status="alive" if statuses[name] == "suspect" else statuses[name],
+                    suspected=statuses[name] == "suspect",
+                    tags={},
+                )
+                for name in lives
+                if name in statuses
+            ]
+        core = cluster.core(node)
+        if core is None or lives[node] not in ("running", "paused"):
+            raise UsageError(f"{node} has no member list, because it is not running")
+        names = {cluster.specs[name].member_name: name for name in lives}
+        listed = core.serf.members
+        views = []
+        for name in {**names, **listed}:
+            if member := listed.get(name):
+                entry = core.serf.swim.table.get(name)
+                views.append(
+                    MemberView(
+                        name=names.get(name, name),
+                        address=str(address_at(member.ip, member.port)),
+                        status=member.status.text,
+                        suspected=entry is not None and entry.suspicion is not None,
+                        tags=dict(member.tags),
+                    )
+                )
+        return views
+
+    def http(
+        self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
+    ) -> httpx.Client:
+        from swimnomad.tools.scripting.http import SimulatedClient
+        from swimnomad.tools.scripting.outside import Outside
+
+        if self.app is None:
+            raise UsageError("http() requires an app or a program")
+        if self._outside is None:
+            self._outside = Outside(
+                lambda: self._current().run.backend.cluster,
+                lambda seconds: wait(round(self.script.now + seconds, PLACES)),
+            )
+        scheme = "https" if "verify" in options else "http"
+        url = f"{scheme}://{node}:{port or self._outside.only_port(node)}"
+        client = SimulatedClient(self._outside.call, lambda: self.now, base_url=url, **options)
+        self._outside.process.resources.callback(client.connections.close)
+        return client
+
+    def logs(self) -> dict[str, str]:
+        lines: dict[str, list[str]] = {}
+        previous = self._playback
+        self._replay(NodeLogs(lambda node, line: lines.setdefault(node, []).append(f"{line}\n")))
+        if self.app is None:  # Otherwise its processes have moved to the new cluster.
+            self._playback = previous
+        return {node: "".join(its) for node, its in lines.items()}
+
+    def result(self) -> Result:
+        result = run_to_end(self._current().result())
+        return replace(result, wall_seconds=round(self._wall_seconds, 3))
+
+    def report_lines(self) -> list[RecordLine]:
+        playback = self._current()
+        watch = playback.run.backend.watch
+        pending = watch.messages.pending() if watch else []
+        return [*playback.lines(), *playback.message_lines(pending)]
+
+    def close(self) -> None:
+        if self.app is not None:
+            self.app.close()
+
+    def _current(self) -> _SimPlayback:
+        return self._playback or self._replay()
+
+    def _replay(self, logs: NodeLogs | None = None) -> _SimPlayback:
+        scenario = self.script.scenario()
+        try:
+            playback = self._replay_steps(scenario, logs)
+            playback.run.backend.complete(playback.run.wait_until(scenario.duration))
+        except BaseException:
+            self._playback = None
+            raise
+        return playback
+
+    def _replay_steps(self, scenario: Scenario, logs: NodeLogs | None = None) -> _SimPlayback:
+        options = RunOptions(has_journal=False, is_driven=True, logs=logs, app=self.app)
+        playback = _SimPlayback(scenario, options)
+        playback.run = run = simulated_run(playback.scenario, self._seed, playback.options)
+        self._playback = playback
+        run.backend.complete(run.open())
+        for number, step in enumerate(scenario.steps, 1):
+            self.call(Playback.do, step, number)
+        return playback
+
+
+def _build_of(scenario: Scenario) -> tuple[bool, tuple[Expectation, ...]]:
+    """Return whether a run checks invariants, and the checks that it adds by itself."""
+    checks = with_test_check(scenario).expect
+    return expects_invariants(scenario), checks[: len(checks) - len(scenario.expect)]

@@ -1,6 +1,6 @@
 """A gossip-cluster simulator with the real SWIM protocol.
 
-Start with `Simulation`; docs/reference/python.md lists all names. They are imported on first use,
+Start with `Cluster`; docs/reference/python.md lists all names. They are imported on first use,
 so that the command line starts quickly.
 """
 
@@ -18,7 +18,7 @@ TYPE_CHECKING = False  # Importing `typing` would take longer than the rest of t
 _EXPORTS = {
     name: f"swimnomad.{module}"
     for module, names in {
-        "tools.scripting.simulation": "Simulation StepResult ExpectationFailed",
+        "tools.scripting.simulation": "Cluster Simulation StepResult ExpectationFailed",
         "tools.scripting.driver": "MemberView",
         "tools.scripting.generated.options": "ClusterOptions",
         "tools.scripting.events": "EventRecord EventKind",
@@ -42,6 +42,7 @@ _EXPORTS = {
 """The module of each public name. Keep it in sync with the imports below and `__all__`."""
 
 __all__ = [  # noqa: RUF022 - in the order of the reference
+    "Cluster",
     "Simulation",
     "ClusterOptions",
     "StepResult",
@@ -125,6 +126,7 @@ if TYPE_CHECKING:
     from swimnomad.tools.scripting.events import EventKind, EventRecord
     from swimnomad.tools.scripting.generated.options import ClusterOptions
     from swimnomad.tools.scripting.simulation import (
+        Cluster,
         ExpectationFailed,
         Simulation,
         StepResult,

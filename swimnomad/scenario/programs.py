@@ -142,7 +142,8 @@ def _profile_changes(cluster: ScenarioCluster) -> dict[str, object]:
 
 def may_leave(scenario: Scenario) -> bool:
     """Return whether a step of the scenario makes a node leave gracefully."""
-    return any(step.args.leaves for step in all_steps(scenario.steps))
+    # A script's steps are not known in advance.
+    return scenario.exact_timing or any(step.args.leaves for step in all_steps(scenario.steps))
 
 
 def requirements_of(scenario: Scenario) -> set[Requirement]:

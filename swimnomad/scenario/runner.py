@@ -508,6 +508,10 @@ class Run(Generic[B_co]):
         while self.backend.now < time - EPSILON:
             await self._poll(time)
 
+    async def poll_now(self) -> None:
+        """Run what is due and evaluate the checks, without waiting."""
+        await self._poll(self.backend.now)
+
     async def wait_for_app_error(self, limit: float) -> None:
         """Like `wait_until`, but stop early if the application fails."""
         known = len(self.facts.app_errors)

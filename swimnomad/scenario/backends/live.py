@@ -92,6 +92,9 @@ class ProcessFleet(Fleet):
         await self._place.cluster.start(node.agent_name, wipe=wipe, label=settings.label)
         node.condition = "running"
 
+    async def save_logs(self, directory: Path) -> None:
+        await self._place.save_logs(directory, is_whole=True)
+
     def journals(self, name: str) -> Sequence[Path]:
         return journals_in(self._directory_of(name))
 

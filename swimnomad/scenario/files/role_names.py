@@ -39,7 +39,7 @@ def role_names(scenario: Scenario) -> dict[str, str]:
 
 def uses_role_names(scenario: Scenario) -> bool:
     """Return whether a target looks like `s3` or `c*`."""
-    targets = _targets_in((scenario.steps, scenario.expect, scenario.network))
+    targets = targets_in((scenario.steps, scenario.expect, scenario.network))
     return any(map(_NAME_OR_GLOB.match, targets))
 
 
@@ -57,13 +57,14 @@ def _by_role(cluster: ScenarioCluster) -> dict[str, list[str]]:
     return {"s": list(servers), "c": [name for name in cluster.all_places if name not in servers]}
 
 
-def _targets_in(part: object) -> Iterator[str]:
+def targets_in(part: object) -> Iterator[str]:
+    """Yield the targets in any part of a scenario."""
     if isinstance(part, tuple):
         for item in part:
-            yield from _targets_in(item)
+            yield from targets_in(item)
     elif isinstance(part, msgspec.Struct):
         for field, value in msgspec.structs.asdict(part).items():
             if field in (*TARGET_FIELDS, "between"):
                 yield from (value,) if isinstance(value, str) else value
             else:
-                yield from _targets_in(value)
+                yield from targets_in(value)

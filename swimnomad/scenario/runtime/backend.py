@@ -127,7 +127,7 @@ class Backend(Protocol):
         return None
 
     async def collect_warnings(self) -> None:
-        """Add the nodes' warning counters to the facts. Called once, at the end of the run."""
+        """Add the nodes' new warnings to the facts. Called for each result."""
         return
 
     def busy_seconds(self) -> float | None:

@@ -204,9 +204,9 @@ def parse(document: Mapping[str, object]) -> Scenario:
         raise _error(*message.removeprefix(f"{_SOURCE}:1: ").split(": ", 1)) from None
 
 
-def validate(scenario: Scenario, part: str = "") -> None:
+def validate(scenario: Scenario, on: str, part: str = "") -> None:
     """Raise `ConfigError` for the first error in a part of a scenario, such as `steps[2]`."""
-    for problem in problems(scenario, "sim"):
+    for problem in problems(scenario, on):
         if problem.key.startswith(part) or problem.key == "steps":
             raise _error(problem.key, problem.text)
 

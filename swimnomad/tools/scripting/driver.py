@@ -117,8 +117,8 @@ class Driver(ABC):
         """Return the result so far."""
 
     @abstractmethod
-    def close(self) -> None:
-        """Release the nodes. It may be called again."""
+    def close(self) -> CheckResult | None:
+        """Release the nodes. Once, return the failure if an attached cluster is not as it was."""
 
     def report_lines(self) -> list[RecordLine]:
         """Return the lines of the record for a report."""

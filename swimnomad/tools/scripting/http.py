@@ -14,7 +14,7 @@ import httpx
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
 
 T = TypeVar("T")
-_TRANSPORT_OPTIONS = ("verify", "cert", "http1", "http2", "limits")
+TRANSPORT_OPTIONS = ("verify", "cert", "http1", "http2", "limits")
 
 
 class Call(Protocol):
@@ -31,7 +31,7 @@ class SimulatedClient(httpx.Client):
     """
 
     def __init__(self, call: Call, now: Callable[[], float], **options: Any) -> None:
-        own = {name: options.pop(name) for name in _TRANSPORT_OPTIONS if name in options}
+        own = {name: options.pop(name) for name in TRANSPORT_OPTIONS if name in options}
         self.connections = httpx.HTTPTransport(trust_env=False, **own)
         self._now = now
         super().__init__(transport=_Transport(self.connections, call), trust_env=False, **options)

@@ -168,7 +168,7 @@ class SimDriver(Driver):
         from swimnomad.tools.scripting.outside import Outside
 
         if self.app is None:
-            raise UsageError("http() requires an app or a program")
+            raise UsageError('http() requires an app or a program, or real agents: on="live"')
         if self._outside is None:
             self._outside = Outside(
                 lambda: self._current().run.backend.cluster,

@@ -19,6 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.base.platforms import require_unix
 from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.errors import ConfigError, SwimnomadError, UsageError
@@ -28,11 +29,13 @@ from swimnomad.scenario.checker import EPSILON
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.programs import without_programs
 from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.runner import POLL
 from swimnomad.scenario.runtime.app_failures import app_check
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.tools.report.page import make_page
@@ -46,6 +49,7 @@ from swimnomad.tools.scripting.arguments import (
     parse,
     python_name,
     reject_unknown,
+    scalar_text,
     seconds_of,
     timed,
     validate,
@@ -62,6 +66,15 @@ if TYPE_CHECKING:
     import httpx
 
 
+_KEYWORDS = (
+    "nodes",
+    "seed",
+    "network",
+    "skip_idle",
+    "app",
+    "members",
+    *ClusterOptions.__annotations__,
+)
 MOMENT = 0.001
 """Seconds between a step and a check that follows it immediately."""
 UNNAMED_APP = "__main__:app"
@@ -73,7 +86,7 @@ FRAME_HEIGHT = 760
 class ExpectationFailed(SwimnomadError, AssertionError):
     """A check failed, a condition did not hold in time, or a step failed after it had started.
 
-    An exception in the `app` also raises this, with the original as its `__cause__`. The simulation
+    An exception in the `app` also raises this, with the original as its `__cause__`. The cluster
     can still be inspected, saved and continued.
 
     Attributes:
@@ -93,7 +106,7 @@ class StepResult(NamedTuple):
 
     Attributes:
         id: The step's ID, for `heal` and `expect`.
-        time: Simulated time at which it started, in seconds.
+        time: The value of `now` when it started.
         nodes: The nodes that it acted on; empty for a background step.
     """
 
@@ -102,56 +115,79 @@ class StepResult(NamedTuple):
     nodes: tuple[str, ...]
 
 
-class Simulation(StepMethods[StepResult]):
-    """A simulated cluster. The same calls with the same seed give the same events.
+class Cluster(StepMethods[StepResult]):
+    """A cluster of simulated nodes or of real agents. Use it in a `with` block.
 
-    Every step of the scenario language is a method. Time passes only in `run`, in `expect`, and in
-    steps that wait, such as `leave`.
+    Every step of the scenario language is a method. Real agents run, and are observed, between the
+    calls too. The other arguments are those of `Simulation`, but a new cluster has `start="ready"`
+    unless it runs an `app`.
 
     Args:
-        nodes: The number of nodes, or their names; the default is 5.
-        seed: Random seed.
-        name: Title of the report and of the saved scenario.
-        network: The `network` section of a scenario file, or the name of a network file or of a
-            built-in network.
-        skip_idle: Whether to skip the time in which nothing can change.
-        app: An async function that each node calls with its name, or `package.module:function`.
-            In it, `join` gives a simulated member, and sockets, time and randomness are simulated.
-        members: For an `app` with its own gossip protocol, a function that takes a node's name and
-            returns the nodes that it lists as alive, or a dictionary with the status of each.
-        cluster: The other keys of a scenario file's `cluster` section; see `ClusterOptions`.
+        on: Where to start the nodes: `sim` (the default), `live`, `hosts` or `compose`.
+        attach: Instead, a running cluster: `local`, or a Compose directory, file or project name.
+            It keeps its own nodes and settings. `clients=0` leaves its Nomad clients alone.
+        key_file: With `attach`, a file with the gossip key.
+        datacenter: With `attach`, the Consul datacenter or Nomad region, if there are several.
 
     Raises:
-        ConfigError: If an argument is invalid. So do the methods, which then change nothing.
+        ConfigError: If an argument is invalid, or the backend cannot do what it asks for. So do
+            the methods, which then change nothing.
+        SwimnomadError: If the cluster cannot be started, or is missing, in use or has faults.
     """
 
     def __init__(
         self,
         nodes: int | Sequence[str] | None = None,
         *,
+        on: str | None = None,
+        attach: str | os.PathLike[str] | None = None,
+        key_file: str | os.PathLike[str] | None = None,
+        datacenter: str = "",
         seed: int = 1,
-        name: str = "simulation",
+        name: str = "cluster",
         network: Mapping[str, object] | str | os.PathLike[str] | None = None,
         skip_idle: bool = False,
         app: Callable[[str], Awaitable[object]] | str | None = None,
         members: Callable[[str], Iterable[object]] | str | None = None,
         **cluster: Unpack[ClusterOptions],
     ) -> None:
-        known = ["nodes", "seed", "network", "skip_idle", "app", "members"]
-        reject_unknown("Simulation", cluster, [*known, *ClusterOptions.__annotations__])
+        reject_unknown("Cluster", cluster, ["on", "attach", *_KEYWORDS])
+        backend = _backend_of(on, attach, has_attach_options=bool(key_file or datacenter))
+        if skip_idle and backend != "sim":
+            raise ConfigError("skip_idle: not supported on real agents")
+        if attach is None and not app:
+            cluster.setdefault("start", "ready")
+        # As `--program` does, it names what the running nodes are.
+        program = "" if attach is None else scalar_text(cluster.pop("program", None) or "")
         self._seed = operator.index(seed)
         functions = _function_keys("app-members", members) | _function_keys("app", app)
         section = given({"nodes": nodes, **functions, **cluster_section(cluster)})
         with files_read() as self._inputs:
             top = {"name": name, "cluster": section, "network": network, "skip-idle": skip_idle}
             setup = replace(parse(given(top)), exact_timing=True)
-        setup = with_role_names(setup)
-        validate(setup)
+        if attach is None:
+            setup = with_role_names(setup)
+            validate(setup, backend)
         self._reported = self._app_reported = 0
         """Numbers of the playback's failures and application errors that have been raised."""
-        main = None if isinstance(app, str) else app
-        lister = None if isinstance(members, str) else members
-        self._driver: Driver = SimDriver(setup, self._seed, main, lister)
+        if backend == "sim":
+            main = None if isinstance(app, str) else app
+            lister = None if isinstance(members, str) else members
+            self._driver: Driver = SimDriver(setup, self._seed, main, lister)
+        else:
+            require_unix("a cluster of real agents")
+            from swimnomad.clusters.places.place import AttachOptions
+            from swimnomad.tools.scripting.real_driver import RealDriver
+            from swimnomad.tools.scripting.worker import Start
+
+            start = Start(setup, self._seed, backend)
+            if attach is not None:
+                target, keys = os.fspath(attach), Path(key_file) if key_file else None
+                how = AttachOptions(
+                    target, program, keys, allow_commands=True, datacenter=datacenter
+                )
+                start = replace(start, attach=how, keys=tuple(f"cluster.{key}" for key in section))
+            self._driver = RealDriver(start)
         with self._driver.advancing():
             self._script.started(self._driver.read(Playback.now))
 
@@ -165,7 +201,7 @@ class Simulation(StepMethods[StepResult]):
 
     @property
     def now(self) -> float:
-        """Simulated seconds since the first node started. Nodes start 10 ms apart."""
+        """Seconds since the first simulated node started, or since all real agents were up."""
         return round(self._driver.now, PLACES)
 
     @property
@@ -180,7 +216,7 @@ class Simulation(StepMethods[StepResult]):
         until: CheckSpec | Callable[[], object] | Duration | None = None,
         timeout: Duration | None = None,
     ) -> float:
-        """Advance the simulated time, and return the seconds that passed.
+        """Let time pass, and return the seconds that passed.
 
         Args:
             duration: How long to run.
@@ -195,7 +231,7 @@ class Simulation(StepMethods[StepResult]):
         if (duration is None) == (until is None):
             raise TypeError("run() needs either a duration or `until`")
         self._raise_app_failure()
-        start = self._script.now
+        start = self._updated_script().now
         limit = STEP_TIMEOUT if timeout is None else seconds_of("timeout", timeout)
         if isinstance(until, str) and until[:1].isalpha():
             until = CheckSpec(until.replace("_", "-"), {})
@@ -223,8 +259,8 @@ class Simulation(StepMethods[StepResult]):
         """Assert that a check passes now, and add it to the result and the saved scenario.
 
         A check starts in the past, from the history of the member lists. If it needs more, as
-        `leader` does with `within` once time has passed, the run is simulated again, though not
-        its `app`.
+        `leader` does with `within` once time has passed, a simulation is repeated, though not its
+        `app`. Real agents are asked from now on, if that can still decide the check.
 
         Args:
             check: A check from `checks`.
@@ -237,10 +273,11 @@ class Simulation(StepMethods[StepResult]):
 
         Raises:
             ExpectationFailed: If the check failed.
+            UsageError: If it needs answers that real agents were not asked for in time.
         """
         if not isinstance(check, CheckSpec):
             raise TypeError(f"expected a check such as checks.converged(), got {check!r}")
-        script = self._script
+        script = self._updated_script()
         if within is not None and not of and script.steps:
             of = script.steps[-1].id
         timing = given({"within": timed(within), "always": always, "of": of})
@@ -260,7 +297,7 @@ class Simulation(StepMethods[StepResult]):
         if within is None and not always:
             expectation = replace(expectation, at=end)
         scenario = replace(script.scenario(), expect=(expectation,), duration=end)
-        validate(scenario, "expect[0]")
+        validate(scenario, self._driver.on, "expect[0]")
         kind = expectation.args
         if within is not None and (kind.KIND == "state" or kind.FOLLOWS_FAULTS):
             for step in all_steps(scenario.steps):
@@ -300,14 +337,14 @@ class Simulation(StepMethods[StepResult]):
         self._app.conditions.append(check)
 
     def http(self, node: str, port: int | None = None, **options: Any) -> httpx.Client:  # noqa: ANN401
-        """Return an HTTP client for a node that runs your code. Time passes during its requests.
+        """Return an HTTP client for a real agent, or for a simulated node that runs your code.
 
         The client is outside the cluster: it notices the faults of the node, but is on neither side
-        of a partition. Its requests are not part of the saved scenario.
+        of a partition. Time passes during its requests, which are not part of the saved scenario.
 
         Args:
             node: The host of its base URL.
-            port: The port. The default is the only one on which the node listens.
+            port: The port. The default is that of the agent's API, or your code's only one.
             options: Arguments of `httpx.Client`, such as `timeout`. With `verify`, it uses HTTPS.
 
         Raises:
@@ -319,8 +356,16 @@ class Simulation(StepMethods[StepResult]):
         return client
 
     def close(self) -> None:
-        """Unwind the application's tasks, as leaving a `with` block or garbage collection does."""
-        self._driver.close()
+        """Stop what was started, or undo the faults of an attached cluster and verify that.
+
+        Leaving a `with` block does this too, as does garbage collection. The result, the events
+        and the report remain available.
+
+        Raises:
+            ExpectationFailed: If an attached cluster is not as it was before.
+        """
+        if damage := self._driver.close():
+            raise ExpectationFailed(damage)
 
     def __enter__(self) -> Self:
         return self
@@ -332,6 +377,8 @@ class Simulation(StepMethods[StepResult]):
                 self._finish_app()
         finally:
             self.close()
+        if raised is None and self._driver.on != "sim":  # Time has passed since the last call.
+            self._raise_failures()
 
     def _finish_app(self) -> None:
         """Raise the application's last failure, which may be a task that is never awaited."""
@@ -343,6 +390,8 @@ class Simulation(StepMethods[StepResult]):
 
     def members(self, node: str) -> list[MemberView]:
         """Return a node's member list, including the node itself, in order of first start.
+
+        A real agent must be running. Only the APIs of swimnomad, Nomad and Consul show tags.
 
         Raises:
             UsageError: If the node does not exist or its process has ended.
@@ -363,7 +412,7 @@ class Simulation(StepMethods[StepResult]):
         return [event for event in events if event["kind"] in kinds] if kinds else events
 
     def logs(self) -> dict[str, str]:
-        """Return what each node would log, in Serf's wording, and what its application logged."""
+        """Return each node's log, with its application's. Simulated nodes use Serf's wording."""
         return self._driver.logs()
 
     def result(self) -> Result:
@@ -377,7 +426,7 @@ class Simulation(StepMethods[StepResult]):
     def scenario(self) -> str:
         """Return the calls so far as the text of a scenario file.
 
-        With the same seed, the file gives the same events and ends at the current time.
+        It ends at the current time. In the simulator, the same seed gives the same events.
         """
         cluster = self._script.setup.cluster
         if UNNAMED_APP in (cluster.app, cluster.app_members):
@@ -386,9 +435,14 @@ class Simulation(StepMethods[StepResult]):
                 "of an imported module"
             )
         comment = f"Saved from Python. To replay: swimnomad run FILE --seed {self._seed}"
-        comment += " --allow-commands" if self._app else ""
+        on, scenario = self._driver.on, self._updated_script().finished()
+        if scenario.attached:
+            comment, scenario = f"{comment} --attach TARGET", without_programs(scenario)
+        elif on != "sim":
+            comment += f" --on {on}"
+        comment += " --allow-commands" if cluster.runs_own_code else ""
         comment += "\nThe requests of `http` are missing." if self._driver.has_sent_requests else ""
-        return to_yaml(self._script.finished(), comment)
+        return to_yaml(scenario, comment)
 
     def save(self, path: str | os.PathLike[str]) -> None:
         """Write `scenario()` to a file."""
@@ -396,7 +450,8 @@ class Simulation(StepMethods[StepResult]):
 
     def __repr__(self) -> str:
         nodes, steps = plural(len(self.nodes), "node"), plural(len(self._script.steps), "step")
-        return f"<Simulation of {nodes}, seed {self._seed}: {steps} in {show_seconds(self.now)}>"
+        where = f"seed {self._seed}" if self._driver.on == "sim" else f"on {self._driver.on}"
+        return f"<{type(self).__name__} of {nodes}, {where}: {steps} in {show_seconds(self.now)}>"
 
     def _repr_html_(self) -> str:
         # The frame isolates the report's styles and script from the notebook.
@@ -405,7 +460,7 @@ class Simulation(StepMethods[StepResult]):
         return f'<iframe title="Report" sandbox="allow-scripts" style="{style}" srcdoc="{page}"></iframe>'  # noqa: E501
 
     def _step(self, spec: StepSpec) -> StepResult:
-        script = self._script
+        script = self._updated_script()
         steps = script.steps
         (step,) = self._parse("steps", spec).steps
         step = replace(step, id=step.id or f"step-{len(steps) + 1}")
@@ -440,7 +495,7 @@ class Simulation(StepMethods[StepResult]):
     def _validate(self, step: TimedStep) -> None:
         before = self._script.scenario()
         scenario = replace(before, steps=(*before.steps, step), expect=())
-        validate(scenario, f"steps[{len(before.steps)}]")
+        validate(scenario, self._driver.on, f"steps[{len(before.steps)}]")
 
     def _wait_until(self, time: float) -> None:
         if not self._script.now - EPSILON <= time <= DURATION_MAX:
@@ -477,6 +532,11 @@ class Simulation(StepMethods[StepResult]):
         if isinstance(answer, CheckSpec):
             raise TypeError(f"call the check: until=checks.{python_name(answer.name)}()")
 
+    def _updated_script(self) -> Script:
+        """Return the script, with the time that has passed on real agents since the last call."""
+        self._script.waited(self._driver.now)
+        return self._script
+
     def _node_named(self, name: str, known: Collection[str]) -> str:
         node = name if name in known else self._driver.names().get(name, name)
         if node not in known:
@@ -500,12 +560,74 @@ class Simulation(StepMethods[StepResult]):
 
     def _page(self) -> str:
         ending = Ending(self.now, msgspec.to_builtins(self.result()))
-        header = header_of(self._script.setup, "sim", self._seed)
+        header = header_of(self._script.setup, self._driver.on, self._seed)
         return make_page(RunRecord(header, tuple(self._driver.report_lines()), ending))
 
     def _write(self, path: str | os.PathLike[str], text: str) -> None:
         check_outputs(self._inputs, {"path": Path(path)})
         Path(path).write_text(text, encoding="utf-8", newline="\n")
+
+
+class Simulation(Cluster):
+    """A simulated cluster. The same calls with the same seed give the same events.
+
+    It has the methods of `Cluster`, including one for every step of the scenario language. Time
+    passes only in `run`, in `expect`, and in steps that wait, such as `leave`.
+
+    Args:
+        nodes: The number of nodes, or their names; the default is 5.
+        seed: Random seed.
+        name: Title of the report and of the saved scenario.
+        network: The `network` section of a scenario file, or the name of a network file or of a
+            built-in network.
+        skip_idle: Whether to skip the time in which nothing can change.
+        app: An async function that each node calls with its name, or `package.module:function`.
+            In it, `join` gives a simulated member, and sockets, time and randomness are simulated.
+        members: For an `app` with its own gossip protocol, a function that takes a node's name and
+            returns the nodes that it lists as alive, or a dictionary with the status of each.
+        cluster: The other keys of a scenario file's `cluster` section; see `ClusterOptions`.
+
+    Raises:
+        ConfigError: If an argument is invalid. So do the methods, which then change nothing.
+    """
+
+    def __init__(
+        self,
+        nodes: int | Sequence[str] | None = None,
+        *,
+        seed: int = 1,
+        name: str = "simulation",
+        network: Mapping[str, object] | str | os.PathLike[str] | None = None,
+        skip_idle: bool = False,
+        app: Callable[[str], Awaitable[object]] | str | None = None,
+        members: Callable[[str], Iterable[object]] | str | None = None,
+        **cluster: Unpack[ClusterOptions],
+    ) -> None:
+        reject_unknown("Simulation", cluster, _KEYWORDS)
+        cluster.setdefault("start", "empty")
+        super().__init__(
+            nodes,
+            seed=seed,
+            name=name,
+            network=network,
+            skip_idle=skip_idle,
+            app=app,
+            members=members,
+            **cluster,
+        )
+
+
+def _backend_of(on: str | None, attach: object, *, has_attach_options: bool) -> str:
+    if attach is not None:
+        if on is not None:
+            raise ConfigError("attach: cannot be combined with `on`")
+        return ATTACHED
+    if has_attach_options:
+        raise ConfigError("key_file and datacenter require `attach`")
+    known = [name for name, backend in CAPABILITIES.items() if backend.runs_protocol]
+    if on is not None and on not in known:
+        raise ConfigError(f"on: expected one of {choices(on, known)}, got {on!r}")
+    return on or "sim"
 
 
 def _function_keys(key: str, app: object) -> dict[str, object]:

@@ -16,7 +16,7 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.shipped import find_scenario, suggest_scenario
 from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.scripting.arguments import flow_text, yaml_node
-from swimnomad.tools.scripting.simulation import Simulation
+from swimnomad.tools.scripting.simulation import Cluster
 from swimnomad.tools.sweep.grid import checked_setting, choose_grid
 from swimnomad.tools.sweep.outcomes import CellValue, summary_rows
 from swimnomad.tools.sweep.store import RunStore
@@ -41,7 +41,7 @@ class SweepResult:
 
 
 def sweep(
-    scenario: str | os.PathLike[str] | Simulation,
+    scenario: str | os.PathLike[str] | Cluster,
     settings: Mapping[str, Iterable[object]],
     *,
     seeds: int | range = 20,
@@ -79,7 +79,7 @@ def sweep(
     with _scenario_path(scenario) as path, workers(jobs, cache_dir) as (engine, store):
         try:
             grid, _ = choose_grid(path, parsed, on, skip_idle=skip_idle)
-            is_allowed = allow_commands or isinstance(scenario, Simulation)
+            is_allowed = allow_commands or isinstance(scenario, Cluster)
             running = Sweep(grid, chosen, store, "" if is_allowed else "pass allow_commands=True")
         except UsageError as error:
             if "--set" not in str(error):
@@ -135,8 +135,8 @@ def _values(key: str, values: Iterable[object]) -> dict[str, object]:
 
 
 @contextmanager
-def _scenario_path(scenario: str | os.PathLike[str] | Simulation) -> Iterator[Path]:
-    if isinstance(scenario, Simulation):
+def _scenario_path(scenario: str | os.PathLike[str] | Cluster) -> Iterator[Path]:
+    if isinstance(scenario, Cluster):
         with tempfile.TemporaryDirectory() as directory:
             path = Path(directory, "simulation.yaml")
             scenario.save(path)

@@ -54,13 +54,15 @@ class AgentsBackend(Backend):
     def __init__(self, facts: Facts, fleet: Fleet, nursery: trio.Nursery) -> None:
         self.name = fleet.backend
         self._facts = facts
-        self._fleet = fleet
+        self.fleet = fleet
         self._nursery = nursery
         self._watch = AgentsWatch(facts, nursery)
         self._busy = BusyMeter()
         self._starving: dict[str, trio.CancelScope] = {}
         self._scheduled: set[trio.CancelScope] = set()
         """Cancel scopes of the scheduled actions that have not finished."""
+        self._tcp_only: dict[tuple[str, float | None], int] = {}
+        """The TCP-only probes that were already counted, by node and its last exit."""
         self._has_failed = False
         """Whether a program's failure has been raised."""
 
@@ -73,9 +75,9 @@ class AgentsBackend(Backend):
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Start all agents, wait until they see each other, and subscribe to their events."""
-        await self._fleet.up(cluster)
+        await self.fleet.up(cluster)
         self._nursery.start_soon(self._busy.run)
-        await self._watch.start(self._fleet.roster, cluster)
+        await self._watch.start(self.fleet.roster, cluster)
 
     async def close(self) -> None:
         """Stop all agents, and publish the final traffic and packet events."""
@@ -85,14 +87,14 @@ class AgentsBackend(Backend):
             with trio.CancelScope(shield=True):
                 await self._watch.finish()
         finally:
-            await self._fleet.down()
-        self._watch.publish_packets(self._fleet.journals)
+            await self.fleet.down()
+        self._watch.publish_packets(self.fleet.journals)
 
     async def wait_until(self, time: float) -> None:
         """Wait, then raise `ProgramFailed` for the first program that has failed by itself."""
         await trio.sleep(max(0.0, time - self.now))
         self._watch.expire_suspicions()
-        for node in self._fleet.roster.members.values():
+        for node in self.fleet.roster.members.values():
             if node.failure and not self._has_failed:
                 self._has_failed = True
                 raise node.failure
@@ -121,7 +123,7 @@ class AgentsBackend(Backend):
     # --- queries ----------------------------------------------------------------------------------
 
     def _node(self, name: str) -> ProgramNode:
-        return self._fleet.roster.nodes[name]
+        return self.fleet.roster.nodes[name]
 
     def _running_own_agents(self) -> list[str]:
         return [name for name in self._facts.running if self._node(name).is_own]
@@ -149,7 +151,7 @@ class AgentsBackend(Backend):
         raise node.error(f"did not return its member list for {SILENCE_MAX:g} s: {why}")
 
     def _checksum_of(self, name: str, entries: Iterable[MemberEntry]) -> str:
-        roster = self._fleet.roster
+        roster = self.fleet.roster
         statuses = {name: "alive", **roster.statuses(entries)}
         products = [node.program.definition for node in roster.members.values()]
         if not all(product and product.serf for product in products):
@@ -185,7 +187,9 @@ class AgentsBackend(Backend):
         async def ask(name: str) -> None:
             with trio.move_on_after(STATUS_TIMEOUT), suppress(OperationError):
                 count = (await self.gossip(name))["Counters"].get("stream_only_contact", 0)
-                self._facts.warnings.add("tcp-only-probe", count=count)
+                process = name, self._facts.ended.get(name)
+                before, self._tcp_only[process] = self._tcp_only.get(process, 0), count
+                self._facts.warnings.add("tcp-only-probe", count=count - before)
 
         await run_for_each(ask, self._running_own_agents())
 
@@ -203,7 +207,7 @@ class AgentsBackend(Backend):
         """Restart a dead agent, which joins the nodes listed in its configuration."""
         assert not new_address, "the loader must reject a new address"
         try:
-            await self._fleet.start(name, settings, wipe=not same_data)
+            await self.fleet.start(name, settings, wipe=not same_data)
         except ProgramFailed:
             self._has_failed = True  # The step reports it.
             raise
@@ -220,7 +224,7 @@ class AgentsBackend(Backend):
             await self.feed(name)
         async with plain_nursery() as nursery:
             for name in names:
-                nursery.start_soon(self._fleet.faults.leave, name)
+                nursery.start_soon(self.fleet.faults.leave, name)
         for name in names:
             self._watch.stopped(name)
 
@@ -230,16 +234,16 @@ class AgentsBackend(Backend):
 
     async def kill(self, name: str) -> None:
         await self.feed(name)
-        await self._fleet.faults.kill(name)
+        await self.fleet.faults.kill(name)
         self._watch.stopped(name)
 
     async def pause(self, name: str) -> None:
         await self.feed(name)
-        await self._fleet.faults.pause(name)
+        await self.fleet.faults.pause(name)
         self._watch.stopped(name)
 
     async def resume(self, name: str) -> None:
-        await self._fleet.faults.resume(name)
+        await self.fleet.faults.resume(name)
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
         node = self._node(name)
@@ -278,9 +282,9 @@ class AgentsBackend(Backend):
             turn = 0
             with scope:
                 while True:
-                    await self._fleet.faults.pause(name)
+                    await self.fleet.faults.pause(name)
                     await trio.sleep(delay.sample(rng, turn))
-                    await self._fleet.faults.resume(name)
+                    await self.fleet.faults.resume(name)
                     await trio.sleep(STARVED_TURN)
                     turn += 1
 
@@ -291,7 +295,7 @@ class AgentsBackend(Backend):
         self._watch.slowed.discard(name)
         if scope := self._starving.pop(name, None):
             scope.cancel()
-            await self._fleet.faults.resume(name)
+            await self.fleet.faults.resume(name)
 
     async def flood(
         self, name: str, rate: int, size: int, duration: float, rng: random.Random
@@ -302,10 +306,10 @@ class AgentsBackend(Backend):
         )
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        await self._fleet.faults.set_fault(name, fault_name, fault)
+        await self.fleet.faults.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        await self._fleet.faults.clear_fault(name, fault_name)
+        await self.fleet.faults.clear_fault(name, fault_name)
 
     def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
         """Send a client request to an agent in the background, and pass the reply to `then`."""

@@ -84,6 +84,10 @@ class Fleet(ABC):
             wipe: Whether to delete its data first, making it a new node with the same name.
         """
 
+    @abstractmethod
+    async def save_logs(self, directory: Path) -> None:
+        """Write what each node has logged during the run to `NAME.log` in a directory."""
+
     def journals(self, name: str) -> Sequence[Path]:
         """Return a node's journals, one per agent process. Call this after `down`."""
         return ()

@@ -125,6 +125,9 @@ class AttachedFleet(Fleet):
         except SwimnomadError as error:
             running.comparison = Comparison(False, str(error))
 
+    async def save_logs(self, directory: Path) -> None:
+        await self.faults.place.save_logs(directory, is_whole=False)
+
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         assert not wipe, "the loader must reject this"
         await self.faults.start_process(name)

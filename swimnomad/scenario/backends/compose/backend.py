@@ -153,6 +153,9 @@ class ComposeFleet(Fleet):
             await self._compose("up", "--no-start", "--no-deps", service)
         await self.faults.start(name)
 
+    async def save_logs(self, directory: Path) -> None:
+        await self.faults.place.save_logs(directory, is_whole=True)
+
     def journals(self, name: str) -> Sequence[Path]:
         """Return the journals copied from the node's container, one per agent process."""
         return self._journals.get(name, [])

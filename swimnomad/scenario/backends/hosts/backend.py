@@ -49,7 +49,7 @@ MODULE = "swimnomad.scenario.backends.hosts.backend"
 class HostsBackend(AgentsBackend):
     """Implements `Backend` on hosts, which also have cgroups and disks."""
 
-    _fleet: HostsFleet
+    fleet: HostsFleet
 
     def __init__(self, facts: Facts, fleet: HostsFleet, nursery: trio.Nursery) -> None:
         super().__init__(facts, fleet, nursery)
@@ -64,7 +64,7 @@ class HostsBackend(AgentsBackend):
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Start all nodes. Test programs start last, when the scenario's time does."""
         await super().open(cluster, network)
-        await self._fleet.start_tests()
+        await self.fleet.start_tests()
 
     def _on_finished(self, name: str) -> None:
         self._facts.finished[name] = self.now
@@ -81,7 +81,7 @@ class HostsBackend(AgentsBackend):
     async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
         """Replace the faults of a node's disk. A program may exit because its disk is full."""
         assert crash == "keep", "the loader must reject power cuts"
-        node = self._fleet.nodes[name]
+        node = self.fleet.nodes[name]
         self._disks[name] = full, slow
         node.on_exit = partial(self._on_exit, name) if full else None
         await node.set_disk(full=full, slow=slow)
@@ -104,21 +104,21 @@ class HostsBackend(AgentsBackend):
             name, settings, same_data=same_data, new_address=new_address, join=join
         )
         full, slow = self._disks.get(name, (False, 0.0))
-        await self._fleet.nodes[name].set_disk(full=full, slow=slow)
+        await self.fleet.nodes[name].set_disk(full=full, slow=slow)
 
     async def limit_cpu(self, name: str, share: float) -> None:
         """Limit a node's CPU time with a dedicated cgroup."""
         await self.feed(name)
         self._limited.add(name)
         self._watch.slowed.add(name)
-        await self._fleet.limit_cpu(name, share)
+        await self.fleet.limit_cpu(name, share)
 
     async def feed(self, name: str) -> None:
         """End a node's starvation and remove its CPU limit."""
         await super().feed(name)
         if name in self._limited:
             self._limited.remove(name)
-            await self._fleet.limit_cpu(name, None)
+            await self.fleet.limit_cpu(name, None)
 
 
 @contextmanager

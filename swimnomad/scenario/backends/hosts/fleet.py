@@ -251,6 +251,10 @@ class HostsFleet(Fleet):
         for pid in processes_on(node.number) if share is not None else ():
             group.add(pid)
 
+    async def save_logs(self, directory: Path) -> None:
+        for name, node in self.nodes.items():
+            shutil.copy(node.directory / "log", directory / f"{name}.log")
+
     def journals(self, name: str) -> Sequence[Path]:
         return journals_in(self.nodes[name].directory)
 

@@ -1,0 +1,175 @@
+"""The calls of a script that work differently on real agents. They run in `worker.py`."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import suppress
+from functools import partial
+from itertools import count
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, TypeVar
+
+import httpx
+import outcome
+import trio  # noqa: TID251 - real agents run in real time
+
+from swimnomad.base.names import Address
+from swimnomad.clusters.api import request_json
+from swimnomad.clusters.program_node import ProgramNode
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.live.cluster.http_probe import NoAnswer
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.products.state.hashicorp import MEMBERS
+from swimnomad.scenario.backends.agents.backend import AgentsBackend
+from swimnomad.scenario.run import RunOptions
+from swimnomad.scenario.runner import POLL, Run, StepFailed
+from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
+from swimnomad.tools.report.record import CheckLine, StepLine
+from swimnomad.tools.scripting.arguments import python_name
+from swimnomad.tools.scripting.driver import MemberView
+from swimnomad.tools.scripting.playback import Playback
+
+T = TypeVar("T")
+
+
+class RealPlayback(Playback):
+    """A playback whose time passes by itself."""
+
+    run: Run[AgentsBackend]
+
+    def __init__(self, scenario: Scenario, options: RunOptions) -> None:
+        super().__init__(scenario, options)
+        self._polled_at = 0.0
+        self._numbers = count()
+        self._transports: list[httpx.AsyncHTTPTransport] = []
+        self._responses: dict[int, tuple[httpx.Response, AsyncIterator[bytes]]] = {}
+
+    async def while_polling(self, work: Callable[[], Awaitable[T]]) -> T:
+        """Await something, while timed faults end and checks are evaluated."""
+        outcomes: list[outcome.Outcome[T]] = []
+        done = trio.Event()
+
+        async def keep_outcome() -> None:
+            try:
+                outcomes.append(outcome.Value(await work()))
+            except Exception as error:  # It must not cancel the end of a fault.
+                outcomes.append(outcome.Error(error))
+            done.set()
+
+        async with plain_nursery() as nursery:
+            nursery.start_soon(keep_outcome)
+            while not done.is_set():
+                with trio.move_on_after(max(self._polled_at + POLL - self.now(), 0.0)):
+                    await done.wait()
+                if self.now() >= self._polled_at + POLL:
+                    await self.run.poll_now()
+                    self._polled_at = self.now()
+        return outcomes[0].unwrap()
+
+    async def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
+        """Run a step. If its nodes are in the wrong state, raise `UsageError` and forget it."""
+        run, known, lives = self.run, len(self.lines()), dict(self.run.facts.processes)
+        try:
+            return await run.do(step, f"step {number}", str(number))
+        except StepFailed as failure:
+            cause = failure.__context__
+        if (
+            not isinstance(cause, UsageError)
+            or step.args.RUNS_STEPS
+            or run.facts.processes != lives
+        ):
+            return None
+        del run.failed_steps[-1], self._failures[-1]
+        for kind in (StepLine, CheckLine):
+            index = max(
+                at for at in range(known, len(self._lines)) if type(self._lines[at]) is kind
+            )
+            del self._lines[index], self._written_at[index]
+        raise UsageError(f"{python_name(step.word)}: {cause}")
+
+    async def members(self, name: str) -> list[MemberView]:
+        """Ask a node for its member list."""
+        facts, roster = self.run.facts, self.run.backend.fleet.roster
+        if facts.lives[name] != "running":
+            raise UsageError(f"{name} has no member list, because it is not running")
+        try:
+            entries = await self.while_polling(roster.nodes[name].members)
+        except NoAnswer as error:
+            raise OperationError(f"{name}: {error}", may_have_happened=False) from None
+        tags = await self.while_polling(partial(_tags_of_members, roster.nodes[name]))
+        events = (one for one in self.events() if one["kind"] == "member" and one["node"] == name)
+        observed = {event["member"]: event["status"] for event in events}
+        views = []
+        for entry in entries:
+            member, status = roster.node_of(entry) or entry.name, entry.status
+            if status == "gone":  # The list does not say why, so go by what the step did.
+                status = "left" if facts.lives.get(member) == "left" else "failed"
+            suspected = status == "alive" and observed.get(member) == "suspect"
+            its_tags = tags.get(entry.name, {})
+            views.append(MemberView(member, entry.address, status, suspected, its_tags))
+        order = {node: rank for rank, node in enumerate(facts.lives)}
+        return sorted(views, key=lambda view: order.get(view.name, len(order)))
+
+    async def logs(self) -> dict[str, str]:
+        """Return what each node has logged during the run."""
+        with TemporaryDirectory(prefix="swimnomad-") as directory:
+            await self.run.backend.fleet.save_logs(Path(directory))
+            paths = sorted(await trio.Path(directory).iterdir())
+            return {path.stem: await path.read_text(errors="replace") for path in paths}
+
+    # --- HTTP: only this process has a route to containers and hosts ------------------------------
+
+    async def open_http(
+        self, name: str, port: int | None, options: dict[str, Any]
+    ) -> tuple[int, str]:
+        """Create a transport with these options. Return its number, and the node's address."""
+        node = self.run.backend.fleet.roster.nodes[name]
+        template = (node.program.launcher or node.program).members.url
+        if not (port := port or httpx.URL(node.url_of(template, {})).port):
+            raise UsageError(f"the HTTP port of {name} is not known; pass `port`")
+        # A connection that is kept would outlive the restart of its node.
+        options = {"limits": httpx.Limits(max_keepalive_connections=0), **options}
+        try:
+            self._transports.append(httpx.AsyncHTTPTransport(trust_env=False, **options))
+        except (OSError, ImportError) as error:
+            raise UsageError(f"http: {error}") from None
+        return len(self._transports) - 1, str(Address(node.host, port))
+
+    async def send(
+        self, transport: int, request: httpx.Request, extensions: dict[str, Any]
+    ) -> tuple[int, int, httpx.Headers]:
+        """Send a request. Return the number of its response, the status and the headers."""
+        request.stream, request.extensions = httpx.ByteStream(request.content), extensions
+        send = self._transports[transport].handle_async_request
+        response, number = await self.while_polling(partial(send, request)), next(self._numbers)
+        self._responses[number] = response, response.aiter_raw()
+        return number, response.status_code, response.headers
+
+    async def read_chunk(self, response: int) -> bytes:
+        """Return the next part of a response's body; empty at its end."""
+        _, chunks = self._responses[response]
+        return await self.while_polling(lambda: anext(chunks, b""))
+
+    async def close_response(self, number: int) -> None:
+        """Close a response, whose body may be endless."""
+        response, chunks = self._responses.pop(number)
+        # Cancel instead of dropping it, which would leave httpx's nested generators open.
+        with trio.move_on_after(0), suppress(httpx.HTTPError):
+            async for _ in chunks:
+                pass
+        await response.aclose()
+
+    async def close_http(self) -> None:
+        """Close the responses that the script has left open."""
+        for number in list(self._responses):
+            await self.close_response(number)
+
+
+async def _tags_of_members(node: ProgramNode) -> dict[str, dict[str, str]]:
+    """Return each member's tags, if the node has the API of Consul or Nomad."""
+    if not node.source.url.endswith(MEMBERS):
+        return {}
+    reply = await request_json(node.client, "GET", node.url_of(node.source.url, {}))
+    members = reply["Members"] if isinstance(reply, dict) else reply
+    return {member["Name"]: member.get("Tags") or {} for member in members}

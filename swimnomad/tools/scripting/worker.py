@@ -1,0 +1,175 @@
+"""The child process that runs a script's real agents, with a socket as its standard input.
+
+A thread would not do. This process observes the agents even while the script holds the GIL, can be
+the sandbox of `hosts`, and still cleans up if the script is killed.
+"""
+
+from __future__ import annotations
+
+import inspect
+import os
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, field
+from multiprocessing.connection import Connection
+from typing import Any
+
+import httpx
+import outcome
+import trio  # noqa: TID251 - real agents run in real time
+from msgspec.structs import replace
+
+from swimnomad.base.names import Value
+from swimnomad.clusters.places.place import AttachOptions
+from swimnomad.errors import ConfigError, OperationError, SwimnomadError
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.scenario.backends.agents.backend import MakeBackend
+from swimnomad.scenario.files.attaching import fitted, with_fault_targets
+from swimnomad.scenario.files.role_names import with_role_names
+from swimnomad.scenario.programs import as_configured
+from swimnomad.scenario.run import RunOptions, real_agents, real_run, with_context
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.spec.cluster import AttachedCluster
+from swimnomad.tools.scripting.arguments import validate
+from swimnomad.tools.scripting.playback import Playback
+from swimnomad.tools.scripting.real_playback import RealPlayback
+
+RESULT_TIME = 10.0
+"""Seconds to wait for the agents' last figures, before the clean-up."""
+QUERIES = (
+    Playback.now,
+    Playback.lives,
+    Playback.failures,
+    Playback.app_errors,
+    Playback.lines,
+    Playback.events,
+)
+"""What a script can still ask after this process has ended."""
+Request = tuple[Callable[..., Any], tuple[object, ...], dict[str, object]]
+"""A method of `RealPlayback` with its arguments. None in its place ends the run."""
+
+
+class Start(Value, frozen=True):
+    """The first message. The reply is the scenario, as fitted to the cluster."""
+
+    setup: Scenario
+    seed: int
+    on: str
+    attach: AttachOptions | None = None
+    keys: tuple[str, ...] = ()
+    """The dotted keys that the script has set, such as `cluster.profile`."""
+    agents: MakeBackend | None = None
+    """On `hosts`, the backend that the script's process has prepared."""
+
+
+@dataclass
+class Ended:
+    """The last message, sent after the clean-up."""
+
+    answers: dict[Callable[..., Any], Any] = field(default_factory=dict)
+    result: Result | None = None
+    error: SwimnomadError | None = None
+    """What has ended the run early."""
+    damage: CheckResult | None = None
+    """The failed check, if an attached cluster was not left as it was."""
+
+
+def main() -> None:
+    """Serve one script."""
+    with Connection(os.dup(0)) as script, suppress(EOFError, ConnectionError):
+        with open(os.devnull) as nothing:  # The agents must not inherit the socket.
+            os.dup2(nothing.fileno(), 0)
+        ended = Ended()
+        try:
+            _run(script.recv(), script, ended)
+        except SwimnomadError as error:
+            ended.error = error
+        script.send(ended)
+
+
+def _run(start: Start, script: Connection, ended: Ended) -> None:
+    setup, options = start.setup, RunOptions(on=start.on)
+    with ExitStack() as stack:
+        if start.attach is not None:
+            from swimnomad.scenario.backends.attach import describe
+
+            running = stack.enter_context(describe.attach(start.attach, "run"))
+            setup = _fitted(start, describe.describe(running))
+            options = replace(options, running=running)
+        playback = RealPlayback(setup, options)
+        agents = start.agents or stack.enter_context(real_agents(setup, playback.options))
+        try:
+            trio.run(_play, playback, start.seed, agents, script, ended)
+        finally:
+            if ended.result is not None:
+                known = len(ended.result.checks)
+                ended.result = with_context(ended.result, setup, options)
+                ended.damage = next(iter(ended.result.checks[known:]), None)
+
+
+def _fitted(start: Start, found: AttachedCluster) -> Scenario:
+    """Return the setup for a running cluster. A script may name any of its clients later."""
+    setup = start.setup
+    # Clients that cannot take a link fault would make the run refuse it for the servers too.
+    are_usable = all(key.removeprefix("client-") in found.refusals for key in found.refusals)
+    if "cluster.clients" not in start.keys and are_usable and not found.cluster.regions:
+        setup = replace(setup, cluster=replace(setup.cluster, clients=len(found.clients)))
+    setup, problems = fitted(setup, found, set(start.keys) - {"cluster.clients"})
+    for problem in problems:
+        raise ConfigError(f"attach: {problem.text}")
+    setup = with_fault_targets(with_role_names(setup))
+    validate(setup, start.on)
+    return setup
+
+
+async def _play(
+    playback: RealPlayback, seed: int, agents: MakeBackend, script: Connection, ended: Ended
+) -> None:
+    sender, requests = trio.open_memory_channel[Request](1)
+
+    async def receive(scope: trio.CancelScope) -> None:
+        with suppress(EOFError, ConnectionError):
+            await trio.lowlevel.wait_readable(script)
+            while request := script.recv():
+                await sender.send(request)
+                await trio.lowlevel.wait_readable(script)
+        scope.cancel()
+
+    async with real_run(as_configured(playback.scenario), seed, playback.options, agents) as run:
+        playback.run, is_open = run, False
+        try:
+            async with plain_nursery() as nursery:
+                nursery.start_soon(receive, nursery.cancel_scope)
+                await run.open()
+                is_open = True
+                script.send(outcome.Value(playback.scenario))
+                while True:
+                    request = await playback.while_polling(requests.receive)
+                    script.send(await _answer(playback, request))
+        finally:
+            try:
+                if is_open:
+                    ended.result = run.summary()
+                    with trio.move_on_after(RESULT_TIME), suppress(OperationError):
+                        ended.result = await run.preview()
+                    ended.answers = {query: query(playback) for query in QUERIES}
+            finally:
+                await run.close()
+                await playback.close_http()
+
+
+async def _answer(playback: RealPlayback, request: Request) -> outcome.Outcome[object]:
+    method, args, kwargs = request
+    try:
+        answer = method(playback, *args, **kwargs)
+        return outcome.Value(await answer if inspect.isawaitable(answer) else answer)
+    except (SwimnomadError, httpx.HTTPError) as error:
+        return outcome.Error(error)
+
+
+if __name__ == "__main__":
+    # Import under the real module name: the script cannot unpickle objects from `__main__`.
+    from swimnomad.tools.scripting.worker import main as serve
+
+    serve()

@@ -99,6 +99,8 @@ class Facts:
         """The nodes that each step with an ID acted on most recently."""
         self.ended: dict[str, float] = {}
         """When the process of each node last exited, even if it is running again."""
+        self.leaving: set[str] = set()
+        """The nodes that count as left, but whose process has not stopped yet."""
         self.views: dict[str, MutableMapping[str, Seen]] = {}
         self.outages = Outages()
         """The ongoing kills, pauses and partitions, and which peers have detected them."""

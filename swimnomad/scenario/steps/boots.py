@@ -24,6 +24,9 @@ from swimnomad.scenario.spec.settings import setting_texts
 from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name
 from swimnomad.scenario.spec.validate_cluster import setting_problems, text_problems
 
+LEAVE_POLL = 0.01
+"""Seconds between two checks whether a leaving node has stopped."""
+
 
 class BootStep(NodeStep, frozen=True, kw_only=True):
     """Base class for the steps that can change the settings of the nodes that they start."""
@@ -165,6 +168,8 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     async def act(self, run: StepContext, name: str, place: str) -> None:
         if name in run.facts.clients.lives and self != RestartStep(self.target):
             raise UsageError(f"{name} is a Nomad client, which can only be restarted as it was")
+        while name in run.facts.leaving:  # A background step is still stopping it.
+            await run.backend.wait_until(run.backend.now + LEAVE_POLL)
         if run.facts.processes[name] not in self.LIVES:
             run.facts.set_lives(run.backend.now, {name: "killed"}, place)
             await run.backend.kill(name)

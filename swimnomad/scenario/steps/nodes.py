@@ -69,7 +69,11 @@ class GracefulLeaveStep(NodeStep, frozen=True, tag="leave"):
 
 async def _leave(run: StepContext, names: Sequence[str]) -> None:
     run.facts.set_lives(run.backend.now, dict.fromkeys(names, "left"))
-    await run.backend.leave(names)
+    run.facts.leaving.update(names)
+    try:
+        await run.backend.leave(names)
+    finally:
+        run.facts.leaving.difference_update(names)
 
 
 class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):

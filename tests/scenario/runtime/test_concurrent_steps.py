@@ -43,3 +43,8 @@ def test_churn_keeps_all_its_nodes_after_a_departure():
       - {after: 5s, kill: of a}
     """
     assert nodes_of("kill", steps) == [("node-1", "node-2")]
+
+
+def test_restart_waits_for_a_node_that_is_still_leaving():
+    steps = " [{at: 5s, background: true, leave: node-2}, {after: 10ms, restart: node-2}]"
+    assert nodes_of("restart", steps) == [("node-2",)]

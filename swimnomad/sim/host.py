@@ -2,8 +2,9 @@
 
 Process states: not booted, running, paused, dead. While it is paused (SIGSTOP), the kernel still
 accepts datagrams and connections for it. On resume, overdue timers fire first and queued input
-follows, as in a real agent's event loop. A process can also be starved of CPU, and the host's
-clock can deviate from simulated time.
+follows, so a probe can fail although its ack has arrived. Serf behaves like that, whereas our own
+agent reads its sockets first. A process can also be starved of CPU, and the host's clock can
+deviate from simulated time.
 """
 
 from __future__ import annotations

@@ -24,6 +24,8 @@ from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.links import HealStep
 
+POLL = 0.1
+"""Polling interval in seconds for checks and conditions."""
 COSTLY_POLL = 1.0
 """Polling interval in seconds for checks that query every node."""
 EPSILON = 1e-9

@@ -12,9 +12,10 @@ from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.protocol.cluster_views import RaftInfo
+from swimnomad.scenario.checker import POLL
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.results.summary import with_notes
-from swimnomad.scenario.runner import POLL, B_co, Run
+from swimnomad.scenario.runner import B_co, Run
 from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault

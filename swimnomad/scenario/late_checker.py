@@ -20,7 +20,14 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker, note_step_done, waits_for_end
+from swimnomad.scenario.checker import (
+    COSTLY_POLL,
+    EPSILON,
+    POLL,
+    Checker,
+    note_step_done,
+    waits_for_end,
+)
 from swimnomad.scenario.expect.nodes import LoadCheck
 from swimnomad.scenario.runtime.check_context import Scene
 from swimnomad.scenario.runtime.fault_log import Fault
@@ -244,7 +251,7 @@ class LateChecker(Checker):
         is_disturbed = self._disturbed_at > since and gap > COSTLY_POLL
         if self._now > start.time + seconds or is_disturbed:
             raise PastNotKept(f"{why}; expect it right after its step, or without `within`")
-        pending.unwatched = gap
+        pending.unwatched = gap if gap > POLL else 0.0
 
     async def _catch_up(self, mark: _Mark, pending: Pending, run: _StepRun | None) -> None:
         """Start a check at a mark, and give it what it has missed. Nothing in here suspends."""

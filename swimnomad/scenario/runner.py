@@ -17,7 +17,7 @@ import msgspec
 
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, StepDone, ignore
-from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
+from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, POLL, Checker
 from swimnomad.scenario.expect.programs import with_test_check
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.late_checker import LateChecker
@@ -57,7 +57,6 @@ from swimnomad.sim.idle import IdleSkipper
 
 ELECTION_TIME = 5.0
 """Seconds for which a step on real agents waits for the leader that it needs."""
-POLL = 0.1
 B_co = TypeVar("B_co", bound=Backend, covariant=True)
 
 
@@ -107,6 +106,7 @@ class Run(Generic[B_co]):
         self.origin = scenario.settle
         """The origin for the times in the scenario file."""
         self._traffic = TrafficMeter(backend, facts)
+        # Only a script adds checks later, and keeping the past for them costs memory.
         is_script = is_endless and scenario.exact_timing and not scenario.settle
         self._checker = (LateChecker if is_script else Checker)(
             scenario, backend, facts, self._agenda, self._node_count, self._converged_since

@@ -9,7 +9,7 @@ from swimnomad.base.prose import listed
 from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.sim.app_cluster import AppCluster
 from swimnomad.scenario.backends.sim.application import RecordedProcess
-from swimnomad.scenario.runner import POLL
+from swimnomad.scenario.checker import POLL
 from swimnomad.sim.app.client import ClientProcess
 from swimnomad.sim.app.net.messages import is_loopback
 from swimnomad.sim.cluster import SimCluster

@@ -22,8 +22,9 @@ from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.products.state.hashicorp import MEMBERS
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
+from swimnomad.scenario.checker import POLL
 from swimnomad.scenario.run import RunOptions
-from swimnomad.scenario.runner import POLL, Run, StepFailed
+from swimnomad.scenario.runner import Run, StepFailed
 from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
 from swimnomad.tools.report.record import CheckLine, StepLine
 from swimnomad.tools.scripting.arguments import python_name

@@ -25,13 +25,12 @@ from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.errors import ConfigError, SwimnomadError, UsageError
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.backends.sim.application import Application
-from swimnomad.scenario.checker import EPSILON
+from swimnomad.scenario.checker import EPSILON, POLL
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import without_programs
 from swimnomad.scenario.results.terminal import check_lines
-from swimnomad.scenario.runner import POLL
 from swimnomad.scenario.runtime.app_failures import app_check
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult, Result

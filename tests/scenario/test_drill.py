@@ -6,6 +6,7 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.tools.tune.simulation import Trial, run_trial
 
 DRILL = find_scenario("drill").read_text()
 
@@ -73,3 +74,9 @@ def test_drill_runs_on_the_model_without_costs():
 
 def test_written_drill_is_still_a_drill():
     assert load_text(to_yaml(load_text(DRILL))).drill
+
+
+def test_tune_waits_for_a_healthy_cluster_as_a_drill_does():
+    text = "cluster: {nodes: 3, raft: true}\nsteps: [kill: {target: leader, for: 12s}]\n"
+    assert run_trial(Trial("scenario", load_text(text), 1)).has_failed_step
+    assert not run_trial(Trial("scenario", load_text(text + "drill: true"), 1)).has_failed_step

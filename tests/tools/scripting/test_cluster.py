@@ -138,7 +138,7 @@ def test_agents_stop_when_the_script_is_interrupted_or_killed(ending):
 
 @pytest.mark.live
 @pytest.mark.needs("time")
-def test_exception_undoes_the_faults_of_an_attached_cluster(cluster_at):  # noqa: F811
+def test_attached_cluster_is_restored_after_an_exception_and_verified(cluster_at):  # noqa: F811
     with pytest.raises(SwimnomadError, match="cluster"):
         Cluster(attach="local")
     with cluster_at("127.62.85.1", "-n", "3", "--clients", "1"):
@@ -151,3 +151,12 @@ def test_exception_undoes_the_faults_of_an_attached_cluster(cluster_at):  # noqa
         assert cluster.result().passed
         assert any(note.startswith("Found ") for note in cluster.result().notes)
         assert {node["state"] for node in cluster_status()["nodes"]} == {"running"}
+
+        # No step has stopped this node, so nothing undoes that.
+        with (  # noqa: PT012
+            pytest.raises(ExpectationFailed, match="s2 is stopped"),
+            Cluster(attach="local") as again,
+        ):
+            with again.http("s2", timeout=60) as api:
+                api.put("/v1/swimnomad/leave")
+            wait_for("s2 stops", lambda: cluster_status()["nodes"][1]["state"] != "running", 120)

@@ -86,8 +86,9 @@ def fitted(
 
 def _targets_clients(scenario: Scenario, found: AttachedCluster) -> bool:
     """Return whether any target selects Nomad clients, and no member."""
-    numbered = [f"client-{number}" for number in range(1, len(found.clients) + 1)]
-    for target in _targets_in((scenario.steps, scenario.network)):
+    numbers = range(1, len(found.clients) + 1)
+    numbered = [f"{prefix}{number}" for prefix in ("client-", "c") for number in numbers]
+    for target in targets_in((scenario.steps, scenario.network)):
         pick = random_pick(target)
         group = target if pick is None else pick.among
         has_clients = group == CLIENTS or matching(group, [*found.clients, *numbered])
@@ -96,17 +97,17 @@ def _targets_clients(scenario: Scenario, found: AttachedCluster) -> bool:
     return False
 
 
-def _targets_in(value: object) -> Iterator[str]:
+def targets_in(value: object) -> Iterator[str]:
     """Yield the targets in any part of a scenario."""
     if isinstance(value, tuple):
         for item in value:
-            yield from _targets_in(item)
+            yield from targets_in(item)
     elif isinstance(value, msgspec.Struct):
         for field, item in msgspec.structs.asdict(value).items():
-            if field in _NODE_FIELDS and isinstance(item, tuple):
-                yield from item
+            if field in _NODE_FIELDS:
+                yield from (item,) if isinstance(item, str) else item
             else:
-                yield from _targets_in(item)
+                yield from targets_in(item)
 
 
 def with_fault_targets(scenario: Scenario) -> Scenario:

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 
-import msgspec
-
-from swimnomad.scenario.files.attaching import renamed
+from swimnomad.scenario.files.attaching import renamed, targets_in
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.spec.targets import TARGET_FIELDS
 from swimnomad.scenario.spec.validate_cluster import size_problems
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import all_steps
@@ -55,16 +51,3 @@ def _by_role(cluster: ScenarioCluster) -> dict[str, list[str]]:
     """Return the servers and the clients. Without Raft, all nodes count as servers."""
     servers = dict.fromkeys(cluster.server_names or cluster.node_places)
     return {"s": list(servers), "c": [name for name in cluster.all_places if name not in servers]}
-
-
-def targets_in(part: object) -> Iterator[str]:
-    """Yield the targets in any part of a scenario."""
-    if isinstance(part, tuple):
-        for item in part:
-            yield from targets_in(item)
-    elif isinstance(part, msgspec.Struct):
-        for field, value in msgspec.structs.asdict(part).items():
-            if field in (*TARGET_FIELDS, "between"):
-                yield from (value,) if isinstance(value, str) else value
-            else:
-                yield from targets_in(value)

@@ -20,8 +20,7 @@ from swimnomad.base.children import module_command
 from swimnomad.errors import ConfigError, OperationError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.runtime.interrupts import interrupts_deferred
-from swimnomad.scenario.files.attaching import fitted, renamed, with_fault_targets
-from swimnomad.scenario.files.role_names import targets_in
+from swimnomad.scenario.files.attaching import fitted, renamed, targets_in, with_fault_targets
 from swimnomad.scenario.late_checker import PastNotKept
 from swimnomad.scenario.programs import as_configured, requirements_of, with_real_version
 from swimnomad.scenario.run import RunOptions, real_agents

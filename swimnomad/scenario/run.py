@@ -146,17 +146,12 @@ def run_file(
         with describe.attach(options, "run", Path(path)) as running:
             scenario = load_attached(Path(path), describe.describe(running))
             return run_scenario(scenario, seed, RunOptions(on=ATTACHED, running=running))
-    from swimnomad.scenario.isolation import isolated
-
     scenario = load_scenario(Path(path), on, program=os.fspath(program))
     journal = None if journal_path is None else Path(journal_path)
-    run = partial(
-        run_scenario,
-        scenario,
-        seed,
-        RunOptions(on=on, journal_path=journal, allow_commands=allow_commands),
+    # Not isolated: a test may inspect what its app has left in memory.
+    return run_scenario(
+        scenario, seed, RunOptions(on=on, journal_path=journal, allow_commands=allow_commands)
     )
-    return isolated(scenario.cluster, run, preloads=True)
 
 
 def run_scenario(scenario: Scenario, seed: int = 1, options: RunOptions = DEFAULTS) -> Result:

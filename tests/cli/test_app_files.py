@@ -1,5 +1,6 @@
 """`cluster.app` in the commands, with the cache of `examples/`."""
 
+import logging
 import shlex
 import shutil
 import subprocess
@@ -156,8 +157,12 @@ def test_verdict_of_an_app_does_not_depend_on_jobs(swimnomad, leaky, jobs):
     assert outcome.status == 0, outcome.out
 
 
-def test_run_file_leaves_no_state_for_the_next_run(leaky):
-    assert [run_file(leaky, allow_commands=True).passed for _ in range(2)] == [True, True]
+def test_run_file_runs_an_app_in_the_callers_process(leaky, monkeypatch):
+    loggers = [logging.getLogger(f"leaky.node-{number}") for number in (1, 2)]
+    for logger in loggers:
+        monkeypatch.setattr(logger, "handlers", [])
+    assert run_file(leaky, allow_commands=True).passed
+    assert all(logger.handlers for logger in loggers)
 
 
 def test_python_script_is_not_read_as_a_scenario(swimnomad):

@@ -3,9 +3,9 @@
 #   swimnomad run examples/compose/bad-day.yaml --attach .
 description: The leader and a client crash on a bad network, and then a follower is partitioned.
 steps:
-  - write: {rate: 2, for: 30s}
   - loss: {rate: 2%, for: 20s}
   - latency: {delay: 10ms, for: 20s}
+  - write: {rate: 2, for: 30s}
   - kill: c1
   - kill: leader
     id: crash

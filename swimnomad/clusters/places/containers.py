@@ -259,13 +259,13 @@ class ContainerPlace(ControlledPlace):
                 await trio.sleep(EXIT_POLL)
                 await _check_running(node.container)
 
-        if node.is_client or node.problem:  # It cannot be asked.
+        if (node.is_client and not _allows_faults(node)) or node.problem:  # It cannot be asked.
             await trio.sleep(EXIT_POLL)
             await _check_running(node.container)
             return
         async with plain_nursery() as nursery:
             nursery.start_soon(watch_container)
-            await node.wait_ready(START_TIME)
+            await (_wait_for_shim(node) if node.is_client else node.wait_ready(START_TIME))
             nursery.cancel_scope.cancel()
 
     # --- sidecars ---------------------------------------------------------------------------------
@@ -360,6 +360,16 @@ class ContainerPlace(ControlledPlace):
 def _allows_faults(node: AttachedNode) -> bool:
     setting = last_value(node.documents, ("gossip.allow_faults",)).lower()
     return node.is_own and (setting == "true" or has_switch(node.command, "allow-faults"))
+
+
+async def _wait_for_shim(client: AttachedNode) -> None:
+    """Wait until a restarted client can take its link faults again, or raise `OperationError`."""
+    with trio.move_on_after(START_TIME):
+        while await client.shim_faults() is None:  # noqa: ASYNC110
+            await trio.sleep(0.2)
+        return
+    text = f"{client.name} did not respond within {START_TIME:g} s after its restart"
+    raise OperationError(text, may_have_happened=True)
 
 
 async def _check_running(name: str) -> None:

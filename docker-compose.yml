@@ -7,9 +7,8 @@
 #
 # .env sets the default profile. Pass the same --profile to every command, including `down`.
 
-x-agent: &agent
+x-base: &base
   image: ${SWIMNOMAD_IMAGE:-swimnomad}
-  pull_policy: never # s1, which is in every profile, builds or pulls the image.
   profiles: [three, five, regions]
   entrypoint: [tini, --, compose-entrypoint, swimnomad]
   # Passes once a server votes and its peers know it, or a client has registered.
@@ -19,6 +18,10 @@ x-agent: &agent
     timeout: 10s
     start_period: 3m
 
+x-agent: &agent
+  <<: *base
+  pull_policy: never # s1, which is in every profile, builds or pulls the image.
+
 x-settings: &settings ./containers/compose.hcl:/etc/swimnomad/compose.hcl:ro
 x-acls: &acls ./containers/open-acls.hcl:/etc/swimnomad/open-acls.hcl:ro
 
@@ -27,7 +30,7 @@ x-server: &server
   <<: *agent
   command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s
   # An alias resolves to all running containers that have it. Servers rejoin through `seeds`.
-  networks: {default: {aliases: [seeds, global-servers]}}
+  networks: &global {default: {aliases: [seeds, global-servers]}}
 
 x-european: &european
   <<: *server
@@ -42,9 +45,9 @@ x-client: &client
 services:
   # Bootstraps the region with the first two servers that it meets. The leader adds the others.
   s1:
-    <<: *server
+    <<: *base
     build: .
-    pull_policy: missing
+    networks: *global
     command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s --bootstrap-expect 3
     hostname: s1
     ports: ["127.0.0.1:4651:4646"]

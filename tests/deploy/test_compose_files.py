@@ -37,7 +37,8 @@ def test_single_variable_sets_raft_protocol_on_all_servers() -> None:
 
 def test_services_have_only_what_podman_compose_passes_on() -> None:
     for service in services_of("docker-compose.yml"):
-        assert service["pull_policy"] in ("missing", "never")
+        # Podman rejects `if_not_present`, and docker-compose 1.29 its synonym `missing`.
+        assert service.get("pull_policy") in (None, "never")
         assert "healthcheck" in service  # Its --wait ignores the image's.
         if "deploy" in service:
             assert service["deploy"]["mode"] == "replicated"  # Otherwise it ignores `replicas`.

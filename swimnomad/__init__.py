@@ -18,7 +18,9 @@ TYPE_CHECKING = False  # Importing `typing` would take longer than the rest of t
 _EXPORTS = {
     name: f"swimnomad.{module}"
     for module, names in {
-        "tools.scripting.simulation": "Cluster Simulation StepResult ExpectationFailed",
+        "tools.scripting.cluster": "Cluster",
+        "tools.scripting.simulation": "Simulation",
+        "tools.scripting.session": "StepResult ExpectationFailed",
         "tools.scripting.driver": "MemberView",
         "tools.scripting.generated.options": "ClusterOptions",
         "tools.scripting.events": "EventRecord EventKind",
@@ -122,15 +124,12 @@ if TYPE_CHECKING:
         Targets,
     )
     from swimnomad.tools.scripting.builders import checks, steps
+    from swimnomad.tools.scripting.cluster import Cluster
     from swimnomad.tools.scripting.driver import MemberView
     from swimnomad.tools.scripting.events import EventKind, EventRecord
     from swimnomad.tools.scripting.generated.options import ClusterOptions
-    from swimnomad.tools.scripting.simulation import (
-        Cluster,
-        ExpectationFailed,
-        Simulation,
-        StepResult,
-    )
+    from swimnomad.tools.scripting.session import ExpectationFailed, StepResult
+    from swimnomad.tools.scripting.simulation import Simulation
     from swimnomad.tools.scripting.sweeping import SweepResult, sweep
     from swimnomad.tools.scripting.tuning import tune
     from swimnomad.tools.tune.advice import Advice, Option

@@ -16,7 +16,7 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.shipped import find_scenario, suggest_scenario
 from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.scripting.arguments import flow_text, yaml_node
-from swimnomad.tools.scripting.simulation import Cluster
+from swimnomad.tools.scripting.cluster import Cluster
 from swimnomad.tools.sweep.grid import checked_setting, choose_grid
 from swimnomad.tools.sweep.outcomes import CellValue, summary_rows
 from swimnomad.tools.sweep.store import RunStore

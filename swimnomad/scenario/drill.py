@@ -116,6 +116,7 @@ class DrillRun(Run[B_co]):
         self._raft_read_at = self._raft_healthy_since = 0.0
         self._writer = _Writer(backend)
         self._why_no_writes = _why_no_writes(scenario)
+        self._pacer.before_pause = self._report_wait
         facts.listeners.append(self._on_report)
 
     # --- steps ------------------------------------------------------------------------------------
@@ -130,7 +131,7 @@ class DrillRun(Run[B_co]):
         if step.args.DETECTED_NODES:
             await self.wait_for_recovery()
 
-    async def _pause(self, seconds: float, limit: float = math.inf) -> None:
+    def _report_wait(self) -> None:
         trial = self._trial
         if trial and trial.end > self.backend.now:
             if trial.detection_time() is None:
@@ -138,7 +139,6 @@ class DrillRun(Run[B_co]):
                 self._progress(f"waiting for all peers to detect {fault}")
         elif self._converged_since() is None:
             self._progress("waiting for membership to converge")
-        await super()._pause(seconds, limit)
 
     async def _execute(self, step: TimedStep, place: str) -> tuple[str, ...]:
         if not step.args.DETECTED_NODES:
@@ -152,7 +152,7 @@ class DrillRun(Run[B_co]):
         if len(leaders) == 1:
             aliases["leader"] = next(iter(leaders.values()))
         trial.nodes = await super()._execute(with_aliases(step, aliases), place)
-        trial.fault = self._executed[-1].fault
+        trial.fault = self._log.executed[-1].fault
         return trial.nodes
 
     async def wait_for_recovery(self) -> None:
@@ -162,7 +162,7 @@ class DrillRun(Run[B_co]):
         while awaited := self._awaited():
             if self.backend.now >= limit:
                 expected = f"the cluster is healthy within {show_seconds(STEP_TIMEOUT)}"
-                self._fail_step("recovery", expected, f"still waiting for {awaited}")
+                self._log.fail("recovery", expected, f"still waiting for {awaited}")
             self._progress(f"waiting for {awaited}")
             await self.wait_until(self.backend.now + POLL)
         if trial:

@@ -1,28 +1,30 @@
 """Executes the steps of a scenario in order, on any backend.
 
-Conditions are polled every `POLL` seconds, so the next step may start that much late. Measured
-times are exact nevertheless, because they come from the timestamps of the events.
+A `Run` decides what happens next. Its `Pacer` lets time pass, its `Checker` evaluates the checks,
+its `StepLog` records the outcomes, and its `Aftermath` waits after the last step.
 """
 
 from __future__ import annotations
 
 import math
 import random
-from collections.abc import Collection, Sequence
 from contextlib import nullcontext, suppress
 from functools import partial
-from typing import Generic, NoReturn, TypeVar
+from typing import Generic, TypeVar
 
 import msgspec
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, StepDone, ignore
+from swimnomad.scenario.aftermath import Aftermath
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, POLL, Checker
 from swimnomad.scenario.expect.programs import with_test_check
-from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.late_checker import LateChecker
+from swimnomad.scenario.loop_driver import run_batches, run_rounds
 from swimnomad.scenario.outage_watch import OutageWatch
-from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
+from swimnomad.scenario.pacer import Pacer
+from swimnomad.scenario.recurring import RecurringFaults
+from swimnomad.scenario.results.executed import ObservedRun
+from swimnomad.scenario.results.figures import figures_of
 from swimnomad.scenario.results.summary import summarize, with_notes
 from swimnomad.scenario.rollout_driver import RolloutDriver
 from swimnomad.scenario.runtime.active_faults import StepIdentity
@@ -31,29 +33,25 @@ from swimnomad.scenario.runtime.app_failures import (
     APP_PASSED,
     app_checks,
     crashed_task_checks,
-    lacks_member_lists,
 )
-from swimnomad.scenario.runtime.availability import with_availability
-from swimnomad.scenario.runtime.backend import Backend, IdleSkipping, ability
+from swimnomad.scenario.runtime.backend import Backend, IdleSkipping
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
 from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, StepKind, TimedStep
 from swimnomad.scenario.runtime.observer import CheckDecided, StepStarted
 from swimnomad.scenario.runtime.outage_causes import OutageCause
 from swimnomad.scenario.runtime.readiness import wait_until_ready
-from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
+from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.runtime.stalls import StallSource
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.traffic import TrafficMeter
-from swimnomad.scenario.skipping import planned_seconds, skipped_sentences, skipped_time
-from swimnomad.scenario.spec.bounds import heartbeat_bounds
+from swimnomad.scenario.skipping import planned_seconds, skipped_sentences
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.step_log import StepFailed, StepLog
 from swimnomad.scenario.steps.links import HealStep
-from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
+from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
-from swimnomad.sim.app.turns import AWAIT_SECONDS
-from swimnomad.sim.idle import IdleSkipper
 
 ELECTION_TIME = 5.0
 """Seconds for which a step on real agents waits for the leader that it needs."""
@@ -62,16 +60,6 @@ B_co = TypeVar("B_co", bound=Backend, covariant=True)
 
 def _to_nanoseconds(time: float) -> float:
     return round(time, 9)
-
-
-def _is_caused_by(fault: Fault, args: StepKind, hit: Sequence[str]) -> bool:
-    if fault.kind.ends_process:  # `restart` and `replace` stop their nodes too.
-        return any(map(fault.is_on, hit))
-    return fault.kind.word == args.fault_kind.word
-
-
-class StepFailed(Exception):
-    """A step failed, which ends the run."""
 
 
 class Run(Generic[B_co]):
@@ -99,8 +87,7 @@ class Run(Generic[B_co]):
         self._progress = facts.on_progress
         self._observer = facts.observer
         rng = random.Random(f"{seed}/scenario")
-        self._snap = _to_nanoseconds if scenario.exact_timing else float
-        self._agenda = Agenda(self._snap)
+        self._agenda = Agenda(_to_nanoseconds if scenario.exact_timing else float)
         self._context = StepContext(scenario.cluster, backend, facts, self._agenda, rng)
         self._outages = OutageWatch(self._context)
         self.origin = scenario.settle
@@ -111,18 +98,25 @@ class Run(Generic[B_co]):
         self._checker = (LateChecker if is_script else Checker)(
             scenario, backend, facts, self._agenda, self._node_count, self._converged_since
         )
-        self.failed_steps: list[CheckResult] = []
+        self._log = StepLog(self._context)
+        self._pacer = Pacer(
+            backend,
+            self._agenda,
+            self._checker,
+            self._outages,
+            self._log,
+            must_stop=self._must_stop,
+            is_endless=self._is_endless,
+            calm_since=self.origin,
+        )
+        self._recurring = RecurringFaults(self._context, self._log, self._execute)
+        self._aftermath = Aftermath(
+            scenario, self._context, self._pacer, self._node_count, self._converged_since
+        )
+        self.failed_steps = self._log.failures
         self.step_ends: list[float] = []
         """The time at which each of the scenario's steps returned, as far as `run` has got."""
-        self._in_force: Collection[str] = ()
-        """The steps whose faults are active, as last reported to the observer."""
-        self._calm_since = self.origin
-        """The time of the most recent step or fault change."""
-        self._executed: list[ExecutedStep] = []
-        self._recurring: dict[str, TimedStep] = {}
-        """Recurring faults that have not been healed, by step position."""
         self._background_steps = 0
-        self._idle: IdleSkipper | None = None
         if loss := scenario.network.highest_loss:
             facts.faults.add(Fault(NETWORK_LOSS._replace(severity=loss), -math.inf, None))
 
@@ -147,25 +141,20 @@ class Run(Generic[B_co]):
                 if scenario.waits_for_effects:
                     if scenario.attached:
                         self._progress("waiting for peers to react to the last step")
-                    await self._wait_for_effects()
+                    await self._aftermath.wait_for_effects()
                 if not self.failed_steps:
                     await self.wait_for_recovery()
-                await self._wait_for_checks()
-                lives = self.facts.lives.values()
-                has_faults = "paused" in lives or self._context.lasting.steps_in_force()
-                if scenario.waits_for_convergence and not has_faults:
-                    # The run continues only for its summary, which must not fail a check.
-                    if not self.facts.app_errors:
-                        await self._checker.finish_passing(self._calm_since)
-                    await self._wait_for_convergence()
+                await self._aftermath.wait_for_checks()
+                if scenario.waits_for_convergence:
+                    await self._aftermath.wait_for_summary()
             except StepFailed:  # Already recorded as a failure. The checks are still decided.
                 with suppress(StepFailed):
-                    await self._wait_for_checks()
+                    await self._aftermath.wait_for_checks()
             await self.wait_for_crashed_tasks()
             if app_checks(self.scenario, self.facts, self._seed) == [APP_PASSED]:
                 self._observer(CheckDecided(backend.now, APP_PASSED))
             if not self._must_stop():
-                await self._checker.finish(self._calm_since)
+                await self._checker.finish(self._pacer.calm_since)
             return await self._with_summary(await self._result(), is_over=True)
         finally:
             await self.close()
@@ -174,9 +163,6 @@ class Run(Generic[B_co]):
         """Stop the nodes, or undo the faults of an attached cluster."""
         self._outages.stop()
         await self.backend.close()
-
-    async def wait_for_recovery(self) -> None:
-        """In a drill, wait until the cluster has recovered from the latest fault."""
 
     async def open(self) -> None:
         """Start the cluster, and the checks that are not tied to a step.
@@ -207,7 +193,7 @@ class Run(Generic[B_co]):
         if scenario.skip_idle and isinstance(backend, IdleSkipping):
             # A script does not know its length, and its saved file must repeat its run.
             planned = 0.0 if scenario.exact_timing else planned_seconds(scenario)
-            self._idle = backend.skip_idle(planned)
+            self._pacer.idle = backend.skip_idle(planned)
         if scenario.settle:
             await self.wait_until(self.origin)
             await self._traffic.begin()
@@ -217,9 +203,11 @@ class Run(Generic[B_co]):
         await wait_until_ready(self._context)
         scenario, now = self.scenario, self.backend.now
         if now and not scenario.exact_timing:  # A script's times are those of its events.
-            self.origin = self._calm_since = now + scenario.settle
+            self.origin = self._pacer.calm_since = now + scenario.settle
             note = f"The cluster was ready at {show_seconds(now)}; `at` counts from then."
             self.scenario = msgspec.structs.replace(scenario, notes=(*scenario.notes, note))
+
+    # --- steps ------------------------------------------------------------------------------------
 
     async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
         """Wait until a step is due, execute it, and return the nodes it acted on.
@@ -251,26 +239,27 @@ class Run(Generic[B_co]):
         is_reported = True
         try:
             if isinstance(step.args, RepeatStep):
-                hit = await self._repeat(step, step.args, label, place)
+                hit = await run_rounds(self, step, step.args, label, place)
             elif isinstance(step.args, RollingStep):
-                hit = await self._roll(step, step.args, label, place)
+                hit = await self._select(step.args)
+                await run_batches(self, step, step.args, hit, label, place)
             elif isinstance(step.args, RolloutStep):
                 hit = await self._select(step.args)
                 await RolloutDriver(self, self._context, step.args, label, place).roll_out(hit)
             else:
                 hit = await self._inject(step, place)
             if not isinstance(step.args, RolloutStep):  # That has only been waiting for a while.
-                self._calm_since = self.backend.now
-            await self._checker.after_step(step, place, checks, self._end_of(step, start))
+                self._pacer.calm_since = self.backend.now
+            await self._checker.after_step(step, place, checks, self.end_of(step, start))
         except (OperationError, UsageError) as error:
             self._checker.step_failed(step, checks)
-            self._fail_step(title, "the step succeeds", str(error))
+            self._log.fail(title, "the step succeeds", str(error))
         except GeneratorExit:  # The run ended during this background step.
             is_reported = not self.scenario.exact_timing  # A script lists only finished steps.
             raise
         finally:
             if is_reported:
-                self._report_step(step, place, start, hit)
+                self._log.report_step(step, place, start, hit)
         return hit
 
     async def act(self, step: TimedStep, place: str) -> tuple[str, ...]:
@@ -283,92 +272,29 @@ class Run(Generic[B_co]):
         start = self.backend.now
         self._observer(StepStarted(start, step.word, step.planned_text()))
         hit = await self._inject(step, place)
-        self._calm_since = self.backend.now
-        self._report_step(step, place, start, hit)
+        self._pacer.calm_since = self.backend.now
+        self._log.report_step(step, place, start, hit)
         return hit
-
-    def summary(self) -> Result:
-        """Return the summarized result so far, without waiting for the backend."""
-        return self._summarize(self._figures(), {}, is_over=False)
-
-    async def preview(self) -> Result:
-        """Return the result as if the run ended now. The run can continue afterwards."""
-        checks = (
-            *app_checks(self.scenario, self.facts, self._seed),
-            *crashed_task_checks(self.facts, self._seed),
-            *self.failed_steps,
-            *await self._checker.preview(self._calm_since),
-        )
-        passed = all(check.passed for check in checks)
-        result = msgspec.structs.replace(await self._result(), checks=checks, passed=passed)
-        return await self._with_summary(result, is_over=False)
-
-    async def add_check(self, expectation: Expectation) -> None:
-        """Start a check in a script's run, at its step or at the start; see `LateChecker.add`."""
-        assert isinstance(self._checker, LateChecker)
-        await self._checker.add(expectation)
-        expect = (*self.scenario.expect, expectation)
-        self.scenario = msgspec.structs.replace(self.scenario, expect=expect)
-
-    async def wait_for_last_check(self, earliest: float) -> CheckResult:
-        """Advance to `earliest`, or further for `within`, and return the last check's result."""
-        last = self._checker.last
-        # Poll at the same times as a file would; stopping at `earliest` first would shift them.
-        while last.is_open and last.expectation.within is not None:
-            if not (last.check or self._background_steps or self._agenda.next_time < math.inf):
-                break
-            await self._poll(math.inf)
-        await self.wait_until(earliest)
-        return await self._checker.result_of(last, self._calm_since)
-
-    def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
-        """Return the two sides of each active partition."""
-        return self._context.lasting.partitions()
 
     async def _inject(self, step: TimedStep, place: str) -> tuple[str, ...]:
         """Execute a step that is not a loop, and schedule its recurrences; return its nodes."""
         start = self.backend.now
         hit = await self._execute(step, place)
         if isinstance(step.args, HealStep):
-            self._stop_recurring(step.args.step)
+            self._recurring.stop(step.args.step)
         elif step.args.period:
-            self._recurring[place] = step
-            self._recur(step, place, start, self._injections(step, start) - 1)
+            self._recurring.add(step, place, start, self._injections(step, start))
         return hit
 
     def _injections(self, step: TimedStep, start: float) -> int:
         return step.args.injections(self.origin + self.scenario.duration - start)
-
-    def _recur(self, step: TimedStep, place: str, previous: float, remaining: int) -> None:
-        """Schedule the next injection of a recurring fault, if any remain."""
-        due = previous + step.args.period
-
-        async def inject() -> None:
-            if place not in self._recurring:
-                return
-            start = self.backend.now
-            # Skip a round in which another step has killed or paused the target.
-            with suppress(UsageError):
-                self._report_step(step, place, start, await self._execute(step, place))
-            self._recur(step, place, due, remaining - 1)
-
-        if remaining > 0:
-            self._agenda.add(due, f"{place} ({step.word})", inject)
-
-    def _stop_recurring(self, ids: Sequence[str]) -> None:
-        """Stop the recurring faults of these steps, or of all steps."""
-        for place, step in list(self._recurring.items()):
-            if step.args.is_ended_by(HealStep) and (not ids or step.id in ids):
-                del self._recurring[place]
 
     async def _execute(self, step: TimedStep, place: str) -> tuple[str, ...]:
         """Execute a step once and log it for the summary; return its nodes."""
         start, faults = self.backend.now, self.facts.faults.all
         known = len(faults)
         hit = await self._perform(step, place)
-        # Other steps may have injected faults while this one was waiting.
-        fault = next((one for one in faults[known:] if _is_caused_by(one, step.args, hit)), None)
-        self._executed.append(ExecutedStep(step.args, start, hit, fault))
+        self._log.note_execution(step.args, start, hit, faults[known:])
         return hit
 
     async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
@@ -393,75 +319,18 @@ class Run(Generic[B_co]):
             return
         limit = self.backend.now + ELECTION_TIME
         while self.backend.now < limit and await self._context.lacks_leader(args):
-            await self._pause(COSTLY_POLL, limit)
-
-    def _report_step(self, step: TimedStep, place: str, start: float, hit: tuple[str, ...]) -> None:
-        """Report a step to the observer, along with any faults that it ended."""
-        if self._observer is ignore:
-            return
-        length = step.args.length
-        end = start + length if length else None
-        name = step.id or f"step-{place}"
-        if step.args.is_ended_by(HealStep) and name not in self._context.lasting.steps_in_force():
-            end = start  # It left nothing to heal, as a clock jump does.
-        members = tuple(one for one in hit if one not in self.facts.clients.lives)
-        self._observer(StepDone(start, name, step.word, step.text(hit), members, end))
-        self._report_faults()
-
-    def _report_faults(self) -> None:
-        """Report to the observer which faults have ended and which nodes are isolated."""
-        lasting, now = self._context.lasting, self.backend.now
-        in_force = lasting.steps_in_force()
-        for step in self._in_force:
-            if step not in in_force:
-                self._observer(FaultEnded(now, step))
-        self._in_force = in_force
-        self._observer(IsolationChanged(now, lasting.isolated()))
-
-    async def _repeat(
-        self, repeat: TimedStep, args: RepeatStep, label: str, place: str
-    ) -> tuple[str, ...]:
-        hit: dict[str, None] = {}
-        for turn in range(1, args.times + 1):
-            start = self.backend.now
-            for number, step in enumerate(args.steps, 1):
-                label_here = f"{label}, round {turn}, step {number}"
-                hit.update(dict.fromkeys(await self.do(step, label_here, f"{place}.{number}")))
-                if repeat.id:
-                    self.facts.set_hits(self.backend.now, repeat.id, tuple(hit))
-            await self.wait_until(start + args.every)
-        return tuple(hit)
-
-    async def _roll(
-        self, rolling: TimedStep, args: RollingStep, label: str, place: str
-    ) -> tuple[str, ...]:
-        names = await self._select(args)
-        batch = f"{BATCH_ID} of step {place}"  # Another rolling step may run concurrently.
-        each = {f"of {BATCH_ID}": f"of {batch}"}
-        for first in range(0, len(names), args.batch):
-            label_here = f"{label}, batch {first // args.batch + 1}"
-            if first:
-                await self.wait_for(with_aliases(args.between_batches, each), label_here)
-            now, done = self.backend.now, first + args.batch
-            self.facts.set_hits(now, batch, names[first:done])
-            if rolling.id:
-                self.facts.set_hits(now, rolling.id, names[:done])
-            end = now
-            for number, step in enumerate(with_aliases(args.batch_steps, each), 1):
-                await self.do(step, f"{label_here}, step {number}", f"{place}.{number}")
-                end = max(end, self._end_of(step, self.backend.now))
-            # A batch is not done until its faults with `for` have ended.
-            await self.wait_until(end)
-        return names
+            await self._pacer.pause(COSTLY_POLL, limit)
 
     async def _select(self, args: RollingStep | RolloutStep) -> tuple[str, ...]:
         """Return the nodes of a rolling step or a rollout, in processing order."""
         return self._context.choose((await self._context.settled(args)).target)
 
-    def _end_of(self, step: TimedStep, start: float) -> float:
+    def end_of(self, step: TimedStep, start: float) -> float:
         """Return the expiry time of the last fault of a step that started at `start`."""
         repeats = (self._injections(step, start) - 1) * step.args.period
         return self.backend.now + repeats + step.args.span
+
+    # --- waiting ----------------------------------------------------------------------------------
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
         """Wait until a step is due; see `do`."""
@@ -475,7 +344,7 @@ class Run(Generic[B_co]):
                     await self.wait_until(self.origin + step.at)
             case Condition():
                 if failure := await self.wait_for_condition(step.after, step.timeout):
-                    self._fail_step(label, failure.expected, failure.measured)
+                    self._log.fail(label, failure.expected, failure.measured)
             case seconds:
                 await self.wait_until(self.backend.now + seconds)
 
@@ -493,100 +362,73 @@ class Run(Generic[B_co]):
                 if self.backend.now >= limit - EPSILON:
                     wanted = f"after {word}, within {show_seconds(timeout)}"
                     return CheckResult(word, False, wanted, check.measured())
-                await self._pause(COSTLY_POLL if check.IS_COSTLY else POLL, limit)
+                await self._pacer.pause(COSTLY_POLL if check.IS_COSTLY else POLL, limit)
         return None
 
     async def _do_deferred(self) -> None:
         if self.scenario.exact_timing and self._agenda.next_time <= self.backend.now + EPSILON:
             # A script may wait between two steps without advancing time, which runs the entries
             # that the previous step has deferred. Its file must run them at the same point.
-            await self._do_agenda()
+            await self._pacer.run_agenda()
             await self._checker.judge()
 
     async def wait_until(self, time: float) -> None:
         """Advance to `time`, running the agenda and evaluating checks along the way."""
-        while self.backend.now < time - EPSILON:
-            await self._poll(time)
+        await self._pacer.wait_until(time)
 
     async def poll_now(self) -> None:
         """Run what is due and evaluate the checks, without waiting."""
-        await self._poll(self.backend.now)
+        await self._pacer.poll(self.backend.now)
 
     async def wait_for_app_error(self, limit: float) -> None:
         """Like `wait_until`, but stop early if the application fails."""
         known = len(self.facts.app_errors)
         while self.backend.now < limit - EPSILON and len(self.facts.app_errors) == known:
-            await self._poll(limit)
+            await self._pacer.poll(limit)
 
     async def wait_for_timed_faults(self) -> None:
         """After the last step, wait until the faults with `for` have ended."""
         while self._agenda.next_time < math.inf and not self.scenario.exact_timing:
             await self.wait_until(self._agenda.next_time)
             # An overdue entry does not make `wait_until` run the agenda.
-            await self._do_agenda()
-        await self._checker.after_faults(self._calm_since)
+            await self._pacer.run_agenda()
+        await self._checker.after_faults(self._pacer.calm_since)
+
+    async def wait_for_recovery(self) -> None:
+        """In a drill, wait until the cluster has recovered from the latest fault."""
 
     async def wait_for_crashed_tasks(self) -> None:
         """Continue until each task that has raised an exception is awaited, or fails the run."""
-        facts, backend = self.facts, self.backend
-        waiting, limit = dict(facts.caught.crashed_tasks), backend.now + AWAIT_SECONDS
-        while not facts.app_errors and waiting.items() & facts.caught.crashed_tasks.items():
-            if backend.now > limit:  # Its node is paused, or has a slow clock.
-                break
-            await self._poll(backend.now + POLL)
-        for node in facts.lives:
-            for undecided in facts.caught.take_crashed(node):
-                facts.caught.add_logged(undecided)
+        await self._aftermath.wait_for_crashed_tasks()
 
-    async def _pause(self, seconds: float, limit: float = math.inf) -> None:
-        """Wait before a condition is evaluated again. It cannot change while time is skipped."""
-        if self._is_idle():
-            await self._poll(limit)
-        else:
-            await self.wait_until(min(limit, self.backend.now + seconds))
+    async def add_check(self, expectation: Expectation) -> None:
+        """Start a check in a script's run, at its step or at the start; see `LateChecker.add`."""
+        assert isinstance(self._checker, LateChecker)
+        await self._checker.add(expectation)
+        expect = (*self.scenario.expect, expectation)
+        self.scenario = msgspec.structs.replace(self.scenario, expect=expect)
+
+    async def wait_for_last_check(self, earliest: float) -> CheckResult:
+        """Advance to `earliest`, or further for `within`, and return the last check's result."""
+        last = self._checker.last
+        # Poll at the same times as a file would; stopping at `earliest` first would shift them.
+        while last.is_open and last.expectation.within is not None:
+            if not (last.check or self._background_steps or self._agenda.next_time < math.inf):
+                break
+            await self._pacer.poll(math.inf)
+        await self.wait_until(earliest)
+        return await self._checker.result_of(last, self._pacer.calm_since)
+
+    # --- state ------------------------------------------------------------------------------------
+
+    def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
+        """Return the two sides of each active partition."""
+        return self._context.lasting.partitions()
 
     def _must_stop(self) -> bool:
         if self.stops_without_quorum and self.facts.lost_quorum:
             return True
         return bool(self.facts.app_errors) and not self._is_endless
-
-    def _is_idle(self) -> bool:
-        return self._idle is not None and self._idle.is_skipping
-
-    async def _poll(self, limit: float) -> None:
-        if self._must_stop():
-            raise StepFailed
-        backend = self.backend
-        self._outages.poll()
-        due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
-        if self._is_idle():
-            pause = POLL if self._checker.needs_polling() else DURATION_MAX
-            await ability(backend, IdleSkipping).wait_while(
-                self._is_idle, self._snap(min(limit, backend.now + pause, *due))
-            )
-            self._checker.note_irregular_poll()
-        else:
-            regular = min(backend.now + POLL, *due)
-            await backend.wait_until(self._snap(min(limit, regular)))
-            if limit < regular - EPSILON:
-                self._checker.note_irregular_poll()
-        await self._do_agenda()
-        await self._checker.judge()
-
-    async def _do_agenda(self) -> None:
-        while entry := self._agenda.take(self.backend.now + EPSILON):
-            if entry.disturbs:
-                await self._checker.supersede()
-            try:
-                await entry.action()
-            except (OperationError, UsageError) as error:
-                self._note_failure(f"step {entry.step}", "the step succeeds", str(error))
-                if not self._is_endless:
-                    raise StepFailed from None
-            if entry.disturbs:
-                self._calm_since = self.backend.now
-                if self._observer is not ignore:
-                    self._report_faults()
 
     def _node_count(self) -> int:
         return len(self.facts.lives) - len(self.facts.successors)
@@ -594,48 +436,23 @@ class Run(Generic[B_co]):
     def _converged_since(self) -> float | None:
         return self.facts.converged.holds_since
 
-    async def _wait_for_effects(self) -> None:
-        """Give peers time to react to the last step, then wait for convergence."""
-        bound = self.scenario.cluster.bound(self._node_count())
-        await self.wait_until(self._calm_since + bound.detection)
-        await self._wait_for_convergence()
-        if self.facts.clients.lives:
-            await self._wait_for_clients()
+    # --- results ----------------------------------------------------------------------------------
 
-    async def _wait_for_clients(self) -> None:
-        """Wait until a missed heartbeat has had its effect, and all statuses are right again."""
-        clients = self.facts.clients
-        usual, longest = heartbeat_bounds(self.scenario.cluster.agent_values, len(clients.lives))
-        await self.wait_until(self._calm_since + usual)
-        while self.backend.now < self._calm_since + longest - EPSILON:
-            # A new leader may still be waiting for a client that is cut off.
-            if clients.are_settled and not self._context.lasting.steps_in_force():
-                return
-            await self.wait_until(self.backend.now + COSTLY_POLL)
+    def summary(self) -> Result:
+        """Return the summarized result so far, without waiting for the backend."""
+        return self._summarize(self._figures(), {}, is_over=False)
 
-    async def _wait_for_convergence(self) -> None:
-        if lacks_member_lists(self.scenario, self.facts):
-            return
-        limit = self._calm_since + self.scenario.cluster.bound(self._node_count()).total
-        while self._converged_since() is None and self.backend.now < limit - EPSILON:
-            await self.wait_until(min(self.backend.now + POLL, limit))
-
-    async def _wait_for_checks(self) -> None:
-        """Wait until all timed checks are decided."""
-        self._agenda.clear()
-        if undecided := self._checker.undecided():
-            self._progress(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
-        while self._checker.undecided():
-            await self._pause(POLL)
-
-    def _fail_step(self, label: str, expected: str, measured: str) -> NoReturn:
-        self._note_failure(label, expected, measured)
-        raise StepFailed
-
-    def _note_failure(self, label: str, expected: str, measured: str) -> None:
-        failure = CheckResult(label, False, expected, measured)
-        self.failed_steps.append(failure)
-        self._observer(CheckDecided(self.backend.now, failure))
+    async def preview(self) -> Result:
+        """Return the result as if the run ended now. The run can continue afterwards."""
+        checks = (
+            *app_checks(self.scenario, self.facts, self._seed),
+            *crashed_task_checks(self.facts, self._seed),
+            *self.failed_steps,
+            *await self._checker.preview(self._pacer.calm_since),
+        )
+        passed = all(check.passed for check in checks)
+        result = msgspec.structs.replace(await self._result(), checks=checks, passed=passed)
+        return await self._with_summary(result, is_over=False)
 
     async def _result(self) -> Result:
         """Return the result, including backend statistics but without the summary."""
@@ -658,38 +475,17 @@ class Run(Generic[B_co]):
             *self.failed_steps,
             *self._checker.results(),
         ]
-        facts, since = self.facts, self._converged_since()
-        calls = facts.close_calls
-        result = Result(
-            scenario=self.scenario.name,
-            backend=self.backend.name,
+        since, pacer = self._converged_since(), self._pacer
+        return figures_of(
+            self.scenario,
+            self.backend,
+            self.facts,
+            checks,
             seed=self._seed,
-            passed=all(check.passed for check in checks),
-            checks=tuple(checks),
-            wall_seconds=0.0,
-            cluster_seconds=round(self.backend.now - self.scenario.settle, 6),
             nodes=self._node_count(),
-            journal_sha256=None,
-            detection=detection_of(facts.detections),
-            false_positives=len(facts.false_positives),
-            messages=None,
-            bytes=None,
-            close_calls=calls.count if calls.is_followed else None,
-            closest_call=calls.closest,
-            convergence_s=None if since is None else round(max(since - self._calm_since, 0.0), 6),
-            excused_reports=facts.excused_reports,
-            reserve_s=calls.reserve if capabilities(self.backend.name).is_simulated else None,
-            flaps=facts.flaps.count,
-            skipped=skipped_time(self._idle, self.backend.now) if self.scenario.skip_idle else None,
-            flap_episodes=facts.flaps.episodes,
-            warnings=dict(facts.warnings.counts.most_common()),
-            app_errors=tuple(facts.app_errors),
-            app_messages=facts.app_traffic.sendings if facts.has_app else None,
-            app_bytes=facts.app_traffic.bytes_sent if facts.has_app else None,
-            logged_errors=facts.caught.logged if facts.has_app else None,
-            first_logged_error=facts.caught.first_logged,
+            convergence_s=None if since is None else round(max(since - pacer.calm_since, 0.0), 6),
+            idle=pacer.idle,
         )
-        return with_availability(result, self.scenario, facts, self.backend.now)
 
     async def _with_summary(self, result: Result, *, is_over: bool) -> Result:
         causes = await self._outages.leaderless_causes()
@@ -706,7 +502,7 @@ class Run(Generic[B_co]):
             scenario=self.scenario,
             result=result,
             facts=self.facts,
-            steps=self._executed,
+            steps=self._log.executed,
             now=self.backend.now,
             converged_since=self._converged_since(),
             is_over=is_over,

@@ -26,7 +26,7 @@ class Agenda:
     """
 
     def __init__(self, snap: Callable[[float], float] = float) -> None:
-        self._snap = snap
+        self.snap = snap
         self._heap: list[tuple[float, int, Entry]] = []
         self._sequence = 0
 
@@ -45,7 +45,7 @@ class Agenda:
             disturbs: Whether the cluster may need time to converge again afterwards.
         """
         self._sequence += 1
-        heappush(self._heap, (self._snap(time), self._sequence, Entry(step, action, disturbs)))
+        heappush(self._heap, (self.snap(time), self._sequence, Entry(step, action, disturbs)))
 
     def clear(self) -> None:
         self._heap.clear()

@@ -19,9 +19,10 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.files.loader import read_step
 from swimnomad.scenario.files.validate import can_overlap
 from swimnomad.scenario.run import RunOptions
-from swimnomad.scenario.runner import Run, StepFailed
+from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Scenario, StepKind, TimedStep
+from swimnomad.scenario.step_log import StepFailed
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker, header_of
 

@@ -10,13 +10,14 @@ from msgspec.structs import replace
 from swimnomad.protocol.cluster_events import Life, RunEvent, ViewChanged
 from swimnomad.scenario.late_checker import PastNotKept
 from swimnomad.scenario.run import RunOptions, with_context
-from swimnomad.scenario.runner import Run, StepFailed
+from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.app_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
 from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.observer import AppMessagesCaptured, CheckDecided
 from swimnomad.scenario.runtime.result import AppError, CheckResult, Result
 from swimnomad.scenario.spec.units import DURATION_MAX
+from swimnomad.scenario.step_log import StepFailed
 from swimnomad.tools.report.record import CheckLine, MeetsLine, MessageLine, RecordLine, SentLine
 from swimnomad.tools.report.recorder import LineMaker
 from swimnomad.tools.scripting.events import EventRecord, event_records

@@ -24,8 +24,9 @@ from swimnomad.products.state.hashicorp import MEMBERS
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.checker import POLL
 from swimnomad.scenario.run import RunOptions
-from swimnomad.scenario.runner import Run, StepFailed
+from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
+from swimnomad.scenario.step_log import StepFailed
 from swimnomad.tools.report.record import CheckLine, StepLine
 from swimnomad.tools.scripting.arguments import python_name
 from swimnomad.tools.scripting.driver import MemberView

@@ -33,7 +33,7 @@ class ModelRun(Run[Backend]):
     """One run of a scenario that was validated for the `model` backend."""
 
     def __init__(self, scenario: Scenario, seed: int, excuse_grace: float) -> None:
-        expect = tuple(replace(one, args=modelled(one.args)) for one in scenario.expect)
+        expect = tuple(replace(check, args=modelled(check.args)) for check in scenario.expect)
         # These facts hold no member lists, only step targets, faults and flaps.
         facts = Facts(excuse_grace)
         self._model = ModelBackend(scenario, facts, seed, excuse_grace)
@@ -43,6 +43,7 @@ class ModelRun(Run[Backend]):
         self._context = _Context(scenario.cluster, backend, facts, self._agenda, rng)
         self._steps = ModelSteps(self._model.facts, self._agenda, rng)
         self._counted_hits: dict[str, tuple[str, ...]] = {}
+        self._pacer.before_wait = self._recount_if_changed
 
     async def open(self) -> None:
         """Let the cluster settle, then start the checks that apply from the start of the run."""
@@ -56,12 +57,10 @@ class ModelRun(Run[Backend]):
             step = replace(step, after=Condition(modelled(step.after.args)))
         await super().wait_for(step, label)
 
-    async def wait_until(self, time: float) -> None:
-        """Advance the model to `time`."""
+    def _recount_if_changed(self) -> None:
         # A `repeat` updates its nodes between steps, and checks may refer to them.
         if self.facts.hits != self._counted_hits:
             self._recount()
-        await super().wait_until(time)
 
     async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
         hit = self._steps.do(step.args, step.id or f"step-{place}", place)

@@ -1,0 +1,59 @@
+"""Computes the figures of a result from a run's facts."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from swimnomad.scenario.runtime.availability import with_availability
+from swimnomad.scenario.runtime.backend import Backend
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
+from swimnomad.scenario.skipping import skipped_time
+from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.sim.idle import IdleSkipper
+
+
+def figures_of(
+    scenario: Scenario,
+    backend: Backend,
+    facts: Facts,
+    checks: Sequence[CheckResult],
+    *,
+    seed: int,
+    nodes: int,
+    convergence_s: float | None,
+    idle: IdleSkipper | None,
+) -> Result:
+    """Return the result so far, without its summary or anything that requires asking the nodes."""
+    calls = facts.close_calls
+    result = Result(
+        scenario=scenario.name,
+        backend=backend.name,
+        seed=seed,
+        passed=all(check.passed for check in checks),
+        checks=tuple(checks),
+        wall_seconds=0.0,
+        cluster_seconds=round(backend.now - scenario.settle, 6),
+        nodes=nodes,
+        journal_sha256=None,
+        detection=detection_of(facts.detections),
+        false_positives=len(facts.false_positives),
+        messages=None,
+        bytes=None,
+        close_calls=calls.count if calls.is_followed else None,
+        closest_call=calls.closest,
+        convergence_s=convergence_s,
+        excused_reports=facts.excused_reports,
+        reserve_s=calls.reserve if capabilities(backend.name).is_simulated else None,
+        flaps=facts.flaps.count,
+        skipped=skipped_time(idle, backend.now) if scenario.skip_idle else None,
+        flap_episodes=facts.flaps.episodes,
+        warnings=dict(facts.warnings.counts.most_common()),
+        app_errors=tuple(facts.app_errors),
+        app_messages=facts.app_traffic.sendings if facts.has_app else None,
+        app_bytes=facts.app_traffic.bytes_sent if facts.has_app else None,
+        logged_errors=facts.caught.logged if facts.has_app else None,
+        first_logged_error=facts.caught.first_logged,
+    )
+    return with_availability(result, scenario, facts, backend.now)

@@ -1,24 +1,33 @@
-"""Executes `repeat` and `rolling` as a series of their inner steps."""
+"""Executes the steps that repeat something: `repeat`, `rolling`, and faults with `every`."""
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from typing import Protocol
 
+from swimnomad.errors import UsageError
 from swimnomad.scenario.files.attaching import with_aliases
-from swimnomad.scenario.rollout_driver import StepRunner
 from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import TimedStep
+from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.step_log import StepLog
+from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 
 
-class LoopRunner(StepRunner, Protocol):
-    """The parts of `Run` that a loop uses."""
+class StepRunner(Protocol):
+    """The parts of `Run` through which a loop or a rollout acts and waits."""
 
     facts: Facts
 
     @property
     def backend(self) -> Backend: ...
+
+    async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]: ...
+
+    async def wait_until(self, time: float) -> None: ...
 
     async def wait_for(self, step: TimedStep, label: str) -> None: ...
 
@@ -26,7 +35,7 @@ class LoopRunner(StepRunner, Protocol):
 
 
 async def run_rounds(
-    run: LoopRunner, repeat: TimedStep, args: RepeatStep, label: str, place: str
+    run: StepRunner, repeat: TimedStep, args: RepeatStep, label: str, place: str
 ) -> tuple[str, ...]:
     """Run the rounds of a `repeat` step, and return the nodes that they acted on."""
     hit: dict[str, None] = {}
@@ -42,7 +51,7 @@ async def run_rounds(
 
 
 async def run_batches(
-    run: LoopRunner,
+    run: StepRunner,
     rolling: TimedStep,
     args: RollingStep,
     names: tuple[str, ...],
@@ -66,3 +75,45 @@ async def run_batches(
             end = max(end, run.end_of(step, run.backend.now))
         # A batch is not done until its faults with `for` have ended.
         await run.wait_until(end)
+
+
+class RecurringFaults:
+    """The recurring faults of one run. `execute` runs a step once, and returns its nodes."""
+
+    def __init__(
+        self,
+        context: StepContext,
+        log: StepLog,
+        execute: Callable[[TimedStep, str], Awaitable[tuple[str, ...]]],
+    ) -> None:
+        self._backend, self._agenda = context.backend, context.agenda
+        self._log, self._execute = log, execute
+        self._steps: dict[str, TimedStep] = {}
+        """The steps that have not been healed, by position."""
+
+    def add(self, step: TimedStep, place: str, start: float, injections: int) -> None:
+        """Schedule the rest of a step's injections, the first of which was at `start`."""
+        self._steps[place] = step
+        self._schedule(step, place, start, injections - 1)
+
+    def stop(self, ids: Sequence[str]) -> None:
+        """Stop the recurring faults of these steps, or of all steps."""
+        for place, step in list(self._steps.items()):
+            if step.args.is_ended_by(HealStep) and (not ids or step.id in ids):
+                del self._steps[place]
+
+    def _schedule(self, step: TimedStep, place: str, previous: float, remaining: int) -> None:
+        """Schedule the next injection of a recurring fault, if any remain."""
+        due = previous + step.args.period
+
+        async def inject() -> None:
+            if place not in self._steps:
+                return
+            start = self._backend.now
+            # Skip a round in which another step has killed or paused the target.
+            with suppress(UsageError):
+                self._log.report_step(step, place, start, await self._execute(step, place))
+            self._schedule(step, place, due, remaining - 1)
+
+        if remaining > 0:
+            self._agenda.add(due, f"{place} ({step.word})", inject)

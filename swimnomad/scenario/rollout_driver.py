@@ -6,12 +6,12 @@ import math
 import random
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Protocol
 
 from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import OperationError
+from swimnomad.scenario.loop_driver import StepRunner
 from swimnomad.scenario.runtime.backend import RaftAccess, ability
 from swimnomad.scenario.runtime.clients import Clients
 from swimnomad.scenario.runtime.kinds import StepKind, TimedStep
@@ -24,14 +24,6 @@ from swimnomad.scenario.steps.rollout import RolloutStep
 
 INTERVAL = 0.5
 """Seconds between two readiness checks, and between two writes through one server."""
-
-
-class StepRunner(Protocol):
-    """The methods of `Run` through which a rollout acts and waits."""
-
-    async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]: ...
-
-    async def wait_until(self, time: float) -> None: ...
 
 
 class RolloutDriver:

@@ -17,7 +17,6 @@ from swimnomad.base.names import Value
 from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
-from swimnomad.scenario.drill import DrillRun
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.files.loader import load_attached, load_scenario
@@ -186,7 +185,11 @@ def build_run(
     facts = Facts(excuse_grace(scenario))
     facts.observer, facts.on_progress = options.watched_by, options.on_progress
     facts.on_app_effect = options.trace.add if options.trace else None
-    kind = DrillRun if scenario.drill else Run
+    kind: type[Run[B_co]] = Run
+    if scenario.drill:
+        from swimnomad.scenario.drill import DrillRun
+
+        kind = DrillRun
     run = kind(scenario, make_backend(facts), facts, seed, is_endless=options.is_endless)
     run.stops_without_quorum = options.stops_without_quorum
     return run

@@ -18,15 +18,12 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.aftermath import Aftermath
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, POLL, Checker
 from swimnomad.scenario.expect.programs import with_test_check
-from swimnomad.scenario.late_checker import LateChecker
-from swimnomad.scenario.loop_driver import run_batches, run_rounds
+from swimnomad.scenario.loop_driver import RecurringFaults, run_batches, run_rounds
 from swimnomad.scenario.outage_watch import OutageWatch
 from swimnomad.scenario.pacer import Pacer
-from swimnomad.scenario.recurring import RecurringFaults
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.figures import figures_of
 from swimnomad.scenario.results.summary import summarize, with_notes
-from swimnomad.scenario.rollout_driver import RolloutDriver
 from swimnomad.scenario.runtime.active_faults import StepIdentity
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.app_failures import (
@@ -62,6 +59,15 @@ def _to_nanoseconds(time: float) -> float:
     return round(time, 9)
 
 
+def _checker_class(scenario: Scenario, *, is_endless: bool) -> type[Checker]:
+    # Only a script adds checks later, and keeping the past for them costs memory.
+    if is_endless and scenario.exact_timing and not scenario.settle:
+        from swimnomad.scenario.late_checker import LateChecker
+
+        return LateChecker
+    return Checker
+
+
 class Run(Generic[B_co]):
     """One run of one scenario, as `run.build_run` makes it. `run` is a loop over `do`.
 
@@ -93,9 +99,7 @@ class Run(Generic[B_co]):
         self.origin = scenario.settle
         """The origin for the times in the scenario file."""
         self._traffic = TrafficMeter(backend, facts)
-        # Only a script adds checks later, and keeping the past for them costs memory.
-        is_script = is_endless and scenario.exact_timing and not scenario.settle
-        self._checker = (LateChecker if is_script else Checker)(
+        self._checker = _checker_class(scenario, is_endless=is_endless)(
             scenario, backend, facts, self._agenda, self._node_count, self._converged_since
         )
         self._log = StepLog(self._context)
@@ -244,6 +248,8 @@ class Run(Generic[B_co]):
                 hit = await self._select(step.args)
                 await run_batches(self, step, step.args, hit, label, place)
             elif isinstance(step.args, RolloutStep):
+                from swimnomad.scenario.rollout_driver import RolloutDriver
+
                 hit = await self._select(step.args)
                 await RolloutDriver(self, self._context, step.args, label, place).roll_out(hit)
             else:
@@ -403,6 +409,8 @@ class Run(Generic[B_co]):
 
     async def add_check(self, expectation: Expectation) -> None:
         """Start a check in a script's run, at its step or at the start; see `LateChecker.add`."""
+        from swimnomad.scenario.late_checker import LateChecker
+
         assert isinstance(self._checker, LateChecker)
         await self._checker.add(expectation)
         expect = (*self.scenario.expect, expectation)

@@ -57,7 +57,7 @@ class Checker:
         self._convergence = converged_since
         self._violations = backend.violations if isinstance(backend, Inspection) else tuple
         self._origin = scenario.settle
-        self._pending = [Pending(one, self._origin) for one in scenario.expect]
+        self._pending = [Pending(expectation, self._origin) for expectation in scenario.expect]
         self._undecided = list(self._pending)
         """The checks to poll. It is replaced, not changed, since a task may be iterating."""
         self._late: list[tuple[str, Action]] = []
@@ -81,7 +81,11 @@ class Checker:
 
     def undecided(self) -> list[str]:
         """Return the names of the running checks that must finish before the run ends."""
-        return [one.expectation.word for one in self._pending if one.is_open and one.check]
+        return [
+            pending.expectation.word
+            for pending in self._pending
+            if pending.is_open and pending.check
+        ]
 
     @property
     def last(self) -> Pending:
@@ -92,15 +96,16 @@ class Checker:
         """Return the next time at which a check is due; infinity if there is none."""
         now = self._now + EPSILON  # A wait that is rounded to nanoseconds may end just before.
         return min(
-            (one.due for one in self._undecided if one.is_open and one.due > now), default=math.inf
+            (pending.due for pending in self._undecided if pending.is_open and pending.due > now),
+            default=math.inf,
         )
 
     def needs_polling(self) -> bool:
         """Return whether a check may pass before its deadline although the cluster is idle."""
         return any(
-            one.is_unconfirmed or one.judged_at <= one.start or one.check.IS_COSTLY
-            for one in self._pending
-            if one.is_open and one.check and one.expectation.within is not None
+            pending.is_unconfirmed or pending.judged_at <= pending.start or pending.check.IS_COSTLY
+            for pending in self._pending
+            if pending.is_open and pending.check and pending.expectation.within is not None
         )
 
     async def open(self, origin: float) -> None:
@@ -241,7 +246,7 @@ class Checker:
         self, pending: Pending, passed: bool, when: str, after: float | None = None, hint: str = ""
     ) -> None:
         """Record a result, as `Pending.decide` does, and notify the observer."""
-        self._undecided = [one for one in self._undecided if one is not pending]
+        self._undecided = [other for other in self._undecided if other is not pending]
         self._facts.unsubscribe(pending.subscriptions)
         pending.subscriptions = Subscriptions()
         self._observer(CheckDecided(self._now, pending.decide(passed, when, after, hint=hint)))
@@ -310,7 +315,7 @@ class Checker:
 
     async def preview(self, calm_since: float) -> list[CheckResult]:
         """Return every check's result as if the run ended now, without finalizing any."""
-        return [await self.result_of(one, calm_since) for one in self._pending]
+        return [await self.result_of(pending, calm_since) for pending in self._pending]
 
     async def result_of(self, pending: Pending, calm_since: float) -> CheckResult:
         """Return one check's result as if the run ended now."""
@@ -318,8 +323,8 @@ class Checker:
 
     async def _final(self, pending: Pending, calm_since: float) -> CheckResult:
         if pending.check is None:
-            word, found = pending.expectation.word, "the run ended before its step ran"
-            return CheckResult(word, False, "the check runs", found)
+            word, measured = pending.expectation.word, "the run ended before its step ran"
+            return CheckResult(word, False, "the check runs", measured)
         judgement = await pending.judge()
         if pending.expectation.always:
             return pending.decide(judgement.holds and judgement.broken is None, "always")

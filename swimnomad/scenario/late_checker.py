@@ -54,7 +54,7 @@ class _Mark(NamedTuple):
     """The number of earlier evaluations."""
 
 
-class _Moments(NamedTuple):
+class _Evaluations(NamedTuple):
     """Consecutive evaluations of an unchanged cluster, or the one before a disturbance."""
 
     times: MutableSequence[float]
@@ -65,7 +65,7 @@ class _Moments(NamedTuple):
 
 
 @dataclass(eq=False)
-class _StepRun:
+class _Execution:
     """The first execution of a step that has an ID."""
 
     step: TimedStep
@@ -84,7 +84,7 @@ class _StepRun:
 class LateChecker(Checker):
     """A checker to which expectations can be added at any time."""
 
-    _past: tuple[float, _Moments] | None = None
+    _past: tuple[float, _Evaluations] | None = None
     """The evaluation that is being repeated."""
 
     # --- keeping the past -------------------------------------------------------------------------
@@ -92,10 +92,10 @@ class LateChecker(Checker):
     async def open(self, origin: float) -> None:
         self._timeline = self._facts.timeline
         self._timeline.is_kept = True
-        self._is_exact = capabilities(self._backend.name).is_simulated
-        self._steps: dict[str, _StepRun] = {}
+        self._must_match_file = capabilities(self._backend.name).is_simulated
+        self._steps: dict[str, _Execution] = {}
         self._latest_step: TimedStep | None = None
-        self._unexpired: list[_StepRun] = []
+        self._unexpired: list[_Execution] = []
         self._polls = 0
         self._irregular_at = self._disturbed_at = -math.inf
         self._reusable: dict[str, CheckKind | None] = {}
@@ -110,50 +110,52 @@ class LateChecker(Checker):
         checks = await super().before_step(step, place)
         self._latest_step = step
         if step.id and (step.id not in self._steps or self._steps[step.id].has_failed):
-            self._steps[step.id] = _StepRun(step, checks, self._mark(self._scene_of(step, place)))
+            self._steps[step.id] = _Execution(step, checks, self._mark(self._scene_of(step, place)))
         return checks
 
     async def after_step(
         self, step: TimedStep, place: str, checks: Sequence[Pending], end: float
     ) -> None:
         await super().after_step(step, place, checks, end)
-        if (run := self._steps.get(step.id)) and run.checks is checks:
-            run.returned, run.end = self._mark(self._scene_of(step, place)), end
+        if (execution := self._steps.get(step.id)) and execution.checks is checks:
+            execution.returned, execution.end = self._mark(self._scene_of(step, place)), end
             if step.args.RUNS_STEPS:
-                run.ended = run.returned
+                execution.ended = execution.returned
             elif step.args.span:
-                self._unexpired.append(run)
+                self._unexpired.append(execution)
 
     def step_failed(self, step: TimedStep, checks: Sequence[Pending]) -> None:
         super().step_failed(step, checks)
-        if (run := self._steps.get(step.id)) and run.checks is checks:
-            run.has_failed = True
+        if (execution := self._steps.get(step.id)) and execution.checks is checks:
+            execution.has_failed = True
 
     async def _begin_healed(self, steps: Sequence[str]) -> None:
         await super()._begin_healed(steps)
-        for run in list(self._unexpired):
-            if run.step.args.is_ended_by(HealStep) and (not steps or run.step.id in steps):
-                self._note_end(run)
+        for execution in list(self._unexpired):
+            if execution.step.args.is_ended_by(HealStep) and (
+                not steps or execution.step.id in steps
+            ):
+                self._note_end(execution)
 
     def note_irregular_poll(self) -> None:
         self._irregular_at = self._now
 
     async def judge(self) -> None:
         now = self._now
-        for run in tuple(self._unexpired):
-            if run.end <= now + EPSILON:
-                self._note_end(run)
+        for execution in tuple(self._unexpired):
+            if execution.end <= now + EPSILON:
+                self._note_end(execution)
         self._polls += 1
         last = self._timeline.entries[-1]
-        if type(last) is _Moments and not last.is_disturbance:
+        if type(last) is _Evaluations and not last.is_disturbance:
             last.times.append(now)
         else:
-            self._log_moment(is_disturbance=False)
+            self._log_evaluation(is_disturbance=False)
         await super().judge()
 
     async def supersede(self) -> None:
         self._disturbed_at = self._now
-        self._log_moment(is_disturbance=True)
+        self._log_evaluation(is_disturbance=True)
         await super().supersede()
 
     def _mark(self, scene: Scene) -> _Mark:
@@ -161,15 +163,15 @@ class LateChecker(Checker):
         self._timeline.add(mark)
         return mark
 
-    def _note_end(self, run: _StepRun) -> None:
-        self._unexpired.remove(run)
-        run.ended = self._mark(self._scene_of(run.step, run.started.scene.place))
-        run.has_exact_end = self._disturbed_at == self._now <= run.end + EPSILON
+    def _note_end(self, execution: _Execution) -> None:
+        self._unexpired.remove(execution)
+        execution.ended = self._mark(self._scene_of(execution.step, execution.started.scene.place))
+        execution.has_exact_end = self._disturbed_at == self._now <= execution.end + EPSILON
 
-    def _log_moment(self, *, is_disturbance: bool) -> None:
+    def _log_evaluation(self, *, is_disturbance: bool) -> None:
         faults = [(fault, fault.end) for fault in self._recent_faults()]
         times = array("d", [self._now])
-        self._timeline.add(_Moments(times, faults, self._converged_since(), is_disturbance))
+        self._timeline.add(_Evaluations(times, faults, self._converged_since(), is_disturbance))
 
     # --- using it ---------------------------------------------------------------------------------
 
@@ -182,39 +184,45 @@ class LateChecker(Checker):
         pending = Pending(expectation, self._origin)
         if not expectation.of:
             await self._start_at(self._opened, pending, None)
-        elif run := self._steps.get(expectation.of):  # Otherwise `before_step` will start it.
-            await self._start_with(run, pending)
+        elif execution := self._steps.get(expectation.of):  # Otherwise `before_step` will start it.
+            await self._start_with(execution, pending)
         if expectation.at is not None and pending.check is not None:
             await self._judge(pending, self._now)
         self._pending.append(pending)
         if pending.result is None:
             self._undecided = [*self._undecided, pending]
 
-    async def _start_with(self, run: _StepRun, pending: Pending) -> None:
-        step = run.step
-        if run.has_failed:
+    async def _start_with(self, execution: _Execution, pending: Pending) -> None:
+        step = execution.step
+        if execution.has_failed:
             raise PastNotKept(f"it counts from the step {step.id}, which has failed")
         if not waits_for_end(pending.expectation, step):
-            await self._start_at(run.started, pending, run)
-        elif run.returned is not None:
+            await self._start_at(execution.started, pending, execution)
+        elif execution.returned is not None:
             if not step.args.RUNS_STEPS:
-                # In a file, the start is on the agenda ahead of all that was added later.
-                has_recurred = step.args.period and self._polls > run.returned.polls
-                others = (one.expectation for one in self._pending if one.expectation.of == step.id)
-                self._require_exact(step is self._latest_step and not has_recurred)
-                # That entry also counts as a disturbance, for the result and for other checks.
-                is_alone = not any(waits_for_end(one, step) for one in others)
-                self._require_exact(run.has_exact_end and is_alone)
-            if run.ended is None:
-                await self._begin_later(pending, step, run.started.scene.place, run.end)
+                self._require_exact(self._can_start_at_end(execution, execution.returned))
+            if execution.ended is None:
+                await self._begin_later(pending, step, execution.started.scene.place, execution.end)
             else:
-                pending.step_done, pending.follows_disturbance = run.ended.time, True
-                await self._start_at(run.ended, pending, None)
-        if run.returned is None:
-            run.checks.append(pending)
+                pending.step_done, pending.follows_disturbance = execution.ended.time, True
+                await self._start_at(execution.ended, pending, None)
+        if execution.returned is None:
+            execution.checks.append(pending)
 
-    async def _start_at(self, mark: _Mark, pending: Pending, run: _StepRun | None) -> None:
-        """Start a check in the past. `run` is its step, if that had not returned by then."""
+    def _can_start_at_end(self, execution: _Execution, returned: _Mark) -> bool:
+        """Return whether a check can start at the end of a step's faults exactly as in a file."""
+        step = execution.step
+        # In a file, the start is on the agenda ahead of all that was added later.
+        has_recurred = step.args.period and self._polls > returned.polls
+        if has_recurred or step is not self._latest_step:
+            return False
+        # That entry also counts as a disturbance, for the result and for other checks.
+        others = (pending.expectation for pending in self._pending)
+        is_alone = not any(other.of == step.id and waits_for_end(other, step) for other in others)
+        return execution.has_exact_end and is_alone
+
+    async def _start_at(self, mark: _Mark, pending: Pending, execution: _Execution | None) -> None:
+        """Start a check in the past. `execution` is its step, if that had not returned by then."""
         expectation, check = pending.expectation, pending.expectation.args
         has_missed_polls = self._polls > mark.polls
         if isinstance(check, LoadCheck) and mark.scene.usage is None:
@@ -226,20 +234,22 @@ class LateChecker(Checker):
                 self._require_exact(pending.result is None and pending.has_looked)
         elif expectation.at is None:
             if has_missed_polls and not check.HAS_HISTORY:
-                self._allow_missed_polls(pending, mark, (run and run.returned) or mark)
-            await self._catch_up(mark, pending, run)
+                returned = execution.returned if execution else None
+                self._allow_missed_polls(pending, mark, returned or mark)
+            await self._catch_up(mark, pending, execution)
         elif check.HAS_HISTORY and check.KIND != "news":
             key = f"{mark.position} {check!r}"
             if key not in self._reusable:
-                await self._catch_up(mark, pending, run)
-                self._reusable[key], pending.subscriptions = pending.check, Subscriptions()
+                await self._catch_up(mark, pending, execution)
+                self._reusable[key] = pending.check
+                pending.subscriptions = Subscriptions()  # Its result must not unsubscribe it.
             pending.check = self._reusable[key]
         else:
             await self._begin(pending, mark.scene)
 
     def _allow_missed_polls(self, pending: Pending, start: _Mark, returned: _Mark) -> None:
         """Let a check that queries the nodes start now, if its result can still be right."""
-        self._require_exact(False)
+        self._require_exact(False)  # A simulation is repeated instead.
         expectation, since = pending.expectation, returned.time
         limit, gap = expectation.within, self._now - since
         why = f"it queries the nodes, and they were not asked in the last {show_seconds(gap)}"
@@ -253,7 +263,7 @@ class LateChecker(Checker):
             raise PastNotKept(f"{why}; expect it right after its step, or without `within`")
         pending.unwatched = gap if gap > POLL else 0.0
 
-    async def _catch_up(self, mark: _Mark, pending: Pending, run: _StepRun | None) -> None:
+    async def _catch_up(self, mark: _Mark, pending: Pending, execution: _Execution | None) -> None:
         """Start a check at a mark, and give it what it has missed. Nothing in here suspends."""
         expectation = pending.expectation
         if expectation.args.HAS_HISTORY and mark.position < self._timeline.earliest:
@@ -262,9 +272,9 @@ class LateChecker(Checker):
         self._timeline.rewind(mark.position)
         await self._begin(pending, mark.scene)
         for entry in self._timeline.forward(mark.position, pending.subscriptions):
-            if run and run.returned and entry is run.returned:
-                note_step_done(pending, run.step, run.returned.time)
-            elif type(entry) is _Moments and expectation.at is None:
+            if execution and execution.returned and entry is execution.returned:
+                note_step_done(pending, execution.step, execution.returned.time)
+            elif type(entry) is _Evaluations and expectation.at is None:
                 for time in entry.times[:1] if expectation.always else entry.times:
                     if pending.result is not None:
                         break
@@ -275,16 +285,16 @@ class LateChecker(Checker):
             self._require_exact(self._irregular_at <= mark.time)
             self._require_exact(has_met_deadline or pending.judged_at < pending.deadline)
 
-    async def _repeat(self, pending: Pending, time: float, moments: _Moments) -> None:
-        self._past = time, moments
-        if moments.is_disturbance:
+    async def _repeat(self, pending: Pending, time: float, evaluations: _Evaluations) -> None:
+        self._past = time, evaluations
+        if evaluations.is_disturbance:
             await self._supersede(pending)
         elif pending.expectation.args.HAS_HISTORY:
             await self._judge(pending, time)
         self._past = None
 
-    def _require_exact(self, is_as_in_a_file: object) -> None:
-        if self._is_exact and not is_as_in_a_file:
+    def _require_exact(self, is_as_in_a_file: bool) -> None:
+        if self._must_match_file and not is_as_in_a_file:
             raise PastNotKept("a scenario file would have evaluated it at other times")
 
     @property
@@ -294,8 +304,13 @@ class LateChecker(Checker):
     def _recent_faults(self) -> Sequence[Fault]:
         if self._past is None:
             return super()._recent_faults()
-        (time, moments), grace = self._past, self._facts.faults.grace
-        return [replace_fields(one, end=end) for one, end in moments.faults if time <= end + grace]
+        time, evaluations = self._past
+        grace = self._facts.faults.grace
+        return [
+            replace_fields(fault, end=end)
+            for fault, end in evaluations.faults
+            if time <= end + grace
+        ]
 
     def _converged_since(self) -> float | None:
         return self._past[1].converged_since if self._past else super()._converged_since()

@@ -31,68 +31,70 @@ _AS_IT_WAS = "an attached cluster must be left as it was"
 
 
 def fitted(
-    scenario: Scenario, found: AttachedCluster, keys: Container[str]
+    scenario: Scenario, attached: AttachedCluster, keys: Container[str]
 ) -> tuple[Scenario, list[Problem]]:
     """Return the scenario for this cluster, and errors for the nodes that are not in it.
 
     `keys` are the dotted keys that the file contains.
     """
-    given, cluster = scenario.cluster, found.cluster
-    aliases = {f"node-{number}": name for number, name in enumerate(found.members, 1)}
-    clients = found.clients if given.clients or _targets_clients(scenario, found) else ()
+    given, cluster = scenario.cluster, attached.cluster
+    aliases = {f"node-{number}": name for number, name in enumerate(attached.members, 1)}
+    clients = attached.clients if given.clients or _targets_clients(scenario, attached) else ()
     aliases |= {f"client-{number}": name for number, name in enumerate(clients, 1)}
-    aliases |= {name: name for name in (*found.members, *clients)}
+    aliases |= {name: name for name in (*attached.members, *clients)}
     cluster = replace(cluster, clients=clients or 0)
     if given.start == "ready":
         cluster = replace(cluster, start="ready")
     is_counted = isinstance(given.nodes, int) and not (given.zones or given.regions)
     problems = [Problem("cluster.app", "not supported with --attach")] if given.app else []
-    if scenario.drill and len(found.members) == 1:
-        text = f"needs at least two members, but {found.members[0]} has no peer to detect a fault"
+    if scenario.drill and len(attached.members) == 1:
+        text = (
+            f"needs at least two members, but {attached.members[0]} has no peer to detect a fault"
+        )
         problems.append(Problem("drill", text))
     if given.clients and not clients:
-        problems.append(Problem("cluster.clients", f"{found.title} has no running Nomad client"))
-    elif clients and len(found.client_regions) > 1:
-        text = f"{found.title} has Nomad clients in several regions, which is not supported"
+        problems.append(Problem("cluster.clients", f"{attached.title} has no running Nomad client"))
+    elif clients and len(attached.client_regions) > 1:
+        text = f"{attached.title} has Nomad clients in several regions, which is not supported"
         problems.append(Problem("cluster.clients", text))
     elif clients:  # Clients belong to the first region.
-        order = sorted(cluster.regions, key=lambda region: region not in found.client_regions)
+        order = sorted(cluster.regions, key=lambda region: region not in attached.client_regions)
         cluster = replace(cluster, regions={region: cluster.regions[region] for region in order})
-    if given.zones and all(isinstance(one, int) for one in given.zones.values()):
+    if given.zones and all(isinstance(size, int) for size in given.zones.values()):
         # The names of such zones are generated, and stand for the members in the same order.
-        aliases = dict(zip(given.node_places, found.members, strict=False)) | aliases
-    if missing := [] if is_counted else [one for one in given.node_places if one not in aliases]:
-        known = abbreviated(found.members, 8)
-        text = f"{found.title} has no {abbreviated(missing)}; its nodes are {known}"
+        aliases = dict(zip(given.node_places, attached.members, strict=False)) | aliases
+    if missing := [] if is_counted else [name for name in given.node_places if name not in aliases]:
+        known = abbreviated(attached.members, 8)
+        text = f"{attached.title} has no {abbreviated(missing)}; its nodes are {known}"
         problems.append(Problem("cluster", text))
     elif given.zones:
         places = {aliases[name]: zone for name, zone in given.node_places.items()}
-        if others := [name for name in found.members if name not in places]:
+        if others := [name for name in attached.members if name not in places]:
             problems.append(Problem("cluster.zones", f"no zone has {abbreviated(others)}"))
         zones = {zone: tuple(matching(zone, places, places)) for zone in given.zones}
         cluster = replace(cluster, zones=dict(zones), regions={})
-    notes = found.notes
-    if found.clients and not clients:
+    notes = attached.notes
+    if attached.clients and not clients:
         notes += (
-            f"Left alone, because the scenario has no clients: {abbreviated(found.clients, 8)}.",
+            f"Left alone, because the scenario has no clients: {abbreviated(attached.clients, 8)}.",
         )
     if ignored := list(_ignored_keys(given, cluster, keys)):
         notes += (
             f"The cluster kept its own settings, so the file's {listed(ignored)} did not apply.",
         )
-    attached = replace(found, notes=notes)
+    attached = replace(attached, notes=notes)
     return replace(renamed(scenario, aliases), cluster=cluster, attached=attached), problems
 
 
-def _targets_clients(scenario: Scenario, found: AttachedCluster) -> bool:
+def _targets_clients(scenario: Scenario, attached: AttachedCluster) -> bool:
     """Return whether any target selects Nomad clients, and no member."""
-    numbers = range(1, len(found.clients) + 1)
+    numbers = range(1, len(attached.clients) + 1)
     numbered = [f"{prefix}{number}" for prefix in ("client-", "c") for number in numbers]
     for target in targets_in((scenario.steps, scenario.network)):
         pick = random_pick(target)
         group = target if pick is None else pick.among
-        has_clients = group == CLIENTS or matching(group, [*found.clients, *numbered])
-        if has_clients and not matching(group, found.members):
+        has_clients = group == CLIENTS or matching(group, [*attached.clients, *numbered])
+        if has_clients and not matching(group, attached.members):
             return True
     return False
 
@@ -154,18 +156,18 @@ def _ignored_keys(
 def with_aliases(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401 - any part of a scenario
     """Return a part of a scenario with the real name for each alias among its targets."""
     if isinstance(value, tuple):
-        return tuple(with_aliases(one, aliases) for one in value)
+        return tuple(with_aliases(item, aliases) for item in value)
     if not isinstance(value, msgspec.Struct):
         return value
     changes = {}
     for field in value.__struct_fields__:
-        found = getattr(value, field)
-        if field not in _NODE_FIELDS or not found:
-            changes[field] = with_aliases(found, aliases)
-        elif isinstance(found, tuple):
-            changes[field] = tuple(name for one in found for name in _real_names(one, aliases))
+        content = getattr(value, field)
+        if field not in _NODE_FIELDS or not content:
+            changes[field] = with_aliases(content, aliases)
+        elif isinstance(content, tuple):
+            changes[field] = tuple(name for item in content for name in _real_names(item, aliases))
         elif "within" not in value.__struct_fields__:  # The `of` of an expectation is a step.
-            changes[field] = aliases.get(found, found)
+            changes[field] = aliases.get(content, content)
     return replace(value, **changes)
 
 
@@ -174,21 +176,21 @@ def _real_names(target: str, aliases: Mapping[str, str]) -> list[str]:
         aliases = {alias: name for alias, name in aliases.items() if not is_late(alias)}
         if matching(target, aliases.values()):
             return [target]
-    return [aliases[one] for one in matching(target, aliases)] or [target]
+    return [aliases[alias] for alias in matching(target, aliases)] or [target]
 
 
-def _refusal(scenario: Scenario, found: AttachedCluster, needs: list[str]) -> str | None:
+def _refusal(scenario: Scenario, attached: AttachedCluster, needs: list[str]) -> str | None:
     if scenario.cluster.clients:
-        needs = [*needs, *(f"client-{one}" for one in needs)]
-    return next(filter(None, map(found.refusals.get, needs)), None)
+        needs = [*needs, *(f"client-{need}" for need in needs)]
+    return next(filter(None, map(attached.refusals.get, needs)), None)
 
 
 def refusals(
-    scenario: Scenario, found: AttachedCluster, args: StepKind | CheckKind, word: str, key: str
+    scenario: Scenario, attached: AttachedCluster, args: StepKind | CheckKind, word: str, key: str
 ) -> Problems:
     """Yield an error if a step or check cannot be used on an attached cluster."""
     needs = [word, *args.requirements()] if isinstance(args, StepKind) else [word]
-    if why := _refusal(scenario, found, needs):
+    if why := _refusal(scenario, attached, needs):
         yield Problem(key, why)
     elif getattr(args, "data", "") == "empty":
         yield Problem(f"{key}.data", f"would delete a node's data, and {_AS_IT_WAS}")
@@ -196,11 +198,11 @@ def refusals(
         yield Problem(key, f"would change a node's settings, and {_AS_IT_WAS}")
 
 
-def network_refusals(scenario: Scenario, found: AttachedCluster) -> Problems:
+def network_refusals(scenario: Scenario, attached: AttachedCluster) -> Problems:
     """Yield an error if the `network` section cannot be applied to an attached cluster."""
     network, places = scenario.network, scenario.cluster.all_places
     needs = ["links"] if network.stalls or standing_rules(network, places, has_links=False) else []
     needs += ["delays"] if needs_carrier(network, places) else []
     needs += ["tcp-loss" for link in network.links if link.transport == "tcp" and link.loss]
-    if why := _refusal(scenario, found, needs):
+    if why := _refusal(scenario, attached, needs):
         yield Problem("network", why)

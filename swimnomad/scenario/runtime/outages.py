@@ -54,5 +54,5 @@ class Outages:
 
     def undetected(self, observer: str, subject: str) -> Sequence[Outage]:
         """Return the outages of a node that an observer has yet to detect."""
-        outages = (one for one in self.of(subject) if observer in one.observers)
-        return [one for one in outages if observer not in one.reported]
+        outages = (outage for outage in self.of(subject) if observer in outage.observers)
+        return [outage for outage in outages if observer not in outage.reported]

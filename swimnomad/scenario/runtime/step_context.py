@@ -26,8 +26,8 @@ JOIN_SEEDS_MAX = 3
 
 
 def _targets_in(args: msgspec.Struct, field: str) -> Sequence[str]:
-    found = getattr(args, field, ())
-    return (found,) if isinstance(found, str) else found
+    targets = getattr(args, field, ())
+    return (targets,) if isinstance(targets, str) else targets
 
 
 class _SettingsByNode(dict[str, NodeSettings]):
@@ -85,7 +85,7 @@ class StepContext:
         """
         facts, lives = self.facts, lives or ANY_LIFE
         known = facts.processes if has_clients else facts.lives
-        eligible = [one for one in known if one not in facts.successors and known[one] in lives]
+        eligible = [name for name in known if name not in facts.successors and known[name] in lives]
         if facts.tests:
             eligible = [name for name in eligible if name not in facts.tests]
         if among is not None:
@@ -138,18 +138,20 @@ class StepContext:
         """
         changes: dict[str, object] = {}
         for field in TARGET_FIELDS:
-            found, targets = getattr(args, field, ()), _targets_in(args, field)
-            if not any(of_step(one) or raft_role(one) for one in targets):
+            value, targets = getattr(args, field, ()), _targets_in(args, field)
+            if not any(of_step(target) or raft_role(target) for target in targets):
                 continue
             names: dict[str, None] = {}
             for target in targets:
                 names.update(dict.fromkeys(await self._resolve_target(target, names)))
-            changes[field] = next(iter(names)) if isinstance(found, str) else tuple(names)
+            changes[field] = next(iter(names)) if isinstance(value, str) else tuple(names)
         return msgspec.structs.replace(args, **changes)
 
     async def lacks_leader(self, args: msgspec.Struct) -> bool:
         """Return whether the arguments name a Raft role while running servers have no leader."""
-        if not any(raft_role(one) for field in TARGET_FIELDS for one in _targets_in(args, field)):
+        if not any(
+            raft_role(target) for field in TARGET_FIELDS for target in _targets_in(args, field)
+        ):
             return False
         groups = self.facts.groups(self.facts.running_servers)
         return None in [await leading(self.backend, servers) for servers in groups]
@@ -171,7 +173,11 @@ class StepContext:
                 raise UsageError(f"{target}: there is no leader at this point of the run")
             place_of = {name: facts.places[name] if role.selects_zone else name for name in servers}
             leaders_place = place_of[leader]
-            others = [one for one in place_of.values() if one != leaders_place and one not in taken]
+            others = [
+                place
+                for place in place_of.values()
+                if place != leaders_place and place not in taken
+            ]
             if not role.is_leader and not others:
                 raise UsageError(f"{target}: no matching node at this point of the run")
             chosen.append(leaders_place if role.is_leader else self.rng.choice(others))

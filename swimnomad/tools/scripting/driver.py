@@ -5,25 +5,14 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from contextlib import AbstractContextManager
-from typing import (
-    TYPE_CHECKING,
-    Any,
-    Concatenate,
-    NamedTuple,
-    ParamSpec,
-    TypeVar,
-)
+from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, TypeVar
 
 from msgspec.structs import replace
 
 from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.files.attaching import renamed
 from swimnomad.scenario.files.role_names import role_names, uses_role_names
-from swimnomad.scenario.runtime.kinds import (
-    Expectation,
-    Scenario,
-    TimedStep,
-)
+from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.scripting.playback import Playback

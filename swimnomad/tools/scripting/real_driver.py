@@ -44,9 +44,11 @@ class _Worker:
     def __init__(self, command: list[str], resources: ExitStack) -> None:
         self.ended: worker.Ended | None = None
         self._resources, self._lock = resources, threading.RLock()
-        self._connection, theirs = Pipe()
-        with theirs:  # A new session keeps Ctrl-C from the child.
-            self._process = subprocess.Popen(command, stdin=theirs.fileno(), start_new_session=True)
+        self._connection, child_end = Pipe()
+        with child_end:  # A new session keeps Ctrl-C from the child.
+            self._process = subprocess.Popen(
+                command, stdin=child_end.fileno(), start_new_session=True
+            )
 
     def call(self, method: Callable[..., object], /, *args: object, **kwargs: object) -> Any:  # noqa: ANN401
         return self.ask((method, args, kwargs))
@@ -99,7 +101,10 @@ class RealDriver(Driver):
     """Implements `Driver` on agents that it starts, or on an attached cluster."""
 
     def __init__(self, start: worker.Start) -> None:
-        self.on, self._given, began = start.on, start.setup.cluster, perf_counter()
+        began = perf_counter()
+        self.on = start.on
+        self._given = start.setup.cluster
+        """The cluster as the script has described it."""
         command, resources = module_command(worker.__name__), ExitStack()
         if start.on == "hosts":
             setup = with_real_version(start.setup)
@@ -117,9 +122,9 @@ class RealDriver(Driver):
 
     def read(self, query: Callable[[Playback], T]) -> T:
         ended = self._worker.ended
-        return cast(
-            T, ended.answers[query] if ended and ended.answers else self._worker.call(query)
-        )
+        if ended and ended.answers:
+            return cast(T, ended.answers[query])
+        return cast(T, self._worker.call(query))
 
     def advancing(self) -> AbstractContextManager[None]:
         return nullcontext()
@@ -175,7 +180,8 @@ class RealDriver(Driver):
         self._worker.close()
         ended = self._worker.ended
         assert ended is not None
-        error, damage, ended.error, ended.damage = ended.error, ended.damage, None, None
+        error, damage = ended.error, ended.damage
+        ended.error = ended.damage = None  # Closing again must not report them again.
         if error is not None and damage is None:
             raise error
         return damage

@@ -71,24 +71,23 @@ class RealPlayback(Playback):
 
     async def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
         """Run a step. If its nodes are in the wrong state, raise `UsageError` and forget it."""
-        run, known, lives = self.run, len(self.lines()), dict(self.run.facts.processes)
+        processes = dict(self.run.facts.processes)
         try:
-            return await run.do(step, f"step {number}", str(number))
+            return await self.run.do(step, f"step {number}", str(number))
         except StepFailed as failure:
             cause = failure.__context__
-        if (
-            not isinstance(cause, UsageError)
-            or step.args.RUNS_STEPS
-            or run.facts.processes != lives
-        ):
+        may_have_acted = step.args.RUNS_STEPS or self.run.facts.processes != processes
+        if may_have_acted or not isinstance(cause, UsageError):
             return None
-        del run.failed_steps[-1], self._failures[-1]
-        for kind in (StepLine, CheckLine):
-            index = max(
-                at for at in range(known, len(self._lines)) if type(self._lines[at]) is kind
-            )
-            del self._lines[index], self._written_at[index]
+        self._forget_failed_step()
         raise UsageError(f"{python_name(step.word)}: {cause}")
+
+    def _forget_failed_step(self) -> None:
+        self.run.failed_steps.pop()
+        self._failures.pop()
+        for kind in (StepLine, CheckLine):
+            last = max(index for index, line in enumerate(self._lines) if type(line) is kind)
+            del self._lines[last]
 
     async def members(self, name: str) -> list[MemberView]:
         """Ask a node for its member list."""
@@ -100,7 +99,9 @@ class RealPlayback(Playback):
         except NoAnswer as error:
             raise OperationError(f"{name}: {error}", may_have_happened=False) from None
         tags = await self.while_polling(partial(_tags_of_members, roster.nodes[name]))
-        events = (one for one in self.events() if one["kind"] == "member" and one["node"] == name)
+        events = (
+            event for event in self.events() if event["kind"] == "member" and event["node"] == name
+        )
         observed = {event["member"]: event["status"] for event in events}
         views = []
         for entry in entries:
@@ -108,8 +109,8 @@ class RealPlayback(Playback):
             if status == "gone":  # The list does not say why, so go by what the step did.
                 status = "left" if facts.lives.get(member) == "left" else "failed"
             suspected = status == "alive" and observed.get(member) == "suspect"
-            its_tags = tags.get(entry.name, {})
-            views.append(MemberView(member, entry.address, status, suspected, its_tags))
+            member_tags = tags.get(entry.name, {})
+            views.append(MemberView(member, entry.address, status, suspected, member_tags))
         order = {node: rank for rank, node in enumerate(facts.lives)}
         return sorted(views, key=lambda view: order.get(view.name, len(order)))
 

@@ -19,15 +19,12 @@ from typing import (
 
 from msgspec.structs import replace
 
-from swimnomad.base.names import address_at
 from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.sim.app_choice import application_of
-from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.expect.programs import with_test_check
 from swimnomad.scenario.late_checker import PastNotKept
-from swimnomad.scenario.run import RunOptions, expects_invariants, simulated_run
-from swimnomad.scenario.runner import Run
+from swimnomad.scenario.run import RunOptions, expects_invariants
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.kinds import (
     Expectation,
@@ -42,6 +39,7 @@ from swimnomad.tools.scripting.arguments import (
 from swimnomad.tools.scripting.driver import Call, Driver, MemberView, P, T
 from swimnomad.tools.scripting.playback import Playback
 from swimnomad.tools.scripting.script import PLACES, Script
+from swimnomad.tools.scripting.sim_playback import SimPlayback
 
 if TYPE_CHECKING:
     import httpx
@@ -49,10 +47,6 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.app_function import Main
     from swimnomad.sim.app.member_list import Members
     from swimnomad.tools.scripting.outside import Outside
-
-
-class _SimPlayback(Playback):
-    run: Run[SimBackend]
 
 
 class SimDriver(Driver):
@@ -66,7 +60,7 @@ class SimDriver(Driver):
         self.script, self._seed = Script(setup), seed
         self._wall_seconds = 0.0
         self._exact_failures = 0
-        self._playback: _SimPlayback | None = None
+        self._playback: SimPlayback | None = None
         self._outside: Outside | None = None
         if setup.cluster.app:
             from swimnomad.scenario.backends.sim.app_function import FunctionApp
@@ -126,40 +120,7 @@ class SimDriver(Driver):
         return self.call(Playback.last_check, earliest)
 
     def members(self, node: str) -> list[MemberView]:
-        run = self._current().run
-        lives, cluster = run.facts.lives, run.backend.cluster
-        if node in cluster.app_lists:
-            statuses = {**cluster.app_lists[node], node: "alive"}
-            return [
-                MemberView(
-                    name=name,
-                    address=cluster.host(name).address.host,
-                    status="alive" if statuses[name] == "suspect" else statuses[name],
-                    suspected=statuses[name] == "suspect",
-                    tags={},
-                )
-                for name in lives
-                if name in statuses
-            ]
-        core = cluster.core(node)
-        if core is None or lives[node] not in ("running", "paused"):
-            raise UsageError(f"{node} has no member list, because it is not running")
-        names = {cluster.specs[name].member_name: name for name in lives}
-        listed = core.serf.members
-        views = []
-        for name in {**names, **listed}:
-            if member := listed.get(name):
-                entry = core.serf.swim.table.get(name)
-                views.append(
-                    MemberView(
-                        name=names.get(name, name),
-                        address=str(address_at(member.ip, member.port)),
-                        status=member.status.text,
-                        suspected=entry is not None and entry.suspicion is not None,
-                        tags=dict(member.tags),
-                    )
-                )
-        return views
+        return self._current().members(node)
 
     def http(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
@@ -186,26 +147,23 @@ class SimDriver(Driver):
         self._replay(NodeLogs(lambda node, line: lines.setdefault(node, []).append(f"{line}\n")))
         if self.app is None:  # Otherwise its processes have moved to the new cluster.
             self._playback = previous
-        return {node: "".join(its) for node, its in lines.items()}
+        return {node: "".join(node_lines) for node, node_lines in lines.items()}
 
     def result(self) -> Result:
         result = run_to_end(self._current().result())
         return replace(result, wall_seconds=round(self._wall_seconds, 3))
 
     def report_lines(self) -> list[RecordLine]:
-        playback = self._current()
-        watch = playback.run.backend.watch
-        pending = watch.messages.pending() if watch else []
-        return [*playback.lines(), *playback.message_lines(pending)]
+        return self._current().report_lines()
 
     def close(self) -> None:
         if self.app is not None:
             self.app.close()
 
-    def _current(self) -> _SimPlayback:
+    def _current(self) -> SimPlayback:
         return self._playback or self._replay()
 
-    def _replay(self, logs: NodeLogs | None = None) -> _SimPlayback:
+    def _replay(self, logs: NodeLogs | None = None) -> SimPlayback:
         scenario = self.script.scenario()
         try:
             playback = self._replay_steps(scenario, logs)
@@ -215,12 +173,10 @@ class SimDriver(Driver):
             raise
         return playback
 
-    def _replay_steps(self, scenario: Scenario, logs: NodeLogs | None = None) -> _SimPlayback:
+    def _replay_steps(self, scenario: Scenario, logs: NodeLogs | None = None) -> SimPlayback:
         options = RunOptions(has_journal=False, is_driven=True, logs=logs, app=self.app)
-        playback = _SimPlayback(scenario, options)
-        playback.run = run = simulated_run(playback.scenario, self._seed, playback.options)
-        self._playback = playback
-        run.backend.complete(run.open())
+        self._playback = playback = SimPlayback(scenario, self._seed, options)
+        playback.run.backend.complete(playback.run.open())
         for number, step in enumerate(scenario.steps, 1):
             self.call(Playback.do, step, number)
         return playback

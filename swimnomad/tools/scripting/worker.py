@@ -103,6 +103,7 @@ def _run(start: Start, script: Connection, ended: Ended) -> None:
             trio.run(_play, playback, start.seed, agents, script, ended)
         finally:
             if ended.result is not None:
+                # `with_context` adds a check only if the clean-up has left a difference.
                 known = len(ended.result.checks)
                 ended.result = with_context(ended.result, setup, options)
                 ended.damage = next(iter(ended.result.checks[known:]), None)
@@ -137,7 +138,8 @@ async def _play(
         scope.cancel()
 
     async with real_run(as_configured(playback.scenario), seed, playback.options, agents) as run:
-        playback.run, is_open = run, False
+        playback.run = run
+        is_open = False
         try:
             async with plain_nursery() as nursery:
                 nursery.start_soon(receive, nursery.cancel_scope)
@@ -150,13 +152,18 @@ async def _play(
         finally:
             try:
                 if is_open:
-                    ended.result = run.summary()
-                    with trio.move_on_after(RESULT_TIME), suppress(OperationError):
-                        ended.result = await run.preview()
-                    ended.answers = {query: query(playback) for query in QUERIES}
+                    await _keep_answers(playback, ended)
             finally:
                 await run.close()
                 await playback.close_http()
+
+
+async def _keep_answers(playback: RealPlayback, ended: Ended) -> None:
+    """Store what the script can still ask for when the agents are gone."""
+    ended.result = playback.run.summary()  # In case the agents do not reply.
+    with trio.move_on_after(RESULT_TIME), suppress(OperationError):
+        ended.result = await playback.run.preview()
+    ended.answers = {query: query(playback) for query in QUERIES}
 
 
 async def _answer(playback: RealPlayback, request: Request) -> outcome.Outcome[object]:

@@ -7,20 +7,20 @@ from contextlib import suppress
 import pytest
 
 from swimnomad import ExpectationFailed, Simulation, checks
-from swimnomad.tools.scripting import sim_driver
+from swimnomad.tools.scripting import sim_playback
 from tests.tools.scripting.test_simulation import assert_replays
 
 
 @pytest.fixture
 def runs(monkeypatch):
     """Return a list that gets an item for each simulation that a script starts."""
-    started, build = [], sim_driver.simulated_run
+    started, build = [], sim_playback.simulated_run
 
     def counted(*arguments):
         started.append(build(*arguments))
         return started[-1]
 
-    monkeypatch.setattr(sim_driver, "simulated_run", counted)
+    monkeypatch.setattr(sim_playback, "simulated_run", counted)
     return started
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -38,9 +38,8 @@ def fitted(
     `keys` are the dotted keys that the file contains.
     """
     given, cluster = scenario.cluster, attached.cluster
-    aliases = {f"node-{number}": name for number, name in enumerate(attached.members, 1)}
     clients = attached.clients if given.clients or _targets_clients(scenario, attached) else ()
-    aliases |= {f"client-{number}": name for number, name in enumerate(clients, 1)}
+    aliases = numbered_names(attached.members, clients)
     aliases |= {name: name for name in (*attached.members, *clients)}
     cluster = replace(cluster, clients=clients or 0)
     if given.start == "ready":
@@ -84,6 +83,12 @@ def fitted(
         )
     attached = replace(attached, notes=notes)
     return replace(renamed(scenario, aliases), cluster=cluster, attached=attached), problems
+
+
+def numbered_names(members: Sequence[str], clients: Sequence[str]) -> dict[str, str]:
+    """Return the running node that each name such as `node-3` or `client-1` stands for."""
+    names = {f"node-{number}": name for number, name in enumerate(members, 1)}
+    return names | {f"client-{number}": name for number, name in enumerate(clients, 1)}
 
 
 def _targets_clients(scenario: Scenario, attached: AttachedCluster) -> bool:

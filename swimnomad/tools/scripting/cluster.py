@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, get_args
 
 import msgspec
-from msgspec.structs import replace
 
 from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.base.prose import plural
@@ -34,7 +33,6 @@ from swimnomad.tools.scripting.arguments import (
     Duration,
     StepSpec,
     given,
-    parse,
     reject_unknown,
     scalar_text,
     seconds_of,
@@ -48,6 +46,7 @@ from swimnomad.tools.scripting.opening import (
     attach_to_cluster,
     backend_of,
     function_keys,
+    parse_setup,
     start_cluster,
 )
 from swimnomad.tools.scripting.playback import Playback
@@ -67,6 +66,7 @@ KEYWORDS = (
     "members",
     *ClusterOptions.__annotations__,
 )
+_ATTACH_KEYWORDS = ("key_file", "datacenter", "keep_faults", "allow_remote_engine")
 FRAME_HEIGHT = 760
 """Height of the report in a notebook, in pixels."""
 
@@ -84,6 +84,8 @@ class Cluster(StepMethods[StepResult]):
             It keeps its own nodes and settings. `clients=0` leaves its Nomad clients alone.
         key_file: With `attach`, a file with the gossip key.
         datacenter: With `attach`, the Consul datacenter or Nomad region, if there are several.
+        keep_faults: With `attach`, whether to leave the faults in place at the end.
+        allow_remote_engine: With `attach`, whether the Docker engine may be on another machine.
 
     Raises:
         ConfigError: If an argument is invalid, or the backend cannot do what it asks for. So do
@@ -99,6 +101,8 @@ class Cluster(StepMethods[StepResult]):
         attach: str | os.PathLike[str] | None = None,
         key_file: str | os.PathLike[str] | None = None,
         datacenter: str = "",
+        keep_faults: bool = False,
+        allow_remote_engine: bool = False,
         seed: int = 1,
         name: str = "cluster",
         network: Mapping[str, object] | str | os.PathLike[str] | None = None,
@@ -107,8 +111,9 @@ class Cluster(StepMethods[StepResult]):
         members: Callable[[str], Iterable[object]] | str | None = None,
         **cluster: Unpack[ClusterOptions],
     ) -> None:
-        reject_unknown("Cluster", cluster, ["on", "attach", *KEYWORDS])
-        backend = backend_of(on, attach, has_attach_options=bool(key_file or datacenter))
+        reject_unknown("Cluster", cluster, ["on", "attach", *_ATTACH_KEYWORDS, *KEYWORDS])
+        has_attach_options = any((key_file, datacenter, keep_faults, allow_remote_engine))
+        backend = backend_of(on, attach, has_attach_options=has_attach_options)
         if skip_idle and backend != "sim":
             raise ConfigError("skip_idle: not supported on real agents")
         if attach is None and not app:
@@ -119,8 +124,8 @@ class Cluster(StepMethods[StepResult]):
         functions = function_keys("app-members", members) | function_keys("app", app)
         section = given({"nodes": nodes, **functions, **cluster_section(cluster)})
         with files_read() as self._inputs:
-            top = {"name": name, "cluster": section, "network": network, "skip-idle": skip_idle}
-            setup = replace(parse(given(top)), exact_timing=True)
+            top = {"name": name, "network": network, "skip-idle": skip_idle}
+            setup = parse_setup(top, section, backend)
         if attach is None:
             self._driver = start_cluster(setup, self._seed, backend, app, members)
         else:
@@ -132,6 +137,8 @@ class Cluster(StepMethods[StepResult]):
                 program=program,
                 key_file=key_file,
                 datacenter=datacenter,
+                keep_faults=keep_faults,
+                allow_remote_engine=allow_remote_engine,
             )
         self._session = Session(self._driver, self._seed)
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
 
 from swimnomad.base.platforms import require_unix
 from swimnomad.base.suggestions import choices
@@ -14,9 +16,7 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
-from swimnomad.tools.scripting.arguments import (
-    validate,
-)
+from swimnomad.tools.scripting.arguments import given, parse, validate
 from swimnomad.tools.scripting.driver import Driver
 from swimnomad.tools.scripting.sim_driver import SimDriver
 
@@ -36,7 +36,9 @@ def backend_of(on: str | None, attach: object, *, has_attach_options: bool) -> s
             raise ConfigError("attach: cannot be combined with `on`")
         return ATTACHED
     if has_attach_options:
-        raise ConfigError("key_file and datacenter require `attach`")
+        raise ConfigError(
+            "key_file, datacenter, keep_faults and allow_remote_engine require `attach`"
+        )
     known = [name for name, backend in CAPABILITIES.items() if backend.runs_protocol]
     if on is not None and on not in known:
         raise ConfigError(f"on: expected one of {choices(on, known)}, got {on!r}")
@@ -53,6 +55,16 @@ def function_keys(key: str, app: object) -> dict[str, object]:
         return {key: UNNAMED_APP}
     depth = len(spec.parent.split(".")) if spec.parent else 0
     return {key: f"{spec.name}:{name}", "app-dir": Path(spec.origin).parents[depth]}
+
+
+def parse_setup(top: Mapping[str, object], cluster: Mapping[str, object], on: str) -> Scenario:
+    """Parse the top-level keys and the `cluster` section of a script's scenario."""
+    if on == ATTACHED and "clients" in cluster and not {"product", "config"} & cluster.keys():
+        # Without a product, the loader would turn Nomad's clients into members.
+        nomad = parse({"cluster": {"product": "nomad", "clients": cluster["clients"]}})
+        setup = parse_setup(top, given({**cluster, "clients": None}), on)
+        return replace(setup, cluster=replace(setup.cluster, clients=nomad.cluster.clients))
+    return replace(parse(given({**top, "cluster": cluster})), exact_timing=True)
 
 
 def start_cluster(
@@ -81,6 +93,8 @@ def attach_to_cluster(
     program: str,
     key_file: str | os.PathLike[str] | None,
     datacenter: str,
+    keep_faults: bool,
+    allow_remote_engine: bool,
 ) -> Driver:
     """Return the driver of a running cluster. `given_keys` are the script's keys of `cluster`."""
     require_unix("a cluster of real agents")
@@ -93,6 +107,8 @@ def attach_to_cluster(
         program,
         Path(key_file) if key_file else None,
         allow_commands=True,
+        allow_remote_engine=allow_remote_engine,
+        keep_faults=keep_faults,
         datacenter=datacenter,
     )
     keys = tuple(f"cluster.{key}" for key in given_keys)

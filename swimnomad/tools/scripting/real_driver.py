@@ -20,15 +20,15 @@ from swimnomad.base.children import module_command
 from swimnomad.errors import ConfigError, OperationError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.runtime.interrupts import interrupts_deferred
-from swimnomad.scenario.files.attaching import fitted, renamed, targets_in, with_fault_targets
+from swimnomad.scenario.files.attaching import numbered_names
 from swimnomad.scenario.late_checker import PastNotKept
 from swimnomad.scenario.programs import as_configured, requirements_of, with_real_version
 from swimnomad.scenario.run import RunOptions, real_agents
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult, Result
-from swimnomad.scenario.spec.targets import SERVERS, is_random
 from swimnomad.tools.scripting import worker
 from swimnomad.tools.scripting.arguments import python_name
+from swimnomad.tools.scripting.attached import fitted_call
 from swimnomad.tools.scripting.driver import Call, Driver, MemberView, P, T
 from swimnomad.tools.scripting.http import TRANSPORT_OPTIONS
 from swimnomad.tools.scripting.playback import Playback
@@ -189,21 +189,13 @@ class RealDriver(Driver):
     def resolved(self, part: Scenario) -> Scenario:
         setup = self.script.setup
         if setup.attached is not None:
-            part = with_fault_targets(
-                fitted(replace(part, cluster=self._given), setup.attached, ())[0]
-            )
-            if setup.cluster.clients and not self._given.clients:
-                # As in a file without clients. No peer would detect the fault of one.
-                picks = (one for one in targets_in(part.steps) if is_random(one))
-                part = renamed(
-                    part, {one: f"{one} of {SERVERS}" for one in picks if " of " not in one}
-                )
+            part = fitted_call(part, setup, self._given)
         return super().resolved(part)
 
     def names(self) -> dict[str, str]:
-        found = self.script.setup.attached
-        members = enumerate(found.members if found else (), 1)
-        return {f"node-{number}": name for number, name in members} | super().names()
+        attached = self.script.setup.attached
+        numbered = numbered_names(attached.members, attached.clients) if attached else {}
+        return numbered | super().names()
 
 
 class _Transport(httpx.BaseTransport):

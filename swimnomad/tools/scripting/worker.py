@@ -21,17 +21,14 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.clusters.places.place import AttachOptions
-from swimnomad.errors import ConfigError, OperationError, SwimnomadError
+from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.backend import MakeBackend
-from swimnomad.scenario.files.attaching import fitted, with_fault_targets
-from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.programs import as_configured
 from swimnomad.scenario.run import RunOptions, real_agents, real_run, with_context
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import CheckResult, Result
-from swimnomad.scenario.spec.cluster import AttachedCluster
-from swimnomad.tools.scripting.arguments import validate
+from swimnomad.tools.scripting.attached import fitted_setup
 from swimnomad.tools.scripting.playback import Playback
 from swimnomad.tools.scripting.real_playback import RealPlayback
 
@@ -95,7 +92,7 @@ def _run(start: Start, script: Connection, ended: Ended) -> None:
             from swimnomad.scenario.backends.attach import describe
 
             running = stack.enter_context(describe.attach(start.attach, "run"))
-            setup = _fitted(start, describe.describe(running))
+            setup = fitted_setup(setup, describe.describe(running), start.keys)
             options = replace(options, running=running)
         playback = RealPlayback(setup, options)
         agents = start.agents or stack.enter_context(real_agents(setup, playback.options))
@@ -107,21 +104,6 @@ def _run(start: Start, script: Connection, ended: Ended) -> None:
                 known = len(ended.result.checks)
                 ended.result = with_context(ended.result, setup, options)
                 ended.damage = next(iter(ended.result.checks[known:]), None)
-
-
-def _fitted(start: Start, found: AttachedCluster) -> Scenario:
-    """Return the setup for a running cluster. A script may name any of its clients later."""
-    setup = start.setup
-    # Clients that cannot take a link fault would make the run refuse it for the servers too.
-    are_usable = all(key.removeprefix("client-") in found.refusals for key in found.refusals)
-    if "cluster.clients" not in start.keys and are_usable and not found.cluster.regions:
-        setup = replace(setup, cluster=replace(setup.cluster, clients=len(found.clients)))
-    setup, problems = fitted(setup, found, set(start.keys) - {"cluster.clients"})
-    for problem in problems:
-        raise ConfigError(f"attach: {problem.text}")
-    setup = with_fault_targets(with_role_names(setup))
-    validate(setup, start.on)
-    return setup
 
 
 async def _play(

@@ -15,6 +15,7 @@ from swimnomad import Cluster, ExpectationFailed, checks
 from swimnomad.errors import ConfigError, SwimnomadError, UsageError
 from swimnomad.scenario.files.loader import load_text
 from tests.cli.test_attach_local import cluster_at, cluster_status  # noqa: F401 - a fixture
+from tests.clusters.test_docker_engine import put_docker
 from tests.containers.containers_support import wait_for
 
 SCRIPT = Path(__file__).parents[3] / "scenarios" / "crash_anywhere.py"
@@ -52,6 +53,8 @@ def test_example_passes(tmp_path, on):
         ({"on": "live", "app": "json:loads"}, "app: not supported on live"),
         ({"on": "live", "skip_idle": True}, "not supported on real agents"),
         ({"datacenter": "dc1"}, "require `attach`"),
+        ({"keep_faults": True}, "require `attach`"),
+        ({"allow_remote_engine": True}, "require `attach`"),
     ],
 )
 def test_invalid_cluster_is_refused(options, message):
@@ -160,3 +163,23 @@ def test_attached_cluster_is_restored_after_an_exception_and_verified(cluster_at
             with again.http("s2", timeout=60) as api:
                 api.put("/v1/swimnomad/leave")
             wait_for("s2 stops", lambda: cluster_status()["nodes"][1]["state"] != "running", 120)
+
+
+@pytest.mark.live
+@pytest.mark.needs("time")
+def test_keep_faults_leaves_an_attached_node_paused(cluster_at):  # noqa: F811
+    with cluster_at("127.62.86.1", "-n", "1", "--clients", "1"):
+        with Cluster(attach="local", keep_faults=True) as cluster:
+            with cluster.http("client-1") as api:
+                assert api.base_url.host == "127.62.86.2"
+            cluster.pause("c1")
+        assert [node["state"] for node in cluster_status()["nodes"]] == ["running", "paused"]
+
+
+def test_remote_engine_requires_allow_remote_engine(monkeypatch, tmp_path):
+    put_docker(monkeypatch, tmp_path, version="exit 1")
+    monkeypatch.setenv("DOCKER_HOST", "ssh://engine.invalid")
+    with pytest.raises(UsageError, match="is on another machine"):
+        Cluster(attach=tmp_path)
+    with pytest.raises(UsageError, match="cannot connect to the Docker engine"):
+        Cluster(attach=tmp_path, allow_remote_engine=True)

@@ -51,7 +51,9 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
         scene = self.scene
         usage = await scene.backend.usage()
         elapsed = scene.backend.now - scene.start
-        if not usage or elapsed <= 0:
+        if elapsed <= 0:  # There is no rate yet, which must not fail `always`.
+            return Judgement(True, looked=False)
+        if not usage:
             return Judgement(False, looked=False)
         before = scene.usage or {}
         self._rates = {

@@ -60,6 +60,7 @@ class SimDriver(Driver):
         self.script, self._seed = Script(setup), seed
         self._wall_seconds = 0.0
         self._exact_failures = 0
+        """The number of failures that a replay has confirmed."""
         self._playback: SimPlayback | None = None
         self._outside: Outside | None = None
         if setup.cluster.app:
@@ -109,15 +110,22 @@ class SimDriver(Driver):
     def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
         before = self.script.scenario()
         scenario = replace(before, expect=(*before.expect, expectation))
-        # A check with `always` may have failed at the end of a wait, where a file does not stop.
-        failures = len(self.read(Playback.failures))
-        is_exact = failures == self._exact_failures or not any(one.always for one in before.expect)
-        self._exact_failures = failures
+        # The end of a wait adds an evaluation that a file lacks, and shifts the later ones. So a
+        # check with `always` may fail at another time than in the file, and with other figures.
+        has_always = any(earlier.always for earlier in before.expect)
+        failures = self.read(Playback.failures)  # This list grows as the run continues.
+        known = len(failures)
+        is_exact = known == self._exact_failures or not has_always
         if is_exact and _build_of(scenario) == _build_of(before):
             with suppress(PastNotKept):
-                return self.call(Playback.expect, expectation, earliest)
+                result = self.call(Playback.expect, expectation, earliest)
+                if not has_always or all(failure is result for failure in failures[known:]):
+                    return result
         self._replay_steps(scenario)
-        return self.call(Playback.last_check, earliest)
+        result = self.call(Playback.last_check, earliest)
+        if not self._current().has_just_failed():  # The end of a replay is such an evaluation too.
+            self._exact_failures = len(self.read(Playback.failures))
+        return result
 
     def members(self, node: str) -> list[MemberView]:
         return self._current().members(node)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left, bisect_right
 
 from swimnomad.base.names import address_at
@@ -28,6 +29,7 @@ class SimPlayback(Playback):
         self._written_at: list[float] = []
         """The exact time at which each line was written. Its own time is rounded."""
         self._decided_at = self._view_changed_at = 0.0
+        self._failed_at = -math.inf
         self._messages: list[AppMessagesCaptured] = []
         self.run = simulated_run(self.scenario, seed, self.options)
 
@@ -73,6 +75,10 @@ class SimPlayback(Playback):
         unpublished = watch.messages.pending() if watch else []
         return [*self.lines(), *self._line_maker.preview([*self._messages, *unpublished])]
 
+    def has_just_failed(self) -> bool:
+        """Return whether a step or check has failed at the current time."""
+        return self._failed_at >= self.now()
+
     async def _add_check(self, expectation: Expectation) -> None:
         known = len(self.lines())
         await super()._add_check(expectation)
@@ -105,3 +111,5 @@ class SimPlayback(Playback):
             self._view_changed_at = event.time
         elif isinstance(event, CheckDecided):
             self._decided_at = event.time
+            if not event.result.passed:
+                self._failed_at = max(self._failed_at, event.time)

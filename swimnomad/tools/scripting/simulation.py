@@ -6,9 +6,7 @@ import os
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Unpack
 
-from swimnomad.tools.scripting.arguments import (
-    reject_unknown,
-)
+from swimnomad.tools.scripting.arguments import reject_unknown
 from swimnomad.tools.scripting.cluster import KEYWORDS, Cluster
 from swimnomad.tools.scripting.generated.options import ClusterOptions
 

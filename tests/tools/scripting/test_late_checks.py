@@ -86,3 +86,33 @@ def test_condition_by_name_two_sides_and_role_names():
     assert sim.partition(["s1", "s2"], "node-3").nodes == ("node-1", "node-2")
     assert sim.events("step")[0]["detail"].endswith("from node-3")
     assert sim.members("s4") == sim.members("node-4")
+
+
+def test_sampled_check_that_fails_during_another_fails_when_the_file_does(tmp_path):
+    sim = Simulation(4)
+    sim.expect(checks.health_score(0), always=True)
+    sim.partition("node-3", at=1, duration=12)
+    sim.run(0.25)  # The file does not stop here, so it polls at other times from now on.
+    with pytest.raises(ExpectationFailed, match="health-score") as failure:
+        sim.expect(checks.converged(), within=60)
+    assert failure.value.check == sim.result().checks[0]
+    assert_replays(sim, 1, tmp_path)
+
+
+def test_failure_at_the_end_of_a_replay_is_corrected_by_a_later_check(tmp_path):
+    sim = Simulation(4, start="converged")
+    event = sim.event("deploy", at=1)
+    sim.restart("node-3", at=10)
+    with pytest.raises(ExpectationFailed):
+        sim.expect(checks.converged(), always=True)
+    sim.expect(checks.status("node-1", "alive", seen_by="node-2"), within=5, of=event.id)
+    sim.run(1)
+    sim.expect(checks.flaps())
+    assert_replays(sim, 1, tmp_path)
+
+
+def test_load_with_always_does_not_fail_before_time_has_passed():
+    sim = Simulation(4, start="converged")
+    assert sim.expect(checks.load(messages_per_second=100), always=True).passed
+    sim.run(3)
+    assert sim.result().passed

@@ -25,6 +25,10 @@ LEFT_OUT = {
     "TestNamespace_Info": ONE_NAMESPACE,
     "TestNamespaces_Delete": ONE_NAMESPACE,
     "TestNamespaces_List": ONE_NAMESPACE,
+    "TestEvent_Stream_CloseCtx": (
+        "fails at random with any server: if the client's reader starts before the test cancels,"
+        " its `select` may deliver the cancellation error as an event"
+    ),
 }
 """Skipped tests for these subjects, with the reasons."""
 

@@ -70,8 +70,8 @@ class EventLog:
             serf.MemberJoined: lambda event: self._member("EventMemberJoin", event.member),
             serf.MemberLeft: self._left,
             serf.MemberFailed: lambda event: self._member("EventMemberFailed", event.member),
-            serf.MemberUpdated: lambda event: self._member("EventMemberUpdate", event.member),
-            serf.MemberReaped: lambda event: self._member("EventMemberReap", event.member),
+            serf.MemberUpdated: lambda event: self._name_only("EventMemberUpdate", event.member),
+            serf.MemberReaped: lambda event: self._name_only("EventMemberReap", event.member),
             ServerAdded: lambda event: self._server("adding server", event.server),
             ServerRemoved: lambda event: self._server("removing server", event.server),
             NonServerSeen: lambda event: self._write(
@@ -110,6 +110,9 @@ class EventLog:
 
     def _member(self, title: str, member: serf.Member) -> None:
         self._write(Level.INFO, MODULE, f"serf: {title}: {member.name} {host_of_ip(member.ip)}")
+
+    def _name_only(self, title: str, member: serf.Member) -> None:
+        self._write(Level.INFO, MODULE, f"serf: {title}: {member.name}")
 
     def _left(self, event: serf.MemberLeft) -> None:
         self._member(

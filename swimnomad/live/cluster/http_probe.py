@@ -22,7 +22,8 @@ async def ask(address: Address, path: str, method: str = "GET") -> bytes:
     Raises:
         NoAnswer: If the connection fails, or the response is too long or not a 200.
     """
-    request = f"{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n"
+    # With HTTP/1.0, a long response is not chunked.
+    request = f"{method} {path} HTTP/1.0\r\nHost: {address}\r\nConnection: close\r\n"
     answer = bytearray()
     try:
         async with await trio.open_tcp_stream(*address) as stream:

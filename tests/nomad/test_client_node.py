@@ -112,7 +112,7 @@ def test_node_registers_and_polls_on_startup() -> None:
     first, second = only(CallServers, client.feed(Started()))
     assert first.request == NodeRegister(region="global", node=node())
     assert second.request == NodeGetClientAllocs(
-        region="global", node_id=uuid(1), secret_id=uuid(1001), stale=True
+        region="global", node_id=uuid(1), secret_id=uuid(1001), token=uuid(1001), stale=True
     )
     assert not client.node.is_registered
 

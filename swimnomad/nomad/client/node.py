@@ -375,6 +375,7 @@ class ClientNode:
                     region=region,
                     node_id=node.id,
                     secret_id=node.secret_id,
+                    token=node.secret_id,  # Current Nomad servers authenticate a node by it.
                     min_index=self._index,
                     stale=True,
                 )

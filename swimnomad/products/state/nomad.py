@@ -152,7 +152,7 @@ class _PublicKeys(msgspec.Struct):
 async def _read_node(requests: Requests) -> NodeView:
     agent = await requests.get(SELF, _Self)
     view = _own_view(agent) if agent else await with_status(requests, NodeView())
-    if agent and view.raft is None:  # A client would pass the request on to a server.
+    if view.known_servers is not None:  # A client would pass the request on to a server.
         return view
     if reply := await requests.get(MEMBERS, _Members):
         view = replace(view, members=reply.listed())
@@ -160,6 +160,8 @@ async def _read_node(requests: Requests) -> NodeView:
         return view
     if metrics := await requests.get(_METRICS, Metrics, is_optional=True):
         view = metrics.added_to(view, metrics.receives_gossip())
+    if view.raft is None:
+        return view
     if view.leader:
         view = replace(view, history=await _key_ids(requests, agent.member))
     return await with_forwarding(requests, view, _FORWARDED)
@@ -187,13 +189,13 @@ def _own_view(agent: _Self) -> NodeView:
         pool=config.region,
         version=config.version.version if config.version else "",
     )
-    if stats.raft is None:
+    if stats.raft is None and stats.serf.encrypted is None:
         known = stats.client.known_servers if stats.client else ""
         return replace(view, known_servers=tuple(filter(None, known.split(","))))
     member, server = agent.member.parsed(), config.server or _Server()
     joins = server.server_join or _Joins()
     directory = server.data_dir or (config.data_dir and f"{config.data_dir.rstrip('/')}/server")
-    return replace(
+    view = replace(
         view,
         name=member.name,
         id=member.id,
@@ -203,8 +205,13 @@ def _own_view(agent: _Self) -> NodeView:
         join=join_addresses(
             joins.retry_join, joins.start_join, server.retry_join, server.start_join
         ),
-        settings={"raft_multiplier": server.raft_multiplier or 1},
         leaves_on_sigterm=config.leave_on_term,
+    )
+    if stats.raft is None:  # A simulated node that only gossips.
+        return view
+    return replace(
+        view,
+        settings={"raft_multiplier": server.raft_multiplier or 1},
         raft_address=member.raft_address,
         raft_directory=directory and f"{directory.rstrip('/')}/raft",
         bootstrap_expect=server.bootstrap_expect,
@@ -216,6 +223,8 @@ def _own_view(agent: _Self) -> NodeView:
 
 
 async def _read_cluster(requests: Requests, view: NodeView) -> NodeView:
+    if view.only_gossips:
+        return view
     view = await with_autopilot(requests, view)
     # Without a leader no heartbeat is recorded, so the list would say nothing.
     if not view.leader or (nodes := await requests.get(_NODES, list[_Node])) is None:

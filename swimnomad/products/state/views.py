@@ -186,6 +186,13 @@ class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
     """That of the ingesters' ring; 0 if it serves no configuration, which leaves `join` unknown."""
 
     @property
+    def only_gossips(self) -> bool:
+        """Whether it announces itself as a server but has no Raft, as a simulated node can."""
+        if self.raft is not None or not self.id:
+            return False
+        return any(member.id == self.id and member.raft_address for member in self.members or ())
+
+    @property
     def has_answered(self) -> bool:
         """Whether the node has responded at all, even if only with errors."""
         return self.contact == "answered"

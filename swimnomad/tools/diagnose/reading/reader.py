@@ -58,7 +58,7 @@ def read_logs(
     """
     if since is not None and until is not None and since >= until:
         raise UsageError("--since must be earlier than --until")
-    files = list_files(paths)
+    files, named = list_files(paths), set(paths)
     statuses = [_status(file) for file in files]
     total, done = sum(size for size, _ in statuses), 0
     collector = Collector(total, Window(since, until))
@@ -74,7 +74,7 @@ def read_logs(
         streams, lines = len(collector.streams), collector.lines
         name = "stdin" if file == STDIN else str(file)
         # A state inside a directory or an archive may be that of an earlier incident.
-        collector.state_name = name if file in paths and saved_states is not None else ""
+        collector.state_name = name if file in named and saved_states is not None else ""
         try:
             read_source(file, collector.read, advance)
         except UnreadableFile as error:

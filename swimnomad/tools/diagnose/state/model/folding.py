@@ -6,6 +6,7 @@ import ipaddress
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
+import msgspec
 from msgspec.structs import replace
 
 from swimnomad.clusters.state.namespace import NamespaceFacts
@@ -46,6 +47,8 @@ class _Folding:
         """The addresses that the records have for nodes which are now elsewhere."""
 
     def cluster(self, product: Product, objects: NamespaceFacts | None) -> Cluster:
+        if self._answered and all(view.only_gossips for view in self._answered):
+            product = msgspec.structs.replace(product, has_raft=False)
         members = self._members()
         # A server of this pool may have been given the name of another.
         ids = {member.id for member in members if member.pool == self._pool}

@@ -45,6 +45,7 @@ nav:
       - how-to/embed.md
       - how-to/app.md
       - how-to/testing.md
+      - how-to/simulated-api.md
       - how-to/agents.md
       - how-to/observe.md
       - how-to/containers.md

@@ -16,6 +16,7 @@ BENCHMARKS = (
     "program",
     "sim",
     "scripts",
+    "served",
     "rpc",
     "raft",
     "elections",

@@ -22,8 +22,7 @@ with Cluster(3, raft=True, start="ready", on=given.on, attach=given.attach) as c
     print(cluster.expect(checks.status("s3", ["failed", "left"]), within="90s").measured)
     for member in cluster.members("s1"):
         print(f"  {member.name:10} {member.address:20} {member.status}")
-    if cluster.result().backend != "sim":  # Simulated agents have no HTTP API.
-        print("s1 follows", cluster.http("s1").get("/v1/status/leader").json())
+    print("s1 follows", cluster.http("s1").get("/v1/status/leader").json())
 
     cluster.restart("s3")
     print(cluster.expect(checks.converged(), within="90s").measured)

@@ -17,7 +17,6 @@ from swimnomad.clusters.ledger import KilledNode
 from swimnomad.clusters.places.place import ControlledPlace, LinkFaults, running
 from swimnomad.clusters.written_data import remove_written
 from swimnomad.errors import ClusterRefusal, OperationError, SwimnomadError
-from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.protocol.cluster_events import StepDone
 
 logger = logging.getLogger(__name__)
@@ -134,13 +133,19 @@ class Faults:
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         """Add a fault to a node's links. If the node is stopped, it applies after its restart."""
+        await self._set_faults(fault_name, {name: fault})
+
+    async def _set_faults(self, fault_name: str, by_node: Mapping[str, LinkFault]) -> None:
         with self.ledger.edit() as faults:
-            faults.links.setdefault(name, {})[fault_name] = fault
+            for name, fault in by_node.items():
+                faults.links.setdefault(name, {})[fault_name] = fault
         await self._update_firewalls()
-        await self._set_shim_faults(name, {fault_name: fault})
+        for name, fault in by_node.items():
+            await self._set_shim_faults(name, {fault_name: fault})
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        await self._clear_shim_fault(name, fault_name)
+        if fault := self.ledger.read().links.get(name, {}).get(fault_name):
+            await self._clear_shim_fault(name, fault_name, fault)
         with self.ledger.edit() as faults:
             faults.links.get(name, {}).pop(fault_name, None)
         await self._update_firewalls()
@@ -159,8 +164,7 @@ class Faults:
             faults.isolated = sorted({*faults.isolated, *minority})
         side_hosts, other_hosts = self._hosts_of(side), self._hosts_of(others)
         if side_hosts and other_hosts:
-            for name, fault in partition_faults(side_hosts, other_hosts).items():
-                await self.set_fault(name, step, fault)
+            await self._set_faults(step, partition_faults(side_hosts, other_hosts))
 
     def _hosts_of(self, names: Sequence[str]) -> dict[str, str]:
         """Return the addresses of these nodes. A stopped container's address may be unknown."""
@@ -183,9 +187,8 @@ class Faults:
             if (part := self.place.shim_part(fault)) and self._can_ask_agent(name):
                 await self._nodes[name].set_shim_fault(fault_name, part)
 
-    async def _clear_shim_fault(self, name: str, fault_name: str) -> None:
-        fault = self.ledger.read().links.get(name, {}).get(fault_name)
-        if fault and self.place.shim_part(fault) and self._can_ask_agent(name):
+    async def _clear_shim_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
+        if self.place.shim_part(fault) and self._can_ask_agent(name):
             await self._nodes[name].clear_shim_fault(fault_name)
 
     def _can_ask_agent(self, name: str) -> bool:
@@ -213,15 +216,13 @@ class Faults:
 
     async def unrecorded(self) -> LinkFaults:
         """Return the faults that were set through the agents' own API, and are in no ledger."""
-        recorded, unrecorded = self.ledger.read().links, {}
-
-        async def read(name: str) -> None:
-            unrecorded[name] = await self._nodes[name].shim_faults() or {}
-            for fault_name in recorded.get(name, ()):
-                unrecorded[name].pop(fault_name, None)
-
-        await run_for_each(read, self._nodes)
-        return {name: unrecorded[name] for name in self._nodes if unrecorded[name]}
+        recorded, active = self.ledger.read().links, await self.place.shim_faults(self._nodes)
+        unrecorded: dict[str, dict[str, LinkFault]] = {}
+        for name in self._nodes:
+            for fault_name, fault in active[name].items():
+                if fault_name not in recorded.get(name, ()):
+                    unrecorded.setdefault(name, {})[fault_name] = fault
+        return unrecorded
 
     @property
     def remedy(self) -> str:
@@ -256,11 +257,12 @@ class Faults:
         for name, node in self._nodes.items():
             if name in faults.paused and node.condition == "paused":
                 await attempt(self.resume(name))
-            fault_names = list(faults.links.get(name, ()))
-            if node.is_client and fault_names and await node.shim_faults():
+            links = dict(faults.links.get(name, {}))
+            has_shim_part = node.is_client and any(map(self.place.shim_part, links.values()))
+            if has_shim_part and await node.shim_faults():
                 self._clients[name] = node
-            for fault_name in fault_names:
-                await attempt(self._clear_shim_fault(name, fault_name))
+            for fault_name, fault in links.items():
+                await attempt(self._clear_shim_fault(name, fault_name, fault))
         if is_thorough:
             for name, unrecorded in (await self.unrecorded()).items():
                 for fault_name in unrecorded:

@@ -94,6 +94,12 @@ class Roster(Generic[Node_co]):
 
     def client_at(self, agent_name: str, host: str) -> str | None:
         """Return the Nomad client that has registered with this name and IP address, if any."""
+        if (
+            (node := self.nodes.get(agent_name))
+            and node.is_client
+            and node.agent_name == agent_name
+        ):
+            return agent_name  # This avoids a search for each of thousands of clients.
         for name, node in self.nodes.items():
             # Local agents may share one address, but their names are known.
             is_match = node.agent_name == agent_name if node.agent_name else host in node.hosts

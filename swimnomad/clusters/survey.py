@@ -37,8 +37,11 @@ class Survey:
         """Find out how each member can be observed, and its name, address and role.
 
         Returns:
-            For each running member that responded, the nodes that it lists as alive.
+            For each running member that responded, the nodes that it lists as alive. No member is
+            asked if the place knows them.
         """
+        if self._place.knows_members:
+            return {}
         await self._place.connect()
         members = self._roster.members
         alive_by_node: dict[str, list[str]] = {}

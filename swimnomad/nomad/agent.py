@@ -22,6 +22,7 @@ from swimnomad.nomad.api.operations import Request, Targeted
 from swimnomad.nomad.api.status import MemberRecord, StatusLeader
 from swimnomad.nomad.client.node import ClientNode
 from swimnomad.nomad.client.rpc import KnownServers
+from swimnomad.nomad.client.server_list import ServerList
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.self_config import describe_config
 from swimnomad.nomad.gossip.core import NomadCore
@@ -89,7 +90,10 @@ class Agent:
         meter: The agent's metrics.
         monitors: The open log monitors and event streams.
         on_answer: Called when a server replies to a request that the client node did not send.
+        has_process: Whether this process's statistics describe the agent.
     """
+
+    has_process = True
 
     def __init__(
         self,
@@ -98,6 +102,7 @@ class Agent:
         services: Services,
         replicated: Replicated | None = None,
         node: ClientNode | None = None,
+        servers: ServerList | None = None,
     ) -> None:
         """Create the facade.
 
@@ -105,8 +110,9 @@ class Agent:
             config: The configuration at startup.
             core: The server's protocol stack, or None for a client-only agent.
             services: Access to the clock, the network and the host.
-            replicated: The server's replicated state, or None if `core` is None.
+            replicated: The server's replicated state, or None without Raft.
             node: The client node, or None if the agent does not register one.
+            servers: The client's server list, if its driver keeps one.
         """
         self.config = config
         self.before_join: Callable[[Sequence[Address]], Awaitable[None]] = _join_at_once
@@ -115,7 +121,7 @@ class Agent:
         self._services = services
         self._server: ServerRequests | None = None
         self._consensus = None if replicated is None else replicated.consensus
-        self._known = KnownServers(_servers_of(config), config.region, services)
+        self._known = KnownServers(_servers_of(config), config.region, services, servers)
         self.monitors = OpenMonitors(config.member_name, config.limits.monitors_max)
         if core is None or replicated is None:
             self.access = self._make_access(None, None)
@@ -135,6 +141,8 @@ class Agent:
             )
             self._own_link = OwnLink(self._client, services.wall_time())
         self.meter = Meter(config, services, core, replicated, node)
+        if self.has_process:
+            self.meter.sample_gossip()
         self.on_answer: Callable[[], None] = lambda: None
 
     def _make_access(self, replicated: Replicated | None, catch_up: CatchUp | None) -> Access:
@@ -291,7 +299,8 @@ class Agent:
     def describe_self(self) -> Json:
         """Return the agent's configuration, member record and statistics."""
         core = self._core
-        stats = describe_stats(self.config, core, self._services.task_count(), self._consensus)
+        tasks = self._services.task_count() if self.has_process else None
+        stats = describe_stats(self.config, core, tasks, self._consensus)
         if self._node is not None:
             now = self._services.now()
             stats["client"] = describe_client(self._node, self._known.known, now)

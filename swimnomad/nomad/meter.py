@@ -117,8 +117,6 @@ class Meter:
         self._interval = parse_duration(str(settings.get("telemetry.collection_interval") or "1s"))
         self._counted: dict[str, float] = {}
         self._raft = RaftTransitions()
-        if core is not None:
-            core.serf.set_sample_listener(self._note_sample)
         host = services.readings().host
         if settings.get("telemetry.use_node_name"):
             host = config.name
@@ -132,6 +130,11 @@ class Meter:
         self._host: HostMeter | None = None
         if node is not None and settings.get("telemetry.publish_node_metrics", config.dev_mode):
             self._host = HostMeter(services, config.data_dir or "/")
+
+    def sample_gossip(self) -> None:
+        """Start recording the samples of the gossip core, which costs time for each message."""
+        if self._core is not None:
+            self._core.serf.set_sample_listener(self._note_sample)
 
     async def keep_reading(self) -> None:
         """Poll all metrics at the collection interval. Never returns."""

@@ -28,7 +28,7 @@ _GO_ARCH = {"x86_64": "amd64", "aarch64": "arm64", "i686": "386", "armv7l": "arm
 def describe_stats(
     config: AgentConfig,
     core: NomadCore | None,
-    tasks: int,
+    tasks: int | None,
     consensus: ConsensusView | None = None,
 ) -> Stats:
     """Return the runtime statistics and, for a server, its Nomad, Raft and Serf statistics.
@@ -36,10 +36,10 @@ def describe_stats(
     Args:
         config: The agent's configuration.
         core: The gossip stack, or None for a client-only agent.
-        tasks: The number of running tasks in the process.
-        consensus: The Raft instance, or None if `core` is None.
+        tasks: The number of running tasks in the process, or None for a simulated node.
+        consensus: The Raft instance, or None without Raft.
     """
-    stats = {"runtime": _runtime(tasks)}
+    stats = {} if tasks is None else {"runtime": _runtime(tasks)}
     if core is not None and consensus is not None:
         leader = consensus.leader
         stats["nomad"] = {
@@ -50,6 +50,7 @@ def describe_stats(
             "known_regions": str(len(core.servers.peers)),
         }
         stats["raft"] = _raft(consensus, config.raft_address)
+    if core is not None:
         stats["serf"] = dict(core.serf.stats())
     return stats
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import uuid
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
@@ -157,7 +158,7 @@ class SimCluster:
         self._cores: dict[str, GossipCore] = {}
         self._snapshots: dict[str, PoolSnapshot] = {}
         self._node_ids: dict[str, str] = {}
-        """Stored node ID of each Raft server, by node name."""
+        """Stored node ID of each Raft server and served node, by node name."""
         self._operation: Operation = 0
         self._outcomes: dict[Operation, Event] = {}
         self._waiting: dict[Operation, Callable[[Event], None] | None] = {}
@@ -303,7 +304,7 @@ class SimCluster:
         return operation
 
     def outcome(self, operation: Operation) -> Event | None:
-        """Return the event that completed an operation, or None if it is still pending."""
+        """Return the event that completed an operation without a callback, or None until then."""
         return self._outcomes.get(operation)
 
     def join_targets(self, names: Sequence[str]) -> tuple[JoinTarget, ...]:
@@ -357,8 +358,14 @@ class SimCluster:
             spec = msgspec.structs.replace(
                 spec, address=host.address.host, node_id=kept, raft_protocol=protocol
             )
-        core = self._make_core(spec, self.world.rng_for(name))
-        if servers is not None:
+        rng = self.world.rng_for(name)
+        if self.world.is_served:
+            # Real tools expect a UUID and the node's own `rpc_addr`. In other runs, existing
+            # seeds depend on the length of those tags.
+            node_id = self._node_ids.get(name) or str(uuid.UUID(int=rng.getrandbits(NODE_ID_BITS)))
+            spec = msgspec.structs.replace(spec, address=host.address.host, node_id=node_id)
+        core = self._make_core(spec, rng)
+        if servers is not None or self.world.is_served:
             self._node_ids[name] = core.serf.local_member.tags.get("id", "")
         self._cores[name] = core
         advertise = Address(spec.advertise, host.address.port) if spec.advertise else None
@@ -367,6 +374,7 @@ class SimCluster:
             host.give(snapshot.rejoin())
         if servers is not None and stored is not None:
             servers.boot(host, spec.region, spec.expect, stored, spec.raft or servers.settings)
+        self.world.note_boot(host)
         if join:
             self._join_first(name, host.boots, join)
 
@@ -384,15 +392,16 @@ class SimCluster:
         self.command(name, lambda operation: Join(operation, targets), retry)
 
     def _force_leave(self, by: str, member: str) -> None:
-        self.command(by, lambda operation: ForceLeave(operation, member, False))
+        self.command(by, lambda operation: ForceLeave(operation, member, False), lambda _: None)
 
     def _on_event(self, now: float, node: str, event: Event) -> None:
         if self.servers is not None:
             self.servers.on_gossip(node, event)
         if self._waiting and (operation := getattr(event, "operation", None)) in self._waiting:
-            self._outcomes[operation] = event
             if then := self._waiting.pop(operation):
                 then(event)
+            else:
+                self._outcomes[operation] = event
 
     def _remember(self, name: str) -> None:
         """Update the node's Serf snapshot."""

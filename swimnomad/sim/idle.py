@@ -203,6 +203,8 @@ class IdleSkipper:
             return SLOW
         if any(host.has_fault for host in nodes):
             return FAULT
+        if self._world.has_requests and self._world.has_requests():
+            return BUSY
         is_resting = all(host.due(GossipTick()) == math.inf for host in nodes)
         return "" if is_resting and all(map(is_quiet, nodes.values())) else BUSY
 

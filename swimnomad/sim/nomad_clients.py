@@ -8,9 +8,11 @@ are.
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+
+from msgspec.structs import replace
 
 from swimnomad.base.names import Address
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
@@ -21,33 +23,15 @@ from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
 from swimnomad.nomad.client.server_list import ServerList
 from swimnomad.nomad.interfaces.failures import NO_LEADER
 from swimnomad.nomad.interfaces.identifiers import uuid_of
+from swimnomad.nomad.state.records import READY
 from swimnomad.nomad.timings import HOLD_TIME, PAUSE_MAX
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.protocol.swim.effects import Effect
 from swimnomad.sim.host import Host
 from swimnomad.sim.servers.process_loop import ProcessLoop
 from swimnomad.sim.servers.sessions import Sessions
-from swimnomad.sim.servers.transport import Failed, RequestPort
+from swimnomad.sim.servers.transport import Failed, RequestPort, Visitor
 from swimnomad.sim.world import World
-
-
-class _NoGossip:
-    """The gossip core of a process that has none."""
-
-    def handle(self, incoming: object, now: float) -> list[Effect]:
-        return []
-
-
-def start_client(world: World, host: Host, servers: Sequence[Address]) -> None:
-    """Boot a client on its host. It has the same node ID after every restart."""
-    ids = random.Random(f"{world.seed}/{host.name}/id")
-    identity = NodeIdentity(
-        id=uuid_of(ids), secret_id=uuid_of(ids), name=host.name, datacenter="dc1", http=host.address
-    )
-    rng = random.Random(f"{world.seed}/{host.name}/{host.boots}")
-    host.boot(_NoGossip())
-    node = client.ClientNode(make_node(identity, NodeFacts()), host.region, rng)
-    _Process(world, host, node, ServerList(servers, rng), rng).feed(client.Started())
 
 
 @dataclass(eq=False)
@@ -59,32 +43,61 @@ class _Call:
     unreached: set[Address] = field(default_factory=set)
 
 
-class _Process:
-    """Executes the effects of one client. It picks servers as `nomad/client/rpc.py` does."""
+class SimClient:
+    """The process of a client, which it boots. It picks servers as `nomad/client/rpc.py` does.
+
+    A client has the same node ID after every restart. With `as_ready`, it registers with that
+    status, and does not wait for its first heartbeat.
+
+    Attributes:
+        node: Its state machine.
+        configured: The servers that it was started with.
+        servers: The servers that it knows now.
+        loop: Its clock and timers.
+        port: Its RPC connections.
+        on_log: Receives the level and the text of each log line.
+    """
 
     def __init__(
-        self,
-        world: World,
-        host: Host,
-        node: client.ClientNode,
-        servers: ServerList,
-        rng: random.Random,
+        self, world: World, host: Host, servers: Sequence[Address], *, as_ready: bool = False
     ) -> None:
-        self._node = node
-        self._servers = servers
-        self._rng = rng
-        self._loop = ProcessLoop(host, world.schedule, self._close)
-        self._port = RequestPort(host, self._loop, world.network, world.streams, lambda *_: None)
+        ids = random.Random(f"{world.seed}/{host.name}/id")
+        identity = NodeIdentity(
+            id=uuid_of(ids),
+            secret_id=uuid_of(ids),
+            name=host.name,
+            datacenter="dc1",
+            http=host.address,
+        )
+        self._rng = rng = random.Random(f"{world.seed}/{host.name}/{host.boots}")
+        host.boot(self)
+        record = make_node(identity, NodeFacts())
+        self.node = client.ClientNode(
+            replace(record, status=READY) if as_ready else record, host.region, rng
+        )
+        self.configured, self.servers = servers, ServerList(servers, rng)
+        self.on_log: Callable[[str, str], None] | None = None
+        self.loop = ProcessLoop(host, world.schedule, self._close)
+        self.port = RequestPort(host, self.loop, world.network, world.streams, self._answer_ping)
         # A real client always has a blocking query open, whose failure makes it change servers.
-        self._sessions = Sessions(self._port, self._loop, rng, servers.note_failure)
+        self._sessions = Sessions(self.port, self.loop, rng, self.servers.note_failure)
+        world.note_boot(host)
+        self.feed(client.Started())
+
+    def handle(self, incoming: object, now: float) -> list[Effect]:
+        """Ignore an input for the gossip core, which a client does not have."""
+        return []
+
+    def _answer_ping(self, request: object, visitor: Visitor) -> None:
+        self.port.answer(visitor, ())
 
     def _close(self) -> None:
-        self._port.close()
+        self.port.close()
 
     def feed(self, incoming: client.NodeInput) -> None:
         """Pass an input to the state machine, and execute its effects."""
-        loop = self._loop
-        for effect in self._node.handle(incoming, loop.now):
+        loop = self.loop
+        for effect in self.node.handle(incoming, loop.now):
             match effect:
                 case CallServers(kind) if kind is not NodeCall.POLL:
                     self._send(_Call(effect, loop.now + HOLD_TIME))
@@ -93,12 +106,14 @@ class _Process:
                 case CancelTimer(kind):
                     loop.cancel_timer(kind)
                 case client.UseServers(servers):
-                    self._servers.replace(servers)
+                    self.servers.replace(servers)
+                case client.Log(level, message) if self.on_log:
+                    self.on_log(level, message)
                 case _:
                     pass
 
     def _send(self, call: _Call) -> None:
-        left = [one for one in self._servers.in_order if one not in call.unreached]
+        left = [one for one in self.servers.in_order if one not in call.unreached]
         if not left:
             self.feed(client.CallFailed(call.effect.call, "no servers"))
         else:
@@ -106,13 +121,13 @@ class _Process:
             self._sessions.ask(left[0], call.effect.request, report)
 
     def _on_reply(self, call: _Call, server: Address, reply: object) -> None:
-        kind, loop = call.effect.call, self._loop
+        kind, loop = call.effect.call, self.loop
         if isinstance(reply, NodeUpdate):
             is_beat = kind is NodeCall.BEAT
             self.feed(client.Beaten(reply) if is_beat else client.Registered(reply))
             return
         assert isinstance(reply, Failed)
-        self._servers.note_failure(server)
+        self.servers.note_failure(server)
         if reply.failure is Failure.UNREACHABLE:
             call.unreached.add(server)
             self._send(call)

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Sequence
+from ipaddress import IPv4Address
 
 from swimnomad.base.faults import LinkFault, Transport, partition_faults
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
+from swimnomad.protocol.swim.remarks import Remark
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host, Observer, core_seed
 from swimnomad.sim.network import Link, Network
@@ -17,6 +19,8 @@ from swimnomad.sim.streams import StreamNetwork
 
 GOSSIP_PORT = 4648
 HOSTS_MAX = 65_536
+FIRST_ADDRESS = IPv4Address("10.0.0.1")
+AGENTS_EPOCH = 1_600_000_000.0
 
 
 class World:
@@ -40,6 +44,15 @@ class World:
         self.network = Network(self.schedule, random.Random(f"{seed}/network"), journal)
         self.hosts: dict[str, Host] = {}
         self.observers: list[Observer] = []
+        self.remark_observers: list[Callable[[float, str, Remark], None]] = []
+        """Like `observers`, for the diagnostics of the cores that report to `note_remark`."""
+        self.boot_observers: list[Callable[[Host], None]] = []
+        """Callbacks for each node whose process has started."""
+        self.first_address = FIRST_ADDRESS
+        self.epoch = AGENTS_EPOCH
+        """The Unix time that agents show when their clock is at 0."""
+        self.has_requests: Callable[[], bool] | None = None
+        """Returns whether an HTTP request is in progress; None if the Agent API is not in use."""
         self.streams = StreamNetwork(self.network)
         self.links: list[Link] = []
         """The links that were set, other than the default."""
@@ -51,6 +64,11 @@ class World:
     def now(self) -> float:
         """Seconds since the simulation started."""
         return self.schedule.now
+
+    @property
+    def is_served(self) -> bool:
+        """Whether the hosts have addresses of this machine, for real ports."""
+        return self.first_address is not FIRST_ADDRESS
 
     def add_host(self, name: str, region: str = "global") -> Host:
         """Add a host with a new address and no running process.
@@ -94,7 +112,7 @@ class World:
         number = self._addresses
         if number > HOSTS_MAX:
             raise UsageError(f"a simulation can use at most {HOSTS_MAX} addresses")
-        return Address(f"10.{number >> 16}.{number >> 8 & 255}.{number & 255}", GOSSIP_PORT)
+        return Address(str(self.first_address + number - 1), GOSSIP_PORT)
 
     def rng_for(self, name: str) -> random.Random:
         """Return the random generator for a host's next core, different on every restart."""
@@ -177,6 +195,16 @@ class World:
                     return not condition()
                 schedule.step()
         return True
+
+    def note_remark(self, node: str, remark: Remark) -> None:
+        """Pass a core's diagnostic to the observers."""
+        for observer in self.remark_observers:
+            observer(self.now, node, remark)
+
+    def note_boot(self, host: Host) -> None:
+        """Notify the observers that all parts of a node's process have started."""
+        for observer in self.boot_observers:
+            observer(host)
 
     def wake(self) -> None:
         """End the current jump, if there is one."""

@@ -9,7 +9,7 @@
 
 `local_cluster` is the async version for trio tests, and `swimnomad.testing.plugin` provides a
 pytest fixture. The agents gossip over real loopback sockets and serve the HTTP API. They use
-ephemeral ports, so tests can run in parallel.
+ephemeral ports, so tests can run in parallel. With `on="sim"`, the nodes are simulated.
 
 To read the code, start with `cluster.py`; `threaded.py` is its blocking wrapper.
 """

@@ -3,35 +3,41 @@
 from __future__ import annotations
 
 import random
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager, contextmanager
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING, Literal, TypeVar
 
 import msgspec
 import trio
 
-from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.agent.agent import LiveAgent, open_agent
-from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS, loopback_base, plan_places
+from swimnomad.live.cluster.agent_addresses import loopback_base, plan_places
+from swimnomad.live.cluster.spec import SIMULATED_NODES_MAX, ClusterSpec
 from swimnomad.live.logs.log import AgentLog, Level
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.acl.policies import rules_problem
 from swimnomad.nomad.agent import Agent
-from swimnomad.nomad.api.acl import ACLBootstrap, ACLUpsertPolicies, ACLUpsertTokens, Policy, Token
+from swimnomad.nomad.api.acl import Policy
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, ClientConfig, GossipConfig, Ports, ServerConfig
 from swimnomad.nomad.state.limits import policy_problem
-from swimnomad.nomad.state.records import CLIENT, READY
-from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.raft.config import SERVERS_MAX
-from swimnomad.protocol.serf.events import Status
+from swimnomad.testing.base import ClusterBase, is_ready
 
+if TYPE_CHECKING:
+    from swimnomad.testing.simulated import InProcessSimulation
+
+T = TypeVar("T")
 NODES_MAX = 250
-_PARTITION = "partition"
 READY_TIME = 30.0
 """Seconds to wait for agents to converge; generous, to allow for a busy machine."""
+_POLL_INTERVAL = 0.05
+"""Polling interval in seconds, for conditions that depend on more than agent events."""
 _HURRY_INTERVAL = 0.05
 _QUICK_HEARTBEATS = {
     "server.min_heartbeat_ttl": 1.0,
@@ -41,70 +47,18 @@ _QUICK_HEARTBEATS = {
 """Heartbeat settings that mark a stopped client node down within 5 s instead of 30 s."""
 
 
-class InProcessCluster:
+class InProcessCluster(ClusterBase[LiveAgent]):
     """A cluster of in-process agents: servers s1, s2, … and client nodes c1, c2, ….
 
     `cluster["s1"]` returns a running agent, with `http_url`, `facade`, `core` and `endpoint`.
     """
 
     def __init__(self, configs: Sequence[AgentConfig], nursery: trio.Nursery) -> None:
+        super().__init__()
         self._configs = {config.node_name: config for config in configs}
-        self._agents: dict[str, LiveAgent] = {}
         self._ended: dict[str, trio.Event] = {}
         self._nursery = nursery
-        self._secrets: dict[str | None, str] = {}
         self._changed = trio.Event()
-
-    def __getitem__(self, name: str) -> LiveAgent:
-        """Return the running agent with this name.
-
-        Raises:
-            UsageError: If no agent of that name is running.
-        """
-        try:
-            return self._agents[name]
-        except KeyError:
-            running = ", ".join(self._agents) or "none"
-            raise UsageError(f"agent {name!r} is not running (running: {running})") from None
-
-    @property
-    def names(self) -> list[str]:
-        """The names of the running agents, in start order."""
-        return list(self._agents)
-
-    def statuses(self, name: str) -> dict[str, str]:
-        """Map each member that an agent knows to its status: alive, leaving, left or failed."""
-        core = self[name].core
-        if core is None:
-            raise UsageError(f"{name} is a client node: only servers gossip")
-        members = core.serf.members.values()
-        return {one.name.rpartition(".")[0]: one.status.text for one in members}
-
-    @property
-    def leader(self) -> str | None:
-        """The name of the leader that all running servers agree on, or None."""
-        rafts = {name: agent.raft for name, agent in self._agents.items()}
-        leaders = {raft.consensus.leader for raft in rafts.values() if raft is not None}
-        if len(leaders) != 1 or None in leaders:
-            return None
-        leading = (name for name, raft in rafts.items() if raft and raft.consensus.leads)
-        return next(leading, None)
-
-    def token(self, policy: str | None = None) -> str:
-        """Return the token secret for a policy in `acl`, or the management token by default.
-
-        Raises:
-            UsageError: If there is no such token.
-        """
-        if policy not in self._secrets:
-            missing = f"no policy named {policy!r}" if self._secrets else "no ACLs"
-            raise UsageError(f"this cluster has {missing}; see the `acl` argument")
-        return self._secrets[policy]
-
-    async def _load_acl(self, policies: Mapping[str, str]) -> None:
-        self._secrets = await load_policies(self[self._servers[0]].facade, policies)
-        secrets = self._secrets.values()
-        await self._wait_for_state(lambda state: all(map(state.token_of_secret, secrets)))
 
     async def _start_clients(self) -> None:
         for name, config in self._configs.items():
@@ -114,9 +68,6 @@ class InProcessCluster:
     async def _wait_ready(self, name: str) -> None:
         """Wait for a client node to be ready, forcing its first heartbeat to save up to 10 s."""
 
-        def is_ready(state: StateStore) -> bool:
-            return any((one.name, one.status) == (name, READY) for one in state.nodes())
-
         async def hurry() -> None:
             while True:
                 await trio.sleep(_HURRY_INTERVAL)
@@ -124,17 +75,8 @@ class InProcessCluster:
 
         async with plain_nursery() as nursery:
             nursery.start_soon(hurry)
-            await self._wait_for_state(is_ready)
+            await self._wait_for_state(partial(is_ready, name))
             nursery.cancel_scope.cancel()
-
-    async def _wait_for_state(self, condition: Callable[[StateStore], bool]) -> None:
-        """Wait until `condition` is true for every server's state store."""
-        agents = self._agents.values()
-        await self.wait_until(lambda: all(condition(one.raft.state) for one in agents if one.raft))
-
-    @property
-    def _servers(self) -> list[str]:
-        return [name for name, agent in self._agents.items() if agent.config.server.enabled]
 
     async def start(self, name: str) -> LiveAgent:
         """Start or restart an agent and join it to the running ones.
@@ -209,44 +151,13 @@ class InProcessCluster:
         await self[name].facade.leave()
         await ended.wait()
 
-    def partition(self, *names: str) -> None:
-        """Partition these agents from all others, until `heal` or the next partition.
-
-        An agent that starts later is blocked only by the rules of those already running.
-
-        Raises:
-            UsageError: If an agent is not running, or agents on opposite sides share an IP address
-                (fault rules match by address).
-        """
-        inside = {self[name].config.bind_addr for name in names}
-        outside = {self[name].config.bind_addr for name in self._agents if name not in names}
-        if inside & outside:
-            raise UsageError(SHARED_ADDRESS)
-        for agent in map(self.__getitem__, self._servers):
-            others = outside if agent.config.bind_addr in inside else inside
-            fault = LinkFault(hosts=tuple(sorted(others)), blocked=True)
-            if others:  # a rule with no hosts would match every host
-                agent.facade.faults.set_fault(_PARTITION, fault)
-
-    async def heal(self) -> None:
-        """Remove the partition, rejoin the agents and wait for membership to converge.
-
-        Left alone, agents try to reconnect only every 30 s. To observe that, call
-        `facade.faults.clear_faults()` on each agent instead.
-
-        Raises:
-            OperationError: If membership did not converge within `READY_TIME`.
-        """
-        for agent in map(self.__getitem__, self._servers):
-            agent.facade.faults.clear_faults(_PARTITION)
-        await self._gather()
-
-    async def wait_until(self, condition: Callable[[], bool], timeout: float = READY_TIME) -> None:
+    async def wait_until(self, condition: Callable[[], bool], timeout: float | None = None) -> None:
         """Wait until `condition` is true, re-checking it after every event on any agent.
 
         Raises:
-            OperationError: If it is still false after `timeout` seconds.
+            OperationError: If it is still false after `timeout` seconds, by default 30.
         """
+        timeout = READY_TIME if timeout is None else timeout
         with trio.move_on_after(timeout):
             while not condition():
                 await self.wait_changed()
@@ -259,17 +170,22 @@ class InProcessCluster:
         """Wait for the next event on any agent."""
         await self._changed.wait()
 
-    async def wait_converged(self, timeout: float = READY_TIME) -> None:
-        """Wait until each running server lists all running servers, and no others, as alive."""
-        await self.wait_until(self._is_converged, timeout)
+    @contextmanager
+    def waiting(self, timeout: float | None) -> Iterator[Callable[[], Awaitable[None]]]:
+        limit = READY_TIME if timeout is None else timeout
+        deadline = time.monotonic() + limit
 
-    def _is_converged(self) -> bool:
-        wanted = set(self._servers)
-        for name in self._servers:
-            statuses = self.statuses(name)
-            if {one for one in statuses if statuses[one] == Status.ALIVE.text} != wanted:
-                return False
-        return True
+        async def wait() -> None:
+            if time.monotonic() >= deadline:
+                text = f"the condition was not met within {limit:g} s"
+                raise OperationError(text, may_have_happened=False)
+            with trio.move_on_after(_POLL_INTERVAL):
+                await self.wait_changed()
+
+        yield wait
+
+    async def _call(self, name: str, work: Callable[[Agent], Awaitable[T]]) -> T:
+        return await work(self[name].facade)
 
     async def _run(
         self, name: str, config: AgentConfig, *, task_status: trio.TaskStatus[LiveAgent]
@@ -306,7 +222,8 @@ async def local_cluster(
     fake_jobs: bool = False,
     acl: Mapping[str, str] | None = None,
     raft_protocol: int = 2,
-) -> AsyncIterator[InProcessCluster]:
+    on: Literal["live", "sim"] = "live",
+) -> AsyncIterator[InProcessCluster | InProcessSimulation]:
     """Start a cluster, wait for it to converge, and keep it running in an `async with` block.
 
     Args:
@@ -319,20 +236,42 @@ async def local_cluster(
         fake_jobs: Whether servers accept jobs and simulate them on the client nodes.
         acl: Enables ACLs with these policies (name to rules). Each gets a token; see `token`.
         raft_protocol: Raft protocol version, 2 or 3. The autopilot health endpoint needs 3.
+        on: `sim` simulates up to 10,000 nodes, and skips ahead in each wait. Their HTTP ports are
+            real. It takes neither `config` nor `fake_jobs`.
 
     Raises:
         UsageError: If the settings are invalid.
         OperationError: If cluster membership did not converge.
     """
-    if not 1 <= count <= NODES_MAX:
-        raise UsageError(f"count must be between 1 and {NODES_MAX}, got {count}")
-    if not 0 <= clients <= NODES_MAX - count:
-        raise UsageError(f"clients must be between 0 and {NODES_MAX - count}, got {clients}")
+    if on not in ("live", "sim"):
+        raise UsageError(f"on must be 'live' or 'sim', got {on!r}")
+    limit = NODES_MAX if on == "live" else SIMULATED_NODES_MAX
+    if not 1 <= count <= limit:
+        raise UsageError(f"count must be between 1 and {limit}, got {count}")
+    if not 0 <= clients <= limit - count:
+        raise UsageError(f"clients must be between 0 and {limit - count}, got {clients}")
     if not elects and (clients or fake_jobs or acl is not None):
         raise UsageError("client nodes, fake jobs and ACLs require elects=True")
     if raft_protocol not in (2, 3):
         raise UsageError(f"raft_protocol must be 2 or 3, got {raft_protocol!r}")
     check_policies(acl or {})
+    if on == "sim":
+        from swimnomad.testing.simulated import simulated_cluster
+
+        if config or fake_jobs:
+            raise UsageError('config and fake_jobs require on="live"')
+        _check_voters(count if elects else 0)
+        spec = ClusterSpec(
+            count,
+            profile,
+            _free_base(),
+            clients=clients,
+            raft_protocol=raft_protocol,
+            awaits_leader=elects,
+        )
+        async with simulated_cluster(spec, scale, acl) as simulated:
+            yield simulated
+        return
     places = plan_places(_free_base(), count + clients, Ports(0, 0, 0))
     with TemporaryDirectory(prefix="swimnomad-") as directory:
         configs = [
@@ -370,9 +309,7 @@ async def local_cluster(
             for number, place in enumerate(places[count:], start=1)
         ]
         configs = [config(one) if config else one for one in configs]
-        if configs[0].server.bootstrap_expect > SERVERS_MAX:
-            text = f"at most {SERVERS_MAX} servers can elect a leader, got {count}"
-            raise UsageError(f"{text}; pass elects=False")
+        _check_voters(configs[0].server.bootstrap_expect)
         async with plain_nursery() as nursery:
             cluster = InProcessCluster(configs, nursery)
             await cluster.start_all()
@@ -386,6 +323,12 @@ async def local_cluster(
             finally:
                 for name in cluster.names:
                     cluster[name].stop.request(leave=False, status=0)
+
+
+def _check_voters(count: int) -> None:
+    if count > SERVERS_MAX:
+        text = f"at most {SERVERS_MAX} servers can elect a leader, got {count}"
+        raise UsageError(f"{text}; pass elects=False")
 
 
 def _free_base() -> str:
@@ -407,21 +350,3 @@ def check_policies(policies: Mapping[str, str]) -> None:
     for name, rules in policies.items():
         if problem := policy_problem(Policy(name=name, rules=rules)) or rules_problem(rules):
             raise UsageError(f"policy {name!r}: {problem}")
-
-
-async def load_policies(agent: Agent, policies: Mapping[str, str]) -> dict[str | None, str]:
-    """Bootstrap ACLs, then create each policy and a token for it.
-
-    Returns:
-        Token secrets by policy name, with the management token under None.
-    """
-    region = agent.config.region
-    (first,) = (await agent.ask(ACLBootstrap(region=region))).tokens or ()
-    secret = first.secret_id
-    if not policies:
-        return {None: secret}
-    written = tuple(Policy(name=name, rules=rules) for name, rules in policies.items())
-    await agent.ask(ACLUpsertPolicies(region=region, token=secret, policies=written))
-    tokens = tuple(Token(name=name, type=CLIENT, policies=(name,)) for name in policies)
-    made = await agent.ask(ACLUpsertTokens(region=region, token=secret, tokens=tokens))
-    return {None: secret, **{token.name: token.secret_id for token in made.tokens or ()}}

@@ -2,32 +2,34 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 import trio
 
 from swimnomad.base.names import Address
-from swimnomad.errors import OperationError, UsageError
+from swimnomad.errors import UsageError
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.testing.cluster import READY_TIME, InProcessCluster, local_cluster
+from swimnomad.testing.cluster import InProcessCluster, local_cluster
+
+if TYPE_CHECKING:
+    from swimnomad.testing.simulated import InProcessSimulation
 
 T = TypeVar("T")
-_POLL_INTERVAL = 0.05
-"""Polling interval in seconds, for conditions that depend on more than agent events."""
 
 
 class RunningCluster:
     """A cluster of agents named s1, s2, … with a blocking API.
 
-    `in_loop` is the underlying `InProcessCluster`, for use only within its trio loop.
+    `in_loop` is the underlying async cluster, for use only within its trio loop.
     """
 
-    def __init__(self, in_loop: InProcessCluster, token: trio.lowlevel.TrioToken) -> None:
+    def __init__(
+        self, in_loop: InProcessCluster | InProcessSimulation, token: trio.lowlevel.TrioToken
+    ) -> None:
         self.in_loop = in_loop
         self._token = token
 
@@ -77,26 +79,22 @@ class RunningCluster:
         """Remove the partition, rejoin the agents and wait for membership to converge."""
         self._wait_for(self.in_loop.heal)
 
-    def wait_converged(self, timeout: float = READY_TIME) -> None:
+    def wait_converged(self, timeout: float | None = None) -> None:
         """Wait until each running server lists all running servers, and no others, as alive."""
         self._wait_for(self.in_loop.wait_converged, timeout)
 
-    def wait_until(self, condition: Callable[[], bool], timeout: float = READY_TIME) -> None:
+    def wait_until(self, condition: Callable[[], bool], timeout: float | None = None) -> None:
         """Wait until `condition` is true. It may query the agents with any client.
+
+        The default timeout is 30 s. A simulated cluster skips ahead, and counts simulated seconds,
+        by default 600.
 
         Raises:
             OperationError: If it is still false after `timeout` seconds.
         """
-        deadline = time.monotonic() + timeout
-        while not condition():
-            if time.monotonic() >= deadline:
-                text = f"the condition was not met within {timeout:g} s"
-                raise OperationError(text, may_have_happened=False)
-            self._wait_for(self._wait_for_change)
-
-    async def _wait_for_change(self) -> None:
-        with trio.move_on_after(_POLL_INTERVAL):
-            await self.in_loop.wait_changed()
+        with self.in_loop.waiting(timeout) as pause:
+            while not condition():
+                self._wait_for(pause)
 
     def _do(self, call: Callable[[], T]) -> T:
         async def called() -> T:
@@ -123,6 +121,7 @@ def running_cluster(
     fake_jobs: bool = False,
     acl: Mapping[str, str] | None = None,
     raft_protocol: int = 2,
+    on: Literal["live", "sim"] = "live",
 ) -> Iterator[RunningCluster]:
     """Run a cluster in a background thread during a `with` block; see `local_cluster`."""
     cluster = partial(
@@ -136,6 +135,7 @@ def running_cluster(
         fake_jobs=fake_jobs,
         acl=acl,
         raft_protocol=raft_protocol,
+        on=on,
     )
     loop = Future[trio.lowlevel.TrioToken]()
     ready = Future[RunningCluster]()

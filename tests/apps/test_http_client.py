@@ -156,8 +156,3 @@ def test_server_on_loopback_is_explained():
     sim = Simulation(1, app=serving(host="127.0.0.1"), app_loop="asyncio")
     with sim, pytest.raises(UsageError, match=r"only on 127\.0\.0\.1:8000; bind it to 0\.0\.0\.0"):
         sim.http("node-1")
-
-
-def test_cluster_without_own_code_is_refused():
-    with pytest.raises(UsageError, match="requires an app or a program"):
-        Simulation(1).http("node-1")

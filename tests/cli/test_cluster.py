@@ -27,7 +27,15 @@ def swimnomad(
     [
         (["grow"], ["'grow'", "kill", "logs", "start", "up"]),
         (["up", "--clients", "-1"], ["--clients", "-1"]),
-        (["up", "-n", "200", "--clients", "51"], ["--nodes and --clients", str(NODES_MAX), "251"]),
+        (["up", "--speed", "2"], ["--speed requires --on sim"]),
+        (["up", "--on", "sim", "--speed", "0"], ["between 0.01 and 1000"]),
+        (["up", "--on", "sim", "--speed", "nan"], ["between 0.01 and 1000"]),
+        (["up", "--on", "sim", "--serf-rpc"], ["--serf-rpc requires --on live"]),
+        (["up", "--on", "sim", "--clients", "9999"], ["at most 10000, got 10004"]),
+        (
+            ["up", "-n", "200", "--clients", "51"],
+            ["--nodes and --clients", "250", "--on sim", "251"],
+        ),
         (["up", "-n", "65", "--clients", "1"], ["--clients needs a leader", "at most 64", "65"]),
         (["up", "-n", "x"], ["--nodes", "'x'"]),
         (["up", "--base", "nowhere"], ["base address", "'nowhere'"]),
@@ -104,4 +112,4 @@ def test_unwritable_home_directory_is_reported(
 
 
 def test_help_shows_actual_node_limit() -> None:
-    assert NODES_MAX == cluster.NODES_MAX
+    assert NODES_MAX == {"live": cluster.NODES_MAX, "sim": cluster.SIMULATED_NODES_MAX}

@@ -94,8 +94,21 @@ def test_example_job_runs(tmp_path, form):
         assert len(nomad.running("example")) == 1
 
 
-def test_server_and_operator_commands(tmp_path):
-    with command_for(tmp_path, 3) as nomad:
+def test_node_commands_on_simulated_nodes(tmp_path):
+    with command_for(tmp_path, 3, clients=600, on="sim") as nomad:
+        nodes = {node["Name"]: node["ID"] for node in nomad.json("node status -json")}
+        assert len(nodes) == 600
+        nomad(f"node status -verbose {nodes['c7']}", "(?s)Name += c7.*Node registered")
+        nomad(f"node drain -enable -yes {nodes['c7']}", "(?i)drain complete|No drain strategy")
+        nomad.cluster.stop("c8")
+        nomad.cluster.wait_until(lambda: " down" in nomad.run("node status")[1])
+        nomad("node status", r"c7 .* ineligible +ready")
+        nomad("node status", r"c8 .* down")
+
+
+@pytest.mark.parametrize("on", ["live", "sim"])
+def test_server_and_operator_commands(tmp_path, on):
+    with command_for(tmp_path, 3, on=on) as nomad:
         cluster = nomad.cluster
         nomad("server members", r"s\d\.global .* alive +true +3 ")
         nomad("server members -verbose", "raft_vsn=3")

@@ -1,7 +1,8 @@
-"""`swimnomad cluster`: manage a cluster of agent processes on this machine."""
+"""`swimnomad cluster`: manage a cluster of real or simulated agents on this machine."""
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -27,10 +28,13 @@ if TYPE_CHECKING:
     from swimnomad.cli.common.client import Answers
     from swimnomad.clusters.attached_node import AttachedNode
     from swimnomad.clusters.cluster import RunningCluster
+    from swimnomad.live.cluster.control import SimulatedTime
     from swimnomad.live.cluster.local import LocalCluster, NodeStatus
     from swimnomad.live.cluster.spec import ClusterSpec
 
-NODES_MAX = 250
+NODES_MAX = {"live": 250, "sim": 10_000}
+ROWS_MAX = 20
+"""Rows of a simulated cluster's table beyond which the rest are summarized."""
 SERVER_HEADINGS = ("Node", "Process", "State", "HTTP API", "Gossip", "Sees alive")
 CONTAINER_HEADINGS = ("Node", "Role", "Container", "State", "Gossip", "Sees alive")
 CLIENT_HEADINGS = ("Client", "Process", "State", "HTTP API", "Node status")
@@ -62,17 +66,32 @@ def _check_profile(name: str) -> str:
 
 @command.command("up")
 @option(
+    "--on",
+    type=click.Choice(list(NODES_MAX)),
+    default="live",
+    show_default=True,
+    help="Run up to {live} agent processes, or simulate up to {sim:,} nodes in one.".format(
+        **NODES_MAX
+    ),
+)
+@option(
+    "--speed",
+    type=float,
+    metavar="FACTOR",
+    help="With --on sim, the simulated seconds per real second, 0.01 to 1000. [default: 1]",
+)
+@option(
     "-n",
     "--nodes",
-    type=click.IntRange(1, NODES_MAX),
+    type=click.IntRange(1, NODES_MAX["sim"]),
     default=5,
     show_default=True,
     metavar="N",
-    help=f"Number of servers, 1 to {NODES_MAX}. More than 64 only gossip, without a leader.",
+    help="Number of servers. More than 64 only gossip, without a leader.",
 )
 @option(
     "--clients",
-    type=click.IntRange(0, NODES_MAX - 1),
+    type=click.IntRange(0, NODES_MAX["sim"] - 1),
     default=0,
     show_default=True,
     metavar="N",
@@ -113,12 +132,25 @@ def _check_profile(name: str) -> str:
 )
 @option("--serf-rpc", is_flag=True, help="Serve RPC for the `serf` CLI on each server (port 7373).")
 @option("--detach", is_flag=True, help="Exit once the cluster is ready and leave it running.")
-def up(*, nodes: int, clients: int, base: str, detach: bool, no_acl: bool, **given: Any) -> int:  # noqa: ANN401
+def up(
+    *,
+    on: str,
+    speed: float | None,
+    nodes: int,
+    clients: int,
+    base: str,
+    detach: bool,
+    no_acl: bool,
+    **given: Any,  # noqa: ANN401
+) -> int:
     """Start a cluster and wait until it elects a leader.
 
     Servers are named s1, s2, ... and client nodes c1, c2, ... The command also waits for every
     client node to be ready. Failed servers remain Raft peers until you remove them with
     `force-leave`.
+
+    With --on sim, the nodes serve the HTTP API on real ports, but their gossip and RPC stay inside
+    the simulator.
 
     Without --detach, the cluster runs until you press Ctrl-C. To start a second cluster, choose a
     free address range with --base, such as 127.0.1.1.
@@ -128,10 +160,18 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, no_acl: bool, **giv
     from swimnomad.live.cluster.agent_addresses import plan_places
     from swimnomad.live.cluster.spec import ClusterSpec
     from swimnomad.protocol.raft.config import SERVERS_MAX
+    from swimnomad.tools.pacing import check_speed
 
-    if nodes + clients > NODES_MAX:
-        text = f"--nodes and --clients must add up to at most {NODES_MAX}, got {nodes + clients}"
-        raise click.UsageError(text)
+    if (total := nodes + clients) > NODES_MAX[on]:
+        text = f"--nodes and --clients must add up to at most {NODES_MAX[on]}, got {total}"
+        raise click.UsageError(text + "; for more, add --on sim" * (total <= NODES_MAX["sim"]))
+    if on == "sim":
+        speed = 1.0 if speed is None else speed
+        check_speed(speed)
+        if given["serf_rpc"]:
+            raise click.UsageError("--serf-rpc requires --on live")
+    elif speed is not None:
+        raise click.UsageError("--speed requires --on sim")
     if nodes > SERVERS_MAX:
         text = f"at most {SERVERS_MAX} servers can elect a leader, got {nodes}"
         if clients:
@@ -146,6 +186,7 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, no_acl: bool, **giv
         elects=True,
         open_acls=open_acls,
         awaits_leader=nodes <= SERVERS_MAX,
+        speed=speed,
         **given,
     )
     return trio.run(_up, spec, detach)
@@ -194,6 +235,7 @@ def _process_status(cluster: RunningCluster) -> Answers:
     from swimnomad.cli.common.output import echo_line, echo_table
     from swimnomad.clusters.places.local import LocalPlace
     from swimnomad.live.cluster.registry import base_of
+    from swimnomad.live.cluster.simulated import SimulatedCluster
     from swimnomad.live.runtime.nurseries import run_interruptible
 
     async def read_status() -> tuple[dict[str, list[str]], list[str], list[str]]:
@@ -210,12 +252,15 @@ def _process_status(cluster: RunningCluster) -> Answers:
         common["datacenters"] = pools
     if raft_problem:
         common["raft_problem"] = raft_problem
+    clock = None
     if isinstance(cluster.place, LocalPlace):
         local = cluster.place.cluster
         nodes = run_interruptible(local.status)
         location = {"base": base_of(local), "directory": str(local.directory)}
+        if isinstance(local, SimulatedCluster):
+            common["simulated_time"] = clock = local.update().time
         yield {**location, "nodes": [_node_json(node) for node in nodes], **common}
-        _echo_nodes(nodes)
+        _echo_nodes(nodes, is_brief=clock is not None)
     else:
         rows = [_container_json(node, seen) for node in cluster.roster.nodes.values()]
         yield {"project": cluster.place.target, "nodes": rows, **common}
@@ -238,6 +283,18 @@ def _process_status(cluster: RunningCluster) -> Answers:
         echo_line(f"Fault: {line}")
     if not faults:
         echo_line("Faults: none")
+    if clock is not None:
+        _echo_clock(clock)
+
+
+def _echo_clock(clock: SimulatedTime) -> None:
+    behind = f", {clock.behind_seconds:,.0f} s behind" if clock.behind_seconds >= 1 else ""
+    click.echo(f"Simulated time: {clock.seconds:,.0f} s at speed {clock.speed:g}{behind}")
+    if clock.is_behind:
+        click.echo(
+            f"The machine cannot keep up: the actual speed is {clock.actual_speed:.3g}. "
+            "Use fewer nodes or a lower --speed."
+        )
 
 
 @command.command("down")
@@ -268,8 +325,8 @@ async def _up(spec: ClusterSpec, detach: bool) -> int:
         except (OperationError, UsageError) as error:
             # This is neither a usage error nor an unknown outcome: nothing is left running.
             raise ClusterRefusal(str(error)) from None
-        _echo_nodes(await cluster.status())
-        click.echo(f"Logs and data: {cluster.directory / 'nodes'}")
+        _echo_nodes(await cluster.status(), is_brief=spec.speed is not None)
+        click.echo(f"{'Logs' if spec.speed else 'Logs and data'}: {cluster.directory / 'nodes'}")
         click.echo("Open an agent's HTTP address in a browser to see its view of the cluster")
         if detach:
             click.echo(f"Run `swimnomad cluster down --base {spec.base}` to stop the cluster")
@@ -294,23 +351,41 @@ def _echo_down(cluster: LocalCluster) -> None:
     click.echo(f"Stopped {size_of(cluster)}")
 
 
-def _echo_nodes(nodes: Sequence[NodeStatus]) -> None:
+def _echo_nodes(nodes: Sequence[NodeStatus], *, is_brief: bool) -> None:
     from swimnomad.cli.common.output import echo_table, styled
     from swimnomad.live.cluster.state import Role
 
-    servers = [node for node in nodes if node.role is Role.SERVER]
-    seen = ["-" if node.alive_seen is None else str(node.alive_seen) for node in servers]
-    echo_table(
-        SERVER_HEADINGS,
-        [
-            (*_process_cells(node), str(node.place.serf), alive)
-            for node, alive in zip(servers, seen, strict=True)
-        ],
-    )
+    def echo(headings: Sequence[str], group: Sequence[NodeStatus]) -> None:
+        shown = _representatives(group) if is_brief else group
+        echo_table(headings, [(*_process_cells(node), *role_cells(node)) for node in shown])
+        if len(shown) < len(group):
+            counts = Counter(map(_state_text, group))
+            states = "; ".join(f"{count:,} {state}" for state, count in counts.most_common())
+            click.echo(f"{len(shown)} of {len(group):,} shown ({states}); `status --json` has all")
+
+    def role_cells(node: NodeStatus) -> tuple[str | Text, ...]:
+        if node.role is Role.CLIENT:
+            return (styled(node.registered or "-"),)
+        return str(node.place.serf), "-" if node.alive_seen is None else str(node.alive_seen)
+
+    echo(SERVER_HEADINGS, [node for node in nodes if node.role is Role.SERVER])
     if clients := [node for node in nodes if node.role is Role.CLIENT]:
         click.echo()
-        rows = [(*_process_cells(node), styled(node.registered or "-")) for node in clients]
-        echo_table(CLIENT_HEADINGS, rows)
+        echo(CLIENT_HEADINGS, clients)
+
+
+def _representatives(nodes: Sequence[NodeStatus]) -> Sequence[NodeStatus]:
+    """Return all nodes if they are few, or else the first three in each state."""
+    if len(nodes) <= ROWS_MAX:
+        return nodes
+    groups: dict[object, list[NodeStatus]] = {}
+    for node in nodes:
+        groups.setdefault((_state_text(node), node.alive_seen), []).append(node)
+    return [node for group in groups.values() for node in group[:3]][:ROWS_MAX]
+
+
+def _state_text(node: NodeStatus) -> str:
+    return f"{node.condition} and {node.registered}" if node.registered else node.condition
 
 
 def _process_cells(node: NodeStatus) -> tuple[str | Text, ...]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import click
 
+from swimnomad.base.prose import abbreviated
 from swimnomad.base.suggestions import did_you_mean
 from swimnomad.cli.common.attaching import attach_options, attached
 from swimnomad.cli.common.options import option
@@ -117,8 +118,6 @@ def partition(*, names: Sequence[str], cluster: RunningCluster) -> None:
 
     NAME is an agent, or `leader`. You can still reach the HTTP API of every agent.
     """
-    from swimnomad.base.prose import abbreviated
-
     side = _select(cluster, names)
     others = [name for name in cluster.roster.nodes if name not in side]
     if cluster.selected and cluster.has_several_datacenters:
@@ -246,9 +245,11 @@ def logs(*, names: Sequence[str], follow: bool, lines: int, base: str | None) ->
     Without NAME, shows the logs of all agents, including those that have stopped.
     """
     from swimnomad.live.cluster import registry
+    from swimnomad.live.runtime.open_files import allow_open_files
 
     cluster = registry.find(base)
     chosen = _known(names, cluster.nodes) or list(cluster.nodes)
+    allow_open_files(len(chosen))
     width = max(map(len, chosen))
     with ExitStack() as stack, suppress(KeyboardInterrupt):  # Ctrl-C is the normal end of -f.
         readers = {}
@@ -296,7 +297,7 @@ def _known(names: Sequence[str], known: Collection[str]) -> list[str]:
     chosen = list(dict.fromkeys(name.removesuffix(".global") for name in names))
     for name in chosen:
         if name not in known:
-            hint = did_you_mean(name, known) or f"; agents: {', '.join(known)}"
+            hint = did_you_mean(name, known) or f"; agents: {abbreviated(list(known), 20)}"
             raise click.UsageError(f"unknown agent {name!r}{hint}")
     return chosen
 

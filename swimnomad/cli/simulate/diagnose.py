@@ -218,7 +218,8 @@ def _diagnose_attached(
             if state is not None and isinstance(place, KubernetesPlace):
                 state = replace(state, kubernetes=running.run(place.read_objects))
             files = (f"{name}.log" for name in running.roster.nodes)
-            logs = [Path(file) for file in files if file in os.listdir()]
+            saved = set(os.listdir())
+            logs = [Path(file) for file in files if file in saved]
             history = None if running.is_read_only else running.faults.ledger.read().history
             with _progress(logs) as progress:
                 diagnosis = diagnose_logs(logs, state, product, progress, since, until, history)

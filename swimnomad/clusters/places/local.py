@@ -1,4 +1,4 @@
-"""The agent processes of `cluster up`, which inject their own link faults."""
+"""The clusters of `cluster up`: agent processes, or one process that simulates them."""
 
 from __future__ import annotations
 
@@ -20,17 +20,21 @@ from swimnomad.clusters.places.place import (
     Use,
     running,
 )
-from swimnomad.errors import OperationError, UsageError
+from swimnomad.errors import ClusterRefusal, OperationError, UsageError
 from swimnomad.live.cluster import registry
 from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS
 from swimnomad.live.cluster.local import LocalCluster
+from swimnomad.live.cluster.simulated import SimulatedCluster
 from swimnomad.live.cluster.state import Role
 from swimnomad.nomad.config.blocks import Ports
 from swimnomad.products.configuration.command_line import read_settings
 from swimnomad.products.program import OWN_AGENT, Program
+from swimnomad.protocol.raft.config import SERVERS_MAX
 
 REGISTRATION_TIME = 5.0
 """Seconds to wait for the servers to mark a restarted client as ready."""
+RECOVERY_TIME = 10.0
+"""Seconds to wait for a simulator to reach real time again, as after a burst of requests."""
 
 
 async def open_local(
@@ -40,9 +44,12 @@ async def open_local(
     if options.program not in ("", OWN_AGENT.product):
         raise UsageError("--program cannot be used with a local cluster, which runs swimnomad")
     base = options.target.partition(":")[2]
-    place = LocalPlace(registry.find(base or None))
+    cluster = registry.find(base or None)
+    place = (
+        SimulatedPlace(cluster) if isinstance(cluster, SimulatedCluster) else LocalPlace(cluster)
+    )
     for node in place.roster.members.values():
-        line = " ".join(place.cluster.nodes[node.agent_name].command)
+        line = " ".join(cluster.nodes[node.agent_name].command)
         node.documents = await read_settings(line, OWN_AGENT, _read_file, {}, place.notes)
     return place
 
@@ -52,7 +59,7 @@ async def _read_file(path: str) -> Mapping[str, str]:
 
 
 class LocalPlace(ControlledPlace):
-    """The agents of a `LocalCluster`.
+    """The agents of a `LocalCluster`, which inject their own link faults.
 
     Args:
         cluster: The cluster.
@@ -127,7 +134,7 @@ class LocalPlace(ControlledPlace):
             with suppress(OperationError):  # A client cannot register while there is no leader.
                 await self.cluster.wait_registered(REGISTRATION_TIME, [node.agent_name])
 
-    def shim_part(self, fault: LinkFault) -> LinkFault:
+    def shim_part(self, fault: LinkFault) -> LinkFault | None:
         if fault.hosts and self._shares_address:
             raise UsageError(SHARED_ADDRESS)
         return fault
@@ -141,6 +148,61 @@ class LocalPlace(ControlledPlace):
     def _shares_address(self) -> bool:
         members = self.roster.members.values()
         return len({node.host for node in members}) < len(members)
+
+
+class SimulatedPlace(LocalPlace):
+    """The nodes of a `SimulatedCluster`. One request to its process replaces one to each node."""
+
+    knows_members = True
+    cluster: SimulatedCluster
+
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        super().__init__(cluster)
+        self.title = f"the simulated cluster at {registry.base_of(cluster)}"
+        for node in self.roster.members.values():
+            node.is_server = len(self.roster.members) <= SERVERS_MAX
+
+    async def refresh(self) -> None:
+        for name, condition in self.cluster.update().conditions.items():
+            if node := self.roster.nodes.get(name):
+                node.condition = condition
+
+    async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
+        self.cluster.update()  # This writes the buffered lines.
+        await super().save_logs(directory, is_whole=is_whole)
+
+    async def limits(self) -> FaultLimits:
+        limits = FaultLimits(flood="simulated nodes have no real gossip port")
+        if "--allow-faults" not in next(iter(self.cluster.nodes.values())).command:
+            limits.links = "it was started with --no-allow-faults"
+        return limits
+
+    async def check_real_time(self) -> None:
+        clock = self.cluster.update().time
+        with trio.move_on_after(RECOVERY_TIME):
+            while clock.speed == 1 and clock.is_behind:
+                await trio.sleep(0.5)
+                clock = self.cluster.update().time
+        if clock.speed != 1 or clock.is_behind:
+            raise ClusterRefusal(
+                f"a run measures real time, but {self.title} has the speed "
+                f"{clock.actual_speed:.2g}; start one that keeps --speed 1, or run without --attach"
+            )
+
+    def describe_process(self, node: AttachedNode) -> str:
+        return "simulated"
+
+    def shim_part(self, fault: LinkFault) -> None:
+        """Return None: the simulated network injects every fault."""
+
+    async def shim_faults(self, names: Collection[str]) -> LinkFaults:
+        faults = self.cluster.api_faults()
+        return {name: faults.get(name, {}) for name in names}
+
+    async def set_firewalls(
+        self, nodes: Collection[AttachedNode], faults: LinkFaults, *, is_forced: bool
+    ) -> None:
+        self.cluster.set_links(faults)
 
 
 def _node_for(cluster: LocalCluster, name: str, agent_name: str) -> AttachedNode:

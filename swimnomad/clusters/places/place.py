@@ -20,6 +20,7 @@ from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.ledger import ContainerState, Ledger
 from swimnomad.clusters.roster import Roster
 from swimnomad.clusters.state.reader import StateReader
+from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.program import Program
 
 Use = Literal["run", "change", "read"]
@@ -55,9 +56,11 @@ class Place(ABC):
     Attributes:
         notes: Sentences about what was assumed.
         reads_views: Whether `refresh` gives each node its `view`, and nothing else asks it.
+        knows_members: Whether it has set each member's name, address and role without asking.
     """
 
     reads_views = False
+    knows_members = False
 
     def __init__(self, title: str, target: str, nodes: Sequence[AttachedNode]) -> None:
         self.title, self.target = title, target
@@ -183,6 +186,20 @@ class ControlledPlace(Place):
         self, nodes: Collection[AttachedNode], faults: LinkFaults, *, is_forced: bool
     ) -> None:
         """Apply the faults between these nodes. `is_forced` reinstalls unchanged rules too."""
+
+    async def shim_faults(self, names: Collection[str]) -> LinkFaults:
+        """Return the faults that these agents inject themselves."""
+        faults = {}
+
+        async def read(name: str) -> None:
+            faults[name] = await self.roster.nodes[name].shim_faults() or {}
+
+        await run_for_each(read, names)
+        return faults
+
+    async def check_real_time(self) -> None:
+        """Raise `ClusterRefusal` if this machine's clock cannot measure what the nodes do."""
+        return
 
     # The defaults below suit a place without containers.
 

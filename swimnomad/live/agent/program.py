@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import gc
 import logging
-import resource
 import signal
 import sys
 from collections.abc import AsyncIterator, Callable
-from contextlib import suppress
 
 import trio
 
@@ -18,7 +16,9 @@ from swimnomad.live.agent.console import Console
 from swimnomad.live.logs.log import AgentLog, Level, level_of
 from swimnomad.live.logs.log_file import log_file_of
 from swimnomad.live.logs.log_output import writing_to
+from swimnomad.live.logs.logging_bridge import LoggingBridge
 from swimnomad.live.logs.syslog import syslog_of
+from swimnomad.live.runtime.open_files import lift_file_limit
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.schema import idle_keys
 
@@ -27,7 +27,6 @@ GC_THRESHOLDS = (20_000, 5, 2_500)
 SWITCH_INTERVAL = 0.001
 """The GIL switch interval in seconds; the event loop waits this long after each system call."""
 
-MACOS_OPEN_MAX = 10_240
 GO_NAMES = {
     signal.SIGINT: "interrupt",
     signal.SIGTERM: "terminated",
@@ -56,19 +55,6 @@ def run_agent(config: AgentConfig, reload: Callable[[], AgentConfig] | None = No
     return trio.run(program.run)
 
 
-def lift_file_limit() -> None:
-    """Raise the soft limit on open files to the hard limit.
-
-    Each client node keeps a connection to a server, so with the usual soft limit of 1,024, a
-    thousand nodes would exhaust the server's file descriptors.
-    """
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    for limit in (hard, max(soft, MACOS_OPEN_MAX)):  # macOS rejects its own hard limit
-        with suppress(ValueError, OSError):
-            resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
-            return
-
-
 class _Program:
     """The lifecycle of an agent process."""
 
@@ -85,7 +71,7 @@ class _Program:
 
     async def run(self) -> int:
         """Run until the agent stops and return the exit status."""
-        bridge = _LoggingBridge(self._log)
+        bridge = LoggingBridge(self._log)
         logging.getLogger("swimnomad").addHandler(bridge)
         logging.getLogger("swimnomad").setLevel(logging.DEBUG)
         targets = [each for each in (log_file_of(self._config), syslog_of(self._config)) if each]
@@ -156,24 +142,3 @@ class _Program:
             self._config = config
         except SwimnomadError as error:
             self._log.write(Level.ERROR, "agent", "failed to reload the configuration", error=error)
-
-
-class _LoggingBridge(logging.Handler):
-    """A `logging` handler that forwards other packages' records to the agent's log."""
-
-    def __init__(self, log: AgentLog) -> None:
-        super().__init__()
-        self._log = log
-
-    def emit(self, record: logging.LogRecord) -> None:
-        """Write a record under its logger's short name, followed by its `pairs`."""
-        level = Level.ERROR
-        if record.levelno < logging.ERROR:
-            level = Level.WARN if record.levelno >= logging.WARNING else Level.INFO
-        if record.levelno < logging.INFO:
-            level = Level.DEBUG
-        module = record.name.removeprefix("swimnomad.")
-        text = record.getMessage()
-        if record.exc_info:
-            text += " " + logging.Formatter().formatException(record.exc_info)
-        self._log.write(level, module, text, **getattr(record, "pairs", {}))

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import trio
-
+from swimnomad.live.runtime.loop import Signal, current_loop
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table
 
@@ -13,7 +12,7 @@ class StateWatch:
 
     def __init__(self, state: StateStore) -> None:
         self._state = state
-        self._waiting: dict[Table, dict[trio.Event, None]] = {table: {} for table in Table}
+        self._waiting: dict[Table, dict[Signal, None]] = {table: {} for table in Table}
         state.subscribe(self._wake)
 
     @property
@@ -23,20 +22,20 @@ class StateWatch:
 
     async def changed(self, tables: tuple[Table, ...], index: int, seconds: float) -> None:
         """Wait up to `seconds` until one of the tables has been written after `index`."""
+        loop = current_loop()
         if self._state.index_of(*tables) > index or seconds <= 0:
-            await trio.lowlevel.checkpoint()
+            await loop.checkpoint()
             return
-        event = trio.Event()
+        signal = loop.signal()
         for table in tables:
-            self._waiting[table][event] = None
+            self._waiting[table][signal] = None
         try:
-            with trio.move_on_after(seconds):
-                await event.wait()
+            await signal.wait(loop.now() + seconds)
         finally:
             for table in tables:
-                self._waiting[table].pop(event, None)
+                self._waiting[table].pop(signal, None)
 
     def _wake(self, tables: tuple[Table, ...]) -> None:
         for table in tables:
-            for event in self._waiting[table]:
-                event.set()
+            for signal in self._waiting[table]:
+                signal.notify()

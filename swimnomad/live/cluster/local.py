@@ -82,7 +82,10 @@ class LocalCluster:
         directory: Holds the state file and each node's log and data.
         nodes: Agent records by name; treat as read-only.
         owner: The process that started the cluster, which tells it from earlier ones.
+        version: The version of its state file.
     """
+
+    version = STATE_VERSION
 
     def __init__(
         self,
@@ -128,22 +131,25 @@ class LocalCluster:
         if spec.elects:
             _write_region(directory / "nodes", spec)
         try:
-            for name in cluster._named(Role.SERVER):
-                cluster._spawn(name)
-            await cluster.wait_ready(timeout)
-            if spec.awaits_leader:
-                servers = cluster._named(Role.SERVER)
-                addresses = {name: cluster.nodes[name].place.http for name in servers}
-                await wait_for_leader(addresses, timeout)
-            # Start clients last: one that finds no server waits 15 s before retrying.
-            for name in cluster._named(Role.CLIENT):
-                cluster._spawn(name)
-            await cluster.wait_registered(timeout)
+            await cluster._start_nodes(spec, timeout)
         except BaseException:
             with trio.CancelScope(shield=True):
                 await cluster.down()
             raise
         return cluster
+
+    async def _start_nodes(self, spec: ClusterSpec, timeout: float) -> None:
+        for name in self._named(Role.SERVER):
+            self._spawn(name)
+        await self.wait_ready(timeout)
+        if spec.awaits_leader:
+            servers = self._named(Role.SERVER)
+            addresses = {name: self.nodes[name].place.http for name in servers}
+            await wait_for_leader(addresses, timeout)
+        # Start clients last: one that finds no server waits 15 s before retrying.
+        for name in self._named(Role.CLIENT):
+            self._spawn(name)
+        await self.wait_registered(timeout)
 
     @classmethod
     def find(cls, directory: Path) -> LocalCluster:
@@ -159,13 +165,13 @@ class LocalCluster:
 
     @classmethod
     def load(cls, directory: Path) -> LocalCluster | None:
-        """Load the cluster stored in a directory, or return None if there is none.
+        """Load the cluster stored in a directory, or return None if there is none of this class.
 
         Raises:
             UsageError: If the state file is invalid.
         """
         state = read_state(directory)
-        if state is None or not state.nodes:
+        if state is None or not state.nodes or state.version != cls.version:
             return None
         nodes = {record.name: record for record in state.nodes}
         return cls(directory, state.profile, nodes, state.owner)
@@ -350,7 +356,7 @@ class LocalCluster:
             UsageError: If there is no such node or it is not running.
             OperationError: If it did not leave in time.
         """
-        process = self._running_process(name)
+        self._check_not_stopped(name)
         try:
             with trio.fail_after(timeout):
                 await ask(self.nodes[name].place.http, "/v1/swimnomad/leave", "PUT")
@@ -358,8 +364,11 @@ class LocalCluster:
             raise OperationError(
                 f"node {name} did not confirm that it left: {error}", may_have_happened=True
             ) from None
-        if not await process.wait(STOP_TIME):
+        if not await self._has_stopped(name):
             raise OperationError(f"node {name} left but did not stop", may_have_happened=True)
+
+    async def _has_stopped(self, name: str) -> bool:
+        return await self._processes[name].wait(STOP_TIME)
 
     def pause(self, name: str) -> None:
         """Pause a node with SIGSTOP; its sockets stay open but it does not respond."""
@@ -405,9 +414,12 @@ class LocalCluster:
         for name in self.nodes if names is None else names:
             check_free(self.nodes[name].place, name)
 
-    def _running_process(self, name: str) -> OwnProcess:
+    def _check_not_stopped(self, name: str) -> None:
         if self.condition(name) == "stopped":
             raise UsageError(f"node {name} is not running")
+
+    def _running_process(self, name: str) -> OwnProcess:
+        self._check_not_stopped(name)
         return self._processes[name]
 
     def _node_directory(self, name: str) -> Path:
@@ -466,7 +478,7 @@ class LocalCluster:
     def _save(self) -> None:
         """Write the cluster's state file."""
         nodes = tuple(self.nodes.values())
-        write_state(self.directory, ClusterState(STATE_VERSION, self.profile, nodes, self.owner))
+        write_state(self.directory, ClusterState(self.version, self.profile, nodes, self.owner))
 
     async def _check_running(self, name: str) -> None:
         process = self._processes[name]
@@ -475,17 +487,19 @@ class LocalCluster:
         status = process.exit_status
         how = "" if status is None else f" with status {status}"
         raise OperationError(
-            f"node {name} stopped{how}: {self._last_log_line(name)}", may_have_happened=True
+            f"node {name} stopped{how}: {last_log_line(self.log_path(name))}",
+            may_have_happened=True,
         )
 
-    def _last_log_line(self, name: str) -> str:
-        """Return the last non-empty line of a node's log, for an error message."""
-        try:
-            lines = last_lines(self.log_path(name), _TAIL_LINES)
-        except OSError:
-            return "no log file found"
-        said = [line.strip() for line in lines if line.strip()]
-        return said[-1] if said else "the log is empty"
+
+def last_log_line(path: Path) -> str:
+    """Return the last non-empty line of a log, for an error message."""
+    try:
+        lines = last_lines(path, _TAIL_LINES)
+    except OSError:
+        return "no log file found"
+    said = [line.strip() for line in lines if line.strip()]
+    return said[-1] if said else "the log is empty"
 
 
 def _make_empty_directory(directory: Path) -> None:

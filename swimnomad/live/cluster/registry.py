@@ -18,9 +18,9 @@ from swimnomad.base.names import Address
 from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.cluster.agent_addresses import check_free, is_local
 from swimnomad.live.cluster.local import LocalCluster
+from swimnomad.live.cluster.simulated import SimulatedCluster
 from swimnomad.live.cluster.spec import ClusterSpec, plan_nodes
 from swimnomad.live.cluster.state import (
-    STATE_VERSION,
     AgentRecord,
     ClusterState,
     forget_state,
@@ -43,9 +43,9 @@ async def bring_up(spec: ClusterSpec) -> LocalCluster:
     """
     directory = _reserve(spec)
     try:
-        return await LocalCluster.up(spec, directory)
+        return await _kind_of(spec).up(spec, directory)
     except BaseException:
-        left = LocalCluster.load(directory)
+        left = _load(directory)
         if left is not None and not left.running():
             forget_state(directory)
         raise
@@ -94,7 +94,7 @@ def base_of(cluster: LocalCluster) -> str:
 def size_of(cluster: LocalCluster) -> str:
     """Format a cluster's size, for example `5 agents`."""
     count = len(cluster.nodes)
-    return f"{count} agent{'s' if count > 1 else ''}"
+    return f"{count:,} agent{'s' if count > 1 else ''}"
 
 
 def _reserve(spec: ClusterSpec) -> Path:
@@ -122,14 +122,22 @@ def _reserve(spec: ClusterSpec) -> Path:
             directory = home / "clusters" / str(_address(spec.base))
         owner = mark_of(os.getpid())
         records = tuple(plan_nodes(spec, directory / "nodes").values())
-        write_state(directory, ClusterState(STATE_VERSION, spec.profile, records, owner))
+        write_state(directory, ClusterState(_kind_of(spec).version, spec.profile, records, owner))
         return directory
+
+
+def _kind_of(spec: ClusterSpec) -> type[LocalCluster]:
+    return LocalCluster if spec.speed is None else SimulatedCluster
+
+
+def _load(directory: Path) -> LocalCluster | None:
+    return LocalCluster.load(directory) or SimulatedCluster.load(directory)
 
 
 def _remembered() -> list[LocalCluster]:
     """Return all registered clusters, sorted by address."""
     places = [state_home() / "cluster", *(state_home() / "clusters").glob("*")]
-    clusters = [cluster for place in places if (cluster := LocalCluster.load(place)) is not None]
+    clusters = [cluster for place in places if (cluster := _load(place)) is not None]
     return sorted(clusters, key=lambda cluster: _sort_key(base_of(cluster)))
 
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import ipaddress
+from collections import Counter
+from collections.abc import Sequence
 from pathlib import Path
 
 from swimnomad.base.children import module_command
@@ -12,6 +15,7 @@ from swimnomad.live.cluster.state import AgentRecord, Role
 from swimnomad.nomad.config.blocks import Ports
 
 NODES_MAX = 250
+SIMULATED_NODES_MAX = 10_000
 REGION_FILE = "region.json"
 JOURNAL = "journal"
 """Name of the journal file in a server's directory."""
@@ -31,6 +35,7 @@ class ClusterSpec(Value, frozen=True):
         clients: Number of client nodes; their addresses follow the servers'.
         open_acls: With `elects`, enable ACLs without enforcing them, so that `write` steps work.
         awaits_leader: With `elects`, the cluster is ready only once every server has a leader.
+        speed: Simulated seconds per real second, or None for real agents.
     """
 
     count: int = 5
@@ -48,6 +53,7 @@ class ClusterSpec(Value, frozen=True):
     raft_protocol: int = 2
     open_acls: bool = False
     awaits_leader: bool = False
+    speed: float | None = None
 
 
 def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:
@@ -61,28 +67,42 @@ def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:
         UsageError: If the specification is invalid.
     """
     total = spec.count + spec.clients
-    if spec.count < 1 or spec.clients < 0 or total > NODES_MAX:
+    limit = NODES_MAX if spec.speed is None else SIMULATED_NODES_MAX
+    if spec.count < 1 or spec.clients < 0 or total > limit:
         clients = f" and {spec.clients} clients" if spec.clients else ""
-        raise UsageError(f"a local cluster needs 1 to {NODES_MAX} nodes, got {spec.count}{clients}")
+        raise UsageError(f"a local cluster needs 1 to {limit} nodes, got {spec.count}{clients}")
     if spec.clients and not spec.elects:
         raise UsageError("client nodes require Raft leader election to be enabled")
     places = plan_places(spec.base, total, spec.ports)
+    if spec.speed is not None:
+        _check_simulated(places)
     labels = spec.labels or ("",) * spec.count
     if len(labels) != spec.count:
         raise UsageError(f"expected {spec.count} labels (one per node) or none, got {len(labels)}")
     servers = zip(places[: spec.count], labels, strict=True)
-    nodes = {}
+    nodes, sizes = {}, Counter(labels)
     for number, (place, label) in enumerate(servers, start=1):
         name = f"s{number}"
         command = _server_command(spec, name, place, directory / name)
         if spec.elects:
-            command += ("--bootstrap-expect", str(labels.count(label)))
+            command += ("--bootstrap-expect", str(sizes[label]))
         nodes[name] = AgentRecord(name, place, command, label=label)
     for number, place in enumerate(places[spec.count :], start=1):
         name = f"c{number}"
-        command = _client_command(spec, name, place, directory / name)
+        command = _client_command(spec, name, place, directory / name) if spec.speed is None else ()
         nodes[name] = AgentRecord(name, place, command, role=Role.CLIENT)
     return nodes
+
+
+def _check_simulated(places: Sequence[AgentAddresses]) -> None:
+    first, last = (ipaddress.ip_address(place.host) for place in (places[0], places[-1]))
+    if not (first.version == 4 and first.is_loopback and last.is_loopback):
+        raise UsageError(f"simulated nodes listen only on 127.0.0.0/8, got the base {first}")
+    if first == last and len(places) > 1:
+        raise UsageError(
+            f"simulated nodes need a separate address each, from {first} on; use a lower base, or"
+            " add loopback aliases, such as `sudo ifconfig lo0 alias 127.0.0.2`"
+        )
 
 
 def _server_command(

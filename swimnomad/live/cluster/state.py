@@ -18,6 +18,8 @@ from swimnomad.live.runtime.processes import ProcessMark
 from swimnomad.live.runtime.whole_file import write_whole
 
 STATE_VERSION = 1
+SIMULATED_VERSION = 2
+"""The same fields, for a simulated cluster. Older programs must not take it for real agents."""
 _FILE = "cluster.json"
 _LOCK = "lock"
 
@@ -78,9 +80,9 @@ def read_state(directory: Path) -> ClusterState | None:
         return None
     except (OSError, msgspec.DecodeError) as error:
         raise UsageError(f"cannot read the cluster's state in {path}: {error}") from None
-    if state.version != STATE_VERSION:
+    if state.version not in (STATE_VERSION, SIMULATED_VERSION):
         raise UsageError(
-            f"{path} has version {state.version}, expected {STATE_VERSION}: "
+            f"{path} has version {state.version}, expected {STATE_VERSION} or {SIMULATED_VERSION}: "
             "use the program that wrote it, or remove the file"
         )
     return state

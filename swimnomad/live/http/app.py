@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import html
 import logging
+from contextlib import nullcontext
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING
 from urllib.parse import quote
@@ -48,6 +49,7 @@ from swimnomad.live.http.sending import (
     send_stream,
     unless_gone,
 )
+from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.interfaces.failures import RequestFailed
 
 if TYPE_CHECKING:
@@ -56,6 +58,8 @@ if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
 
 logger = logging.getLogger("swimnomad.http")
+AGENT = "swimnomad.agent"
+"""The ASGI scope key of the agent that a request is for."""
 _JOB = "/v1/job/{name}"
 
 _PHRASES = {301: "Moved Permanently", 307: "Temporary Redirect"}
@@ -70,10 +74,14 @@ class _JobId(PathConvertor):
 register_url_convertor("job_id", _JobId())
 
 
-def create_app(agent: Agent) -> Starlette:
-    """Create the ASGI application for an agent's HTTP API."""
+def create_app(agent: Agent | None) -> Starlette:
+    """Create the ASGI application for an agent's HTTP API.
+
+    Without an agent, it serves the one in each request's scope, which must have `enable_debug`.
+    """
+    has_debug = agent is None or agent.config.enable_debug
     routes = [Route("/", _Root()), Route("/ui/{name:path}", _Page())]
-    endpoints = [*ENDPOINTS, *REFUSED, *(FOR_DEBUGGING if agent.config.enable_debug else ())]
+    endpoints = [*ENDPOINTS, *REFUSED, *(FOR_DEBUGGING if has_debug else ())]
     by_path: dict[str, list[HttpEndpoint]] = {}
     for endpoint in endpoints:
         by_path.setdefault(endpoint.path, []).append(endpoint)
@@ -113,7 +121,7 @@ def _go_header_case(name: bytes) -> bytes:
 class _ByMethod:
     """Dispatches a path's requests to the first endpoint that accepts the method."""
 
-    def __init__(self, agent: Agent, endpoints: list[HttpEndpoint]) -> None:
+    def __init__(self, agent: Agent | None, endpoints: list[HttpEndpoint]) -> None:
         self._apps = [(one.methods, EndpointApp(agent, one)) for one in endpoints]
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -148,17 +156,19 @@ class _Page:
 class EndpointApp:
     """One endpoint as an ASGI application."""
 
-    def __init__(self, agent: Agent, endpoint: HttpEndpoint) -> None:
+    def __init__(self, agent: Agent | None, endpoint: HttpEndpoint) -> None:
         self._agent = agent
         self._endpoint = endpoint
         # The pprof endpoints are not part of the API and do not get its custom headers.
-        is_own = endpoint in FOR_DEBUGGING
-        self._headers = {} if is_own else agent.config.http_api_response_headers
-        self._uploading = trio.Lock()
+        self._has_custom_headers = endpoint not in FOR_DEBUGGING
+        # A simulated node gets each body in one piece, and so needs no lock.
+        self._uploading = nullcontext() if agent is None else trio.Lock()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Handle one request."""
-        started, headers = trio.current_time(), self._headers
+        agent: Agent = self._agent or scope[AGENT]
+        started = current_loop().now()
+        headers = agent.config.http_api_response_headers if self._has_custom_headers else {}
         if self._endpoint.is_for_pages:
             if answer := preflight(scope["method"], Headers(scope=scope)):
                 await send_answer(scope, send, answer, {})
@@ -166,7 +176,7 @@ class EndpointApp:
             headers = {**cors_headers(scope["method"], Headers(scope=scope)), **headers}
         query = QueryParameters(scope["query_string"])
         try:
-            outcome = await self._outcome(scope, receive, query)
+            outcome = await self._outcome(agent, scope, receive, query)
         except ClientDisconnect:
             return
         except SwimnomadError as error:
@@ -187,14 +197,14 @@ class EndpointApp:
         else:
             await send_answer(scope, send, outcome, headers)
         if logger.isEnabledFor(logging.DEBUG):
-            took = Duration(trio.current_time() - started)
+            took = Duration(current_loop().now() - started)
             _log(logging.DEBUG, "request complete", scope, duration=took)
 
     async def _outcome(
-        self, scope: Scope, receive: Receive, query: QueryParameters
+        self, agent: Agent, scope: Scope, receive: Receive, query: QueryParameters
     ) -> HttpAnswer | AnswerStream:
         method = scope["method"]
-        check_origin_of(method, scope["headers"], self._agent.config.http.allowed_origins)
+        check_origin_of(method, scope["headers"], agent.config.http.allowed_origins)
         if method not in self._endpoint.methods:
             raise RequestFailed("Invalid method", status=405)
         if self._endpoint.checks_blocking:
@@ -204,28 +214,28 @@ class EndpointApp:
         if method not in (*GET, "HEAD"):
             # Most endpoints ignore the body, as in Nomad. Read it anyway: a connection with unread
             # request data cannot be reused.
-            body = await self._read_body(scope, receive, call)
+            body = await self._read_body(agent, scope, receive, call)
             call = msgspec.structs.replace(call, body=body)
         if self._endpoint.for_servers:
-            self._agent.require_server()
+            agent.require_server()
         if self._endpoint.right is not None:
-            await self._agent.access.require(call.token, self._endpoint.right)
+            await agent.access.require(call.token, self._endpoint.right)
         waits = self._endpoint.checks_blocking and query.first("index").strip("0")
         if waits or self._endpoint.takes_time:
-            value = await unless_gone(receive, partial(self._endpoint.handler, self._agent, call))
+            value = await unless_gone(receive, partial(self._endpoint.handler, agent, call))
         else:
-            value = await self._endpoint.handler(self._agent, call)
+            value = await self._endpoint.handler(agent, call)
         if value is GONE:
             return HttpAnswer()
         if isinstance(value, HttpAnswer | AnswerStream):
             return value
         return HttpAnswer(200, encode_json(value, pretty=query.pretty), JSON)
 
-    async def _read_body(self, scope: Scope, receive: Receive, call: Call) -> bytes:
+    async def _read_body(self, agent: Agent, scope: Scope, receive: Receive, call: Call) -> bytes:
         upload = self._endpoint.upload
         if upload is None:
             return await read_body(scope, receive)
-        await upload.admit(self._agent, call)
+        await upload.admit(agent, call)
         async with self._uploading:  # one at a time, to bound memory use
             return await read_body(scope, receive, upload.bytes_max)
 

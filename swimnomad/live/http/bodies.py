@@ -9,6 +9,7 @@ import trio
 from starlette.datastructures import Headers
 from starlette.requests import ClientDisconnect
 
+from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.interfaces.failures import RequestFailed
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ async def read_body(scope: Scope, receive: Receive, bytes_max: int = BODY_BYTES_
         raise _too_large(bytes_max)
     pieces: list[bytes] = []
     size = 0
-    with trio.move_on_after(BODY_SECONDS_MAX) as reading:
+    with current_loop().client_timeout(BODY_SECONDS_MAX) as reading:
         start = reading.deadline
         while True:
             message = await receive()
@@ -56,7 +57,7 @@ async def read_body(scope: Scope, receive: Receive, bytes_max: int = BODY_BYTES_
             reading.deadline = start + size // BODY_BYTES_MAX * BODY_SECONDS_MAX
     if reading.cancelled_caught:
         raise RequestFailed(f"the body took longer than {BODY_SECONDS_MAX:g} s", status=408)
-    if size <= BODY_BYTES_MAX:
+    if size <= BODY_BYTES_MAX or len(pieces) == 1:
         return b"".join(pieces)
     # Joining the largest bodies takes half a second, long enough to miss heartbeats.
     return await trio.to_thread.run_sync(b"".join, pieces)

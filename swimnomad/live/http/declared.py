@@ -23,7 +23,7 @@ from swimnomad.live.http.dialect import encode_json, encode_json_list
 from swimnomad.live.http.endpoint import WRITE
 from swimnomad.live.http.paging import select_page
 from swimnomad.live.http.sending import CHUNK_BYTES, next_chunk
-from swimnomad.live.runtime.timeslices import offload, run_sliced
+from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.api.acl import ListedToken
 from swimnomad.nomad.api.fields import (
     NANOSECONDS,
@@ -174,7 +174,9 @@ async def answer_declared(operation: Operation, agent: Agent, call: Call) -> obj
     """Serve an operation according to its declaration."""
     kind, names = operation.request, given_fields(operation)
     if names and call.method in WRITE:
-        fields = await offload(lambda: fields_in(kind, json_object(call.body)), call.body)
+        fields = await current_loop().offload(
+            lambda: fields_in(kind, json_object(call.body)), call.body
+        )
     else:
         fields = {name: _parameter(call, name, getattr(kind(), name)) for name in names}
     if "meta" in fields and "Meta" in call.query.first("filter"):
@@ -197,10 +199,10 @@ async def _read_answer(operation: Operation, call: Call, reply: Answered) -> Htt
     if value is None and operation.missing:
         return missing_answer(operation.missing, reply)
     if operation.is_whole:
-        return await offload(lambda: whole_answer(call, reply, is_read=True), reply)
+        return await current_loop().offload(lambda: whole_answer(call, reply, is_read=True), reply)
     if not _is_list(shown):
         return found_answer(call, show(value), reply)
-    return await run_sliced(_list_answer(call, value or (), show, reply))
+    return await current_loop().run_sliced(_list_answer(call, value or (), show, reply))
 
 
 def _list_answer(

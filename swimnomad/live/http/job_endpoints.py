@@ -21,7 +21,7 @@ from swimnomad.live.http.declared import (
     whole_answer,
 )
 from swimnomad.live.http.job_json import completed_job
-from swimnomad.live.runtime.timeslices import offload
+from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.api.catalog import CSIPluginList, CSIVolumeList
 from swimnomad.nomad.api.job_records import NomadJob
 from swimnomad.nomad.api.jobs import (
@@ -56,19 +56,21 @@ async def plan(agent: Agent, call: Call) -> object:
 
 
 async def _ask_about_job(kind: type[JobRegister | JobPlan], agent: Agent, call: Call) -> object:
-    request = await offload(partial(_request, kind, agent, call), call.body)
+    request = await current_loop().offload(partial(_request, kind, agent, call), call.body)
     if request.job is None or not request.job.id:
         raise RequestFailed("Job ID hasn't been provided", status=400)
     if call.name not in ("", request.job.id):
         raise RequestFailed("Job ID does not match name", status=400)
     reply = await agent.ask(request)
-    return await offload(partial(whole_answer, call, reply), reply)
+    return await current_loop().offload(partial(whole_answer, call, reply), reply)
 
 
 async def validate(agent: Agent, call: Call) -> object:
     """PUT /v1/validate/job: check whether a job can run as a fake job."""
     try:
-        request = await offload(partial(_request, JobValidate, agent, call), call.body)
+        request = await current_loop().offload(
+            partial(_request, JobValidate, agent, call), call.body
+        )
     except UnsupportedFeature as error:
         # On an error status the `nomad` command validates locally, and would report success.
         errors = (error.reason,)

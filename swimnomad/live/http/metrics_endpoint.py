@@ -28,7 +28,8 @@ async def metrics(agent: Agent, call: Call) -> object:
     from prometheus_client import REGISTRY, generate_latest  # slow to import, and seldom needed
 
     own = generate_latest(_Families(agent.meter.metrics, agent.meter.wall_time()))
-    return HttpAnswer(200, _with_counters(own) + generate_latest(REGISTRY), EXPOSITION)
+    process = generate_latest(REGISTRY) if agent.has_process else b""
+    return HttpAnswer(200, _with_counters(own) + process, EXPOSITION)
 
 
 def _with_counters(text: bytes) -> bytes:

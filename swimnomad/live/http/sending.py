@@ -8,13 +8,12 @@ from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING, Final
 
-import trio
 from starlette.datastructures import Headers
 
 from swimnomad.base.incremental import Incremental, collect
 from swimnomad.live.http.calls import GZIP, AnswerStream, HttpAnswer, text_answer
 from swimnomad.live.http.dialect import Gzip, accepts_gzip, gzip, gzip_parts
-from swimnomad.live.runtime.timeslices import run_sliced
+from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
 
 if TYPE_CHECKING:
@@ -47,7 +46,7 @@ async def send_answer(
     if answer.status != 204:  # a 204 must not have a Content-Length (RFC 9110, 8.6)
         headers.append((b"content-length", str(len(body)).encode()))
     content = b"" if scope["method"] == "HEAD" else body
-    with trio.move_on_after(ANSWER_SECONDS_MAX):
+    with current_loop().client_timeout(ANSWER_SECONDS_MAX):
         await send({"type": "http.response.start", "status": answer.status, "headers": headers})
         await send({"type": "http.response.body", "body": content})
 
@@ -69,13 +68,13 @@ async def send_long_answer(
     async def send_in_time(chunk: bytes, *, has_more: bool) -> bool:
         # Only the time spent waiting for the client counts against it.
         nonlocal seconds_left
-        with trio.move_on_after(max(seconds_left, 0.0)) as waiting:
+        with current_loop().client_timeout(max(seconds_left, 0.0)) as waiting:
             await send({"type": "http.response.body", "body": chunk, "more_body": has_more})
-            seconds_left = waiting.deadline - trio.current_time()
+            seconds_left = waiting.deadline - current_loop().now()
         return not waiting.cancelled_caught
 
     async def send_all_but_last() -> object:
-        while len(chunk := await run_sliced(next_chunk(parts))) >= CHUNK_BYTES:
+        while len(chunk := await current_loop().run_sliced(next_chunk(parts))) >= CHUNK_BYTES:
             if not await send_in_time(chunk, has_more=True):
                 return GONE
         return chunk
@@ -97,7 +96,7 @@ async def close_websocket(receive: Receive, send: Send, failure: HttpAnswer) -> 
     await receive()  # the upgrade request
     await send({"type": "websocket.accept"})
     # Nomad's client garbles a close reason that arrives before it has started sending.
-    with trio.move_on_after(_FIRST_FRAME_SECONDS):
+    with current_loop().client_timeout(_FIRST_FRAME_SECONDS):
         await receive()
     await send({"type": "websocket.close", "code": code, "reason": reason})
 
@@ -127,24 +126,13 @@ GONE: Final = object()
 
 async def unless_gone(receive: Receive, run: Callable[[], Awaitable[object]]) -> object:
     """Await `run` and return its result, or `GONE` if the client disconnects first."""
-    outcome = GONE
-    failure: Exception | None = None
 
-    async def watch_client() -> None:
+    async def watch_client() -> object:
         while (await receive())["type"] != "http.disconnect":
             pass
-        nursery.cancel_scope.cancel()
+        return GONE
 
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(watch_client)
-        try:
-            outcome = await run()
-        except Exception as error:  # re-raised outside the nursery, which would wrap it
-            failure = error
-        nursery.cancel_scope.cancel()
-    if failure is not None:
-        raise failure
-    return outcome
+    return await current_loop().first_of(run, watch_client)
 
 
 @dataclass
@@ -170,7 +158,9 @@ class _Reply:
             await self.deliver({"type": "http.response.start", "status": 200, "headers": headers})
         if self._compression:
             data = b"".join(
-                await run_sliced(collect(small_parts((data,)), self._compression.piece))
+                await current_loop().run_sliced(
+                    collect(small_parts((data,)), self._compression.piece)
+                )
             )
         await self.deliver({"type": "http.response.body", "body": data, "more_body": True})
 

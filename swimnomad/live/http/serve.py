@@ -68,7 +68,7 @@ async def serve(
         UsageError: If the address is in use, is not local or needs more privileges.
     """
     listener = await _listen(address)
-    connections = _Connections(app, connections_max, TlsHandshake(tls, handshake_timeout))
+    connections = Connections(app, connections_max, TlsHandshake(tls, handshake_timeout))
     try:
         async with trio.open_nursery() as serving:
             async with trio.open_nursery() as accepting:
@@ -105,8 +105,8 @@ def _hypercorn_config() -> Config:
     return config
 
 
-class _Connections:
-    """The open connections of one listener."""
+class Connections:
+    """The open connections of one or more listeners. The per-client limit applies to each."""
 
     def __init__(self, app: ASGIApp, per_client_max: int, handshake: TlsHandshake) -> None:
         self._app = app
@@ -114,23 +114,23 @@ class _Connections:
         self._handshake = handshake
         self._config = _hypercorn_config()
         self._context = WorkerContext(None)
-        self._clients: dict[trio.SocketStream, str] = {}
-        """The client address of each open connection."""
+        self._clients: dict[trio.SocketStream, tuple[str, Address | None]] = {}
+        """The client address and the listener of each open connection."""
         self._served: dict[HypercornConnection, trio.SocketStream] = {}  # the oldest first
         self._emptied = trio.Event()
 
-    async def serve(self, stream: trio.SocketStream) -> None:
-        """Serve one connection until it ends."""
+    async def serve(self, stream: trio.SocketStream, listener: Address | None = None) -> None:
+        """Serve one connection until it ends. Name its `listener` if there are several."""
         try:
             client = stream.socket.getpeername()[0]
         except OSError:  # already disconnected
             await trio.aclose_forcefully(stream)
             return
-        held = list(self._clients.values()).count(client)
+        held = list(self._clients.values()).count((client, listener))
         if 0 < self._per_client_max <= held or not self._has_room():
             await trio.aclose_forcefully(stream)
             return
-        self._clients[stream] = client
+        self._clients[stream] = client, listener
         try:
             entered = await self._handshake.enter(stream)
             if entered is not None:
@@ -171,7 +171,8 @@ class _Connections:
                 await self._emptied.wait()
         self.close()
 
-    def close(self) -> None:
-        """Close every socket; tasks that read or write on one get an error."""
-        for stream in self._clients:
-            stream.socket.close()
+    def close(self, listener: Address | None = None) -> None:
+        """Close the connections of one listener, or all. Tasks that use one get an error."""
+        for stream, (_, accepted_by) in self._clients.items():
+            if listener in (None, accepted_by):
+                stream.socket.close()

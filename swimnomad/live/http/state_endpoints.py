@@ -27,7 +27,7 @@ from swimnomad.live.http.dialect import encode_json
 from swimnomad.live.http.endpoint import WRITE
 from swimnomad.live.http.state_json import read_autopilot, read_policy, read_token, rules_json
 from swimnomad.live.http.unsupported import reject_fields
-from swimnomad.live.runtime.timeslices import offload
+from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.acl.policies import PARSE_COST
 from swimnomad.nomad.api import acl
 from swimnomad.nomad.api.fields import NANOSECONDS, ApiRecord, to_json
@@ -249,7 +249,9 @@ async def acl_policy(agent: Agent, call: Call) -> object:
         if found.policy is None:
             return missing_answer("ACL policy not found", found)
         policy = found.policy
-        rules = await offload(partial(rules_json, policy.rules), policy.rules, PARSE_COST)
+        rules = await current_loop().offload(
+            partial(rules_json, policy.rules), policy.rules, PARSE_COST
+        )
         shown = to_json(policy) | {"RulesJSON": rules}
         return found_answer(call, shown, found)
     if call.method == "DELETE":

@@ -12,8 +12,6 @@ from collections.abc import AsyncGenerator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclosing
 from typing import TYPE_CHECKING
 
-import trio
-
 from swimnomad.live.http.calls import (
     JSON,
     AnswerStream,
@@ -26,6 +24,7 @@ from swimnomad.live.http.calls import (
 from swimnomad.live.http.declared import make_request
 from swimnomad.live.http.dialect import encode_json
 from swimnomad.live.http.state_endpoints import request_to_one
+from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.api.agents import AgentMonitor
 from swimnomad.nomad.api.events import EventStream
 from swimnomad.nomad.interfaces.failures import RequestFailed, UnsupportedFeature
@@ -51,36 +50,35 @@ def event_stream(source: Events, place: AbstractContextManager[None]) -> AnswerS
     """
 
     async def run(send: SendPiece) -> None:
-        sender, receiver = trio.open_memory_channel[Json](0)
+        loop = current_loop()
+        # The first line notifies the client that it will miss nothing from here on.
+        lines: list[bytes | None] = [b"\n"]
+        changed = loop.signal()
+
+        async def read() -> None:
+            # A separate task, so that a heartbeat timeout does not cancel the source.
+            async with aclosing(source) as events:
+                async for event in events:
+                    await pass_on(encode_json(event, keep_order=True) + b"\n")
+            await pass_on(None)
+
+        async def pass_on(line: bytes | None) -> None:
+            lines.append(line)
+            changed.notify()
+            while lines:
+                await changed.wait()
+
+        async def write() -> None:
+            while (line := lines.pop(0) if lines else b"\n") is not None:
+                await send(line)
+                if not lines:
+                    changed.notify()
+                    await changed.wait(loop.now() + HEARTBEAT)
+
         with place:
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(_pump, source, sender)
-                async with receiver:
-                    # The pump subscribes in its first turn. After that an empty line tells the
-                    # reader that it will miss nothing from here on.
-                    await trio.lowlevel.checkpoint()
-                    await send(b"\n")
-                    while (line := await _next_line(receiver)) is not None:
-                        await send(line)
+            await loop.first_of(read, write)
 
     return AnswerStream("application/x-ndjson", run)
-
-
-async def _pump(events: Events, sender: trio.MemorySendChannel[Json]) -> None:
-    # Runs as a separate task, so that a heartbeat timeout does not cancel the source.
-    async with sender, aclosing(events) as source:
-        async for event in source:
-            await sender.send(event)
-
-
-async def _next_line(receiver: trio.MemoryReceiveChannel[Json]) -> bytes | None:
-    """Return the next event or heartbeat, or None at the end of the stream."""
-    with trio.move_on_after(HEARTBEAT):
-        try:
-            return encode_json(await receiver.receive(), keep_order=True) + b"\n"
-        except trio.EndOfChannel:
-            return None
-    return b"\n"
 
 
 def log_stream(log: AbstractAsyncContextManager[Pieces], *, plain: bool) -> AnswerStream:

@@ -15,10 +15,10 @@ from datetime import UTC, datetime
 from typing import Protocol
 
 import msgspec
-import trio
 
 from swimnomad.base.durations import Duration
 from swimnomad.base.names import Value
+from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.requests.monitor import LINES_MAX, lost_line
 
 
@@ -125,7 +125,7 @@ class LogSubscription:
         self._waiting = 0  # bytes of these lines
         self._wanted = 1
         self._lost = 0
-        self._readers = trio.lowlevel.ParkingLot()
+        self._readers = current_loop().signal()
 
     def add(self, line: bytes) -> None:
         """Buffer a newline-terminated line for the subscriber."""
@@ -139,15 +139,15 @@ class LogSubscription:
         self._waiting += len(line)
         # Wake the reader only when enough is buffered, not for every line of a busy log.
         if self._waiting >= self._wanted:
-            self._readers.unpark_all()
+            self._readers.notify()
 
     async def next_text(self, wanted: int, deadline: float) -> bytes:
         """Return whole lines once `wanted` bytes are buffered, or fewer at `deadline`."""
-        await trio.lowlevel.checkpoint()
+        await current_loop().checkpoint()
         self._wanted = wanted
-        with trio.move_on_at(deadline):
-            while self._waiting < wanted:
-                await self._readers.park()
+        while self._waiting < wanted:
+            if not await self._readers.wait(deadline):
+                break
         taken = bytearray()
         while self._lines and len(taken) < wanted:
             taken += self._lines.popleft()
@@ -170,9 +170,13 @@ class AgentLog:
     """An agent's log, which sends lines to its sinks and subscribers.
 
     Sinks get lines at `level` or above and must not raise or block. Subscribers pick a level.
+    `wall_time` replaces the system clock.
     """
 
-    def __init__(self, level: Level = Level.INFO, *sinks: Sink) -> None:
+    def __init__(
+        self, level: Level = Level.INFO, *sinks: Sink, wall_time: Callable[[], float] | None = None
+    ) -> None:
+        self._wall_time = wall_time
         self.level = level
         self._sinks = list(sinks)
         self._subscriptions: list[LogSubscription] = []
@@ -223,7 +227,8 @@ class AgentLog:
             key: value if isinstance(value, int | float) else _escaped(str(value))
             for key, value in pairs.items()
         }
-        line = LogLine(time.time(), level, module, _escaped(message), safe)
+        now = self._wall_time() if self._wall_time else time.time()
+        line = LogLine(now, level, module, _escaped(message), safe)
         for sink in sinks:
             sink(line)
         # Encode once per format, since hundreds of readers may watch a busy agent.

@@ -7,8 +7,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import contextmanager
 
-import trio
-
+from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.process.events_lost import EventsLost
 from swimnomad.protocol.swim.effects import Event
 
@@ -30,7 +29,7 @@ class Subscription:
         self._lost = 0
         self._lost_at = 0.0
         self._is_closed = False
-        self._readers = trio.lowlevel.ParkingLot()
+        self._readers = current_loop().signal()
 
     def __aiter__(self) -> AsyncIterator[tuple[float, Event]]:
         return self
@@ -39,7 +38,7 @@ class Subscription:
         while not self._events and not self._lost:
             if self._is_closed:
                 raise StopAsyncIteration
-            await self._readers.park()
+            await self._readers.wait()
         if self._lost:
             lost, self._lost = self._lost, 0
             return self._lost_at, EventsLost(lost)
@@ -52,18 +51,22 @@ class Subscription:
             self._lost += 1
             self._lost_at = wall_time
         self._events.append((wall_time, event))
-        self._readers.unpark_all()
+        self._readers.notify()
 
     def close(self) -> None:
         """Mark the end of the events. Called by the hub."""
         self._is_closed = True
-        self._readers.unpark_all()
+        self._readers.notify()
 
 
 class EventHub:
-    """Publishes events to all listeners and subscribers without blocking."""
+    """Publishes events to all listeners and subscribers without blocking.
 
-    def __init__(self) -> None:
+    `wall_time` replaces the system clock.
+    """
+
+    def __init__(self, wall_time: Callable[[], float] | None = None) -> None:
+        self._wall_time = wall_time
         self._listeners: list[Callable[[Event], None]] = []
         self._subscriptions: list[Subscription] = []
         self._is_closed = False
@@ -104,7 +107,7 @@ class EventHub:
             listener(event)
         is_kept = isinstance(event, self._kinds)
         if self._subscriptions or is_kept:
-            wall_time = time.time()
+            wall_time = self._wall_time() if self._wall_time else time.time()
             if is_kept:
                 self._kept.append((wall_time, event))
             for subscription in self._subscriptions:

@@ -48,12 +48,22 @@ class KnownServers:
     may have a new address.
     """
 
-    def __init__(self, written: Sequence[str], region: str, services: Services) -> None:
-        """Start with the configured servers, each given as `host` or `host:port`."""
+    def __init__(
+        self,
+        written: Sequence[str],
+        region: str,
+        services: Services,
+        resolved: ServerList | None = None,
+    ) -> None:
+        """Start with the configured servers, each given as `host` or `host:port`.
+
+        `resolved` is their list, if it is in use already.
+        """
         self._region = region
         self._services = services
-        self._written = self._unresolved = tuple(written)
-        self._list = ServerList((), services.rng)
+        self._written = tuple(written)
+        self._unresolved = () if resolved else self._written
+        self._list = resolved or ServerList((), services.rng)
 
     @property
     def known(self) -> Sequence[Address]:

@@ -1,4 +1,4 @@
-"""The interfaces that the `Agent` facade needs, implemented by `live` and faked in tests."""
+"""The interfaces that the `Agent` facade needs, implemented for real and simulated nodes."""
 
 from __future__ import annotations
 

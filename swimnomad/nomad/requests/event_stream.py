@@ -63,7 +63,7 @@ async def state_events(
             heartbeat_at = now() + HEARTBEAT_INTERVAL
             yield b"{}"
         pending = iter(changes)
-        while message := await services.run_sliced(_next_message(pending, request)):
+        while message := await services.run_sliced(_next_message(pending, request, replicated)):
             yield message
         sent = changes[-1].at if changes else sent
         await replicated.watch.changed(tables, written, heartbeat_at - now())
@@ -79,10 +79,16 @@ async def _check_rights(request: EventStream, access: Access) -> None:
         raise RemoteStreamFailed(str(error), code=code) from None
 
 
-def _next_message(changes: Iterator[StateChange], request: EventStream) -> Incremental[bytes]:
+def _next_message(
+    changes: Iterator[StateChange], request: EventStream, replicated: Replicated
+) -> Incremental[bytes]:
     """Return the JSON for the next change with matching events; empty if none remain."""
     for change in changes:
-        if events := (yield from collect(change.records, partial(_event, change, request))):
+        records = (
+            replicated.complete_node(record) if isinstance(record, Node) else record
+            for record in change.records
+        )
+        if events := (yield from collect(records, partial(_event, change, request))):
             return b'{"Events":[%b],"Index":%d}' % (b",".join(events), change.at)
     return b""
 

@@ -7,7 +7,7 @@ Source: nomad v1.0.4, nomad/node_endpoint.go.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
 
@@ -43,8 +43,8 @@ from swimnomad.nomad.state.records import (
     INELIGIBLE,
     INITIALIZING,
     NODE_STATUSES,
-    READY,
     computed_class,
+    status_event,
 )
 from swimnomad.nomad.state.store import NODE_NOT_FOUND, WRONG_SECRET
 from swimnomad.nomad.state.tables import Table
@@ -169,9 +169,7 @@ class NodeRequests:
         written: Written | Unchanged = Unchanged()
         if node.status != request.status:
             time = int(self._services.wall_time())
-            event = None
-            if (node.status, request.status) == (DOWN, READY):
-                event = api.NodeEvent("Node reregistered by heartbeat", time * NANOSECONDS)
+            event = status_event(node, request.status, time)
             written = await self._write(SetNodeStatus(node.id, request.status, time, event))
         heartbeats, ttl = self._replicated.heartbeats, 0.0
         if request.status == DOWN:
@@ -313,7 +311,7 @@ class NodeRequests:
         node = self._look_up(request.node_id)
         if node is None:
             return api.NodeFound(**self._replicated.about(self._state.index_of(Table.NODES)))
-        shown = msgspec.structs.replace(node, secret_id="")
+        shown = msgspec.structs.replace(self._replicated.complete_node(node), secret_id="")
         return api.NodeFound(node=shown, **self._replicated.about(node.modify_index))
 
     async def list(self, request: api.NodeList) -> api.NodesFound:
@@ -329,7 +327,9 @@ class NodeRequests:
         if request.prefix and (problem := prefix_problem(request.prefix)):
             raise RequestFailed(f"node lookup failed: index error: {problem}")
         about = self._replicated.about(self._state.index_of(Table.NODES))
-        nodes = self._state.nodes(request.prefix)
+        nodes: Iterable[api.Node] = self._state.nodes(request.prefix)
+        if request.resources:
+            nodes = yield from collect(nodes, self._replicated.complete_node)
         stubs = yield from collect(
             nodes, lambda node: stub_of(node, resources=request.resources, os=request.os)
         )

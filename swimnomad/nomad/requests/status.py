@@ -92,9 +92,7 @@ class StatusRequests:
     async def members(self, request: api.StatusMembers) -> api.Members:
         """Return all known members, in any status or region."""
         await self._access.check(request)
-        config = self._config
-        known = tuple(map(api.MemberRecord.of, self._core.serf.members.values()))
-        return api.Members(config.node_name, config.region, config.datacenter, known)
+        return members_of(self._config, self._core)
 
     async def raft_stats(self, request: api.StatusRaftStats) -> api.RaftStats:
         """Return this server's last log index and term, and its last contact with the leader."""
@@ -120,6 +118,12 @@ class StatusRequests:
         if link is None:
             return api.NodeConnection(False)
         return api.NodeConnection(True, link.established)
+
+
+def members_of(config: AgentConfig, core: NomadCore) -> api.Members:
+    """Return a server's member list."""
+    known = tuple(map(api.MemberRecord.of, core.serf.members.values()))
+    return api.Members(config.node_name, config.region, config.datacenter, known)
 
 
 def identity_of(

@@ -11,6 +11,7 @@ from typing import Any, Protocol, TypeAlias, TypeVar
 
 from swimnomad.base.incremental import Incremental
 from swimnomad.errors import UsageError
+from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operations import NEVER, Answered, Read
 from swimnomad.nomad.api.operators import RegionHealth
 from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
@@ -75,6 +76,7 @@ class Replicated:
         reset_index: Returns the index in the ACL bootstrap reset file, or 0 if there is none.
         warn: Logs a warning.
         started: The server's start time, as Unix time in milliseconds.
+        complete_node: Adds the fields that a stored node lacks, before a reply shows them.
     """
 
     state: StateStore
@@ -90,6 +92,7 @@ class Replicated:
     kept_cluster_id: str = ""
     warn: Callable[[str], None] = _no_log
     started: int = 0
+    complete_node: Callable[[Node], Node] = lambda node: node
 
     async def write(self, command: Command, now: float) -> Written | Unchanged:
         """Commit a command through Raft and return the result of applying it.

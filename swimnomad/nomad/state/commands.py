@@ -15,6 +15,7 @@ Source: nomad v1.0.4, nomad/structs/structs.go, MessageType.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 import msgspec
@@ -196,8 +197,11 @@ _DECODERS: Final = {
 }
 
 
-def encode_command(command: Command) -> bytes:
-    """Encode a command as the data of a log entry.
+Decode = Callable[[bytes], Command | None]
+
+
+def encode_command(command: Command, decode: Decode | None = None) -> bytes:
+    """Encode a command as the data of a log entry. `decode` can be a cached `decode_command`.
 
     Raises:
         UsageError: The command is too large, or contains invalid Unicode or out-of-range numbers.
@@ -213,7 +217,8 @@ def encode_command(command: Command) -> bytes:
         )
     data = bytes((_NUMBERS[type(command)], VERSION)) + fields
     try:
-        decode_command(data)  # An undecodable entry would stop every server that applies it.
+        # An undecodable entry would stop every server that applies it.
+        (decode or decode_command)(data)
     except BadCommand as error:
         raise UsageError(f"failed to encode command: {error}") from None
     return data

@@ -11,7 +11,7 @@ from typing import Annotated
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.nomad.api.fields import Index
+from swimnomad.nomad.api.fields import NANOSECONDS, Index
 from swimnomad.nomad.api.nodes import DETAIL_DEPTH_MAX, Node, NodeEvent
 
 Seconds = Annotated[int, msgspec.Meta(ge=0, le=2**33)]
@@ -81,6 +81,13 @@ def with_event(node: Node, event: NodeEvent) -> Node:
     """Return the node with an event appended, dropping the oldest if there are too many."""
     events = (*(node.events or ()), event)[-EVENTS_MAX:]
     return msgspec.structs.replace(node, events=events)
+
+
+def status_event(node: Node, status: str, time: int) -> NodeEvent | None:
+    """Return the event, if any, for a heartbeat that changes a node's status at a Unix time."""
+    if (node.status, status) != (DOWN, READY):
+        return None
+    return NodeEvent("Node reregistered by heartbeat", time * NANOSECONDS)
 
 
 def with_drain(node: Node, strategy: object) -> Node:

@@ -57,9 +57,11 @@ class StateStore:
         scheduler: The scheduler configuration.
         work: The tables of fake jobs. Read-only for callers.
         changes: The most recent changes. Read-only for callers.
+        decode: Decodes the data of a log entry.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, decode: commands.Decode = commands.decode_command) -> None:
+        self.decode = decode
         self._nodes: Records[Node] = Records()
         self._policies: Records[Policy] = Records()
         self._tokens: Records[Token] = Records()
@@ -109,7 +111,7 @@ class StateStore:
             BadCommand: The data is not a valid command. The state is unchanged.
         """
         assert index > self._last_index, f"entry {index} after {self._last_index}"
-        command = commands.decode_command(data)
+        command = self.decode(data)
         self._last_index = index
         if command is None:
             return commands.Unchanged()

@@ -150,6 +150,10 @@ class Metrics:
             for gathered in (self._total, self._span(now)):
                 gathered.samples.setdefault(key, Aggregate()).add(value)
 
+    def drop_intervals(self) -> None:
+        """Forget the recent intervals, but not the totals."""
+        self._spans.clear()
+
     def since_start(self) -> Gathered:
         """Return the totals since startup, and the gauges set in the last two intervals."""
         gauges: dict[Metric, float] = {}

@@ -266,7 +266,7 @@ class SwimNode:
         """Counters by name: messages, bytes, drops (`dropped.*`) and failures."""
         context = self._context
         counters = context.counters | context.udp_counters()
-        if context.sent is not None:
+        if context.sent is not None and not context.sent.is_shared:
             counters |= counters_of(context.sent)
         return MappingProxyType(counters)
 

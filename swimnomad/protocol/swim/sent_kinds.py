@@ -41,9 +41,10 @@ NAMES: Final = tuple(KINDS.get(number, OTHER) for number in range(MessageType.ER
 
 
 class SentCounts:
-    """Message and byte counts by kind, for one node or several."""
+    """Message and byte counts by kind, for one node or, with `is_shared`, for several."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_shared: bool = False) -> None:
+        self.is_shared = is_shared
         self._messages = [0] * len(NAMES)
         self._bytes = [0] * len(NAMES)
         self._lengths = [0] * len(NAMES)

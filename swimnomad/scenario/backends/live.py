@@ -18,10 +18,11 @@ from swimnomad.live.cluster.agent_addresses import loopback_base
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
-from swimnomad.scenario.backends.agents.fleet import Fleet, agent_settings, can_replay
+from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, number_journal, run_folder
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 
 

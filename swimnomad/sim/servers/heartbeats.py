@@ -10,6 +10,8 @@ import random
 from collections.abc import Callable
 from functools import partial
 
+from msgspec.structs import replace
+
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.nodes import NodeRegister, NodeUpdate, NodeUpdateStatus, ServerInfo
@@ -19,6 +21,7 @@ from swimnomad.nomad.interfaces.failures import NO_LEADER
 from swimnomad.nomad.routing.replicated import WRITE_TIME
 from swimnomad.nomad.server_core.consensus import ConsensusCore
 from swimnomad.nomad.state.commands import Command, RegisterNode, SetNodeStatus, encode_command
+from swimnomad.nomad.state.records import status_event
 from swimnomad.nomad.state.store import NODE_NOT_FOUND, StateStore
 from swimnomad.nomad.timings import HOLD_TIME, PAUSE_MAX
 from swimnomad.protocol.raft.inputs import Failure
@@ -31,7 +34,11 @@ Reply = Callable[[object], None]
 
 
 class HeartbeatRequests:
-    """Serves the requests of client nodes on the leader, and forwards them elsewhere."""
+    """Serves the requests of client nodes on the leader, and forwards them elsewhere.
+
+    A node's history is written only while `has_api` returns true. Nothing else reads it, and it
+    would change the journals of existing seeds.
+    """
 
     def __init__(
         self,
@@ -43,7 +50,9 @@ class HeartbeatRequests:
         deadlines: HeartbeatDeadlines,
         rng: random.Random,
         wall_time: Callable[[], float],
+        has_api: Callable[[], bool],
     ) -> None:
+        self._has_api = has_api
         self._raft = raft
         self._state = state
         self._wall_time = wall_time
@@ -68,20 +77,22 @@ class HeartbeatRequests:
             reply(Failed(Failure.REFUSED, NO_LEADER))
 
     def _serve_as_leader(self, request: NodeRequest, reply: Reply) -> None:
+        time, has_api = int(self._wall_time()), self._has_api()
         if isinstance(request, NodeRegister):
             assert request.node is not None
-            self._write(RegisterNode(request.node), request.node.id, reply)
+            record = replace(request.node, status_updated_at=time) if has_api else request.node
+            self._write(RegisterNode(record), record.id, reply)
         elif (node := self._state.node(request.node_id)) is None:
             reply(Failed(Failure.REFUSED, NODE_NOT_FOUND))
         elif node.status == request.status:
             self._confirm(node.id, reply, None)
         else:
-            command = SetNodeStatus(node.id, request.status, int(self._wall_time()), None)
-            self._write(command, node.id, reply)
+            event = status_event(node, request.status, time) if has_api else None
+            self._write(SetNodeStatus(node.id, request.status, time, event), node.id, reply)
 
     def _write(self, command: Command, node_id: str, reply: Reply) -> None:
         then = partial(self._confirm, node_id, reply)
-        self._raft.propose(encode_command(command), WRITE_TIME, then)
+        self._raft.propose(encode_command(command, self._state.decode), WRITE_TIME, then)
 
     def _confirm(self, node_id: str, reply: Reply, written: object) -> None:
         """Reset the node's deadline, and reply with its TTL and the current servers."""

@@ -19,7 +19,7 @@ from swimnomad.sim.host import Host
 from swimnomad.sim.loss_risk import LossRisk
 from swimnomad.sim.servers.process_loop import ProcessLoop
 from swimnomad.sim.servers.region import Servers
-from swimnomad.sim.servers.server import EPOCH, SimServer
+from swimnomad.sim.servers.server import SimServer
 from swimnomad.sim.world import World
 
 RENEWALS = 10
@@ -70,7 +70,7 @@ class IdleServers:
         if running != {node.name for node in nodes if node.status != DOWN}:
             return 0.0
         down = (node.status_updated_at for node in nodes if node.status == DOWN)
-        return min(down, default=math.inf) + NODE_THRESHOLD - EPOCH
+        return min(down, default=math.inf) + NODE_THRESHOLD - self._world.epoch
 
     def disturbance_rate(self, risk: LossRisk) -> float:
         """Return the elections and missed client heartbeats per second that loss causes."""

@@ -1,39 +1,19 @@
-"""The graceful leave procedure for simulated servers, which shares the live server's coroutine.
-
-In the simulator, everything that the coroutine awaits is a `Wait`. A `Wait` starts an action in the
-simulated world, whose completion callback resumes the coroutine.
-"""
+"""The graceful leave procedure for simulated servers, with the live server's coroutine."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Generator
+from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any
 
 from swimnomad.base.names import Address, Operation, Value
-from swimnomad.errors import OperationError
 from swimnomad.nomad.process.leaving import LeaveStep, leave
-from swimnomad.nomad.server_core.calls import Consensus
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.sim.servers.server import SimServer
+from swimnomad.sim.servers.waits import SimConsensus, Wait, Wake
 
-Wake = Callable[[Any], None]
 Command = Callable[[Callable[[Operation], Value], Callable[[Event], None]], object]
 """Sends a command to the node's gossip core and passes the outcome to a callback."""
-
-
-class Wait:
-    """An awaitable that takes simulated time; `begin` receives the completion callback."""
-
-    def __init__(self, begin: Callable[[Wake], None]) -> None:
-        self.begin = begin
-
-    def __await__(self) -> Generator[Wait, Any, Any]:
-        """Return the outcome, or raise it if it is an `OperationError`."""
-        outcome = yield self
-        if isinstance(outcome, OperationError):
-            raise outcome
-        return outcome
 
 
 def _advance(work: Coroutine[Wait, Any, Any], done: Callable[[], None], outcome: object) -> None:
@@ -70,11 +50,6 @@ class _Leaver:
         return event
 
 
-class _SimConsensus(Consensus):
-    async def _ask(self, begin: Callable[[float, Wake], None], deadline: float) -> object:
-        return await Wait(partial(begin, deadline - self.clock.now))
-
-
 def leave_raft_and_gossip(server: SimServer, command: Command, done: Callable[[], None]) -> None:
     """Start a graceful leave and call `done` once the process may exit.
 
@@ -82,5 +57,5 @@ def leave_raft_and_gossip(server: SimServer, command: Command, done: Callable[[]
     """
     leaver = _Leaver(server, command)
     own: Address = server.address
-    work = leave(own, leaver, _SimConsensus(server.core), transfers=server.settings.transfers)
+    work = leave(own, leaver, SimConsensus(server.core), transfers=server.settings.transfers)
     _advance(work, done, None)

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
-from functools import partial
+from functools import lru_cache, partial
 
 from swimnomad.nomad.gossip.peers import ServerAdded, ServerRemoved
+from swimnomad.nomad.state.commands import decode_command
 from swimnomad.protocol.raft.effects import PersistCompaction, PersistEntries, PersistTerm
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.stored import Stored
@@ -19,6 +20,9 @@ from swimnomad.sim.servers.server import MakeNode, Place, RaftObserver, SimServe
 from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.servers.upstream import UpstreamServer
 from swimnomad.sim.world import World
+
+DECODED_MAX = 4096
+"""Recent commands that the servers share, so that each is decoded and stored only once."""
 
 
 class Servers:
@@ -51,6 +55,7 @@ class Servers:
         self._force_leave = force_leave
         self._stop = stop
         self.running: dict[str, SimServer] = {}
+        self._decode = lru_cache(DECODED_MAX)(decode_command)
         self._disks: dict[str, Disk] = {}
         self._regions: dict[str, RaftInvariants] = {}
 
@@ -104,6 +109,7 @@ class Servers:
             make_node=self.make_node,
             watch=watch,
             observers=self.observers,
+            decode=self._decode,
         )
         kind = UpstreamServer if settings.is_upstream else SimServer
         server = kind(place, nomad_core_of(host.core), stored, expect)

@@ -10,7 +10,7 @@ import itertools
 import random
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from swimnomad.base.names import Address, Operation, Value
 from swimnomad.errors import OperationError
@@ -30,7 +30,7 @@ from swimnomad.nomad.server_core.operations import Then
 from swimnomad.nomad.server_core.recipients import ANY_SERVER, Recipient
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.cluster_id import cluster_id_of
-from swimnomad.nomad.state.commands import Command, encode_command
+from swimnomad.nomad.state.commands import Command, Decode, decode_command, encode_command
 from swimnomad.nomad.state.machine import Applier
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.raft import inputs as raft
@@ -61,9 +61,6 @@ from swimnomad.sim.servers.storage import DiskAccess, WatchedApplier
 from swimnomad.sim.servers.transport import Failed, RequestPort, Visitor
 from swimnomad.sim.world import World
 
-EPOCH: Final = 1_600_000_000.0
-"""Wall-clock time at the start of a simulation, in seconds since the Unix epoch."""
-
 MakeNode = Callable[[RaftConfig, random.Random, Stored], RaftNode]
 RaftObserver = Callable[[float, str, Event], None]
 """Raft event callback, given the time, node name and event. Must not call into the world."""
@@ -86,6 +83,8 @@ class Place(NamedTuple):
     """The region's invariant checker."""
     observers: Iterable[RaftObserver] = ()
     """Callbacks for Raft events."""
+    decode: Decode = decode_command
+    """Decodes the command in a log entry."""
 
 
 class SimServer(ConsensusView):
@@ -99,6 +98,10 @@ class SimServer(ConsensusView):
         duties: The server's background tasks.
         loop: The process's clock and timers.
         changes: Counts its commands, and what it has learnt about servers by gossip.
+        port: Its RPC port.
+        heartbeats: The deadlines of the clients.
+        on_event: Receives the events of `core`.
+        on_log: Receives the level and the text of each log line of `duties`.
     """
 
     def __init__(self, place: Place, core: NomadCore, stored: Stored, expect: int) -> None:
@@ -116,8 +119,10 @@ class SimServer(ConsensusView):
         world, host = place.world, place.host
         self.name = host.name
         self.settings = place.settings
-        self.state = StateStore()
+        self.state = StateStore(place.decode)
         self.changes = 0
+        self.on_event: Callable[[Value], None] | None = None
+        self.on_log: Callable[[str, str], None] | None = None
         self._place = place
         self._core = core
         self._world = world
@@ -125,14 +130,14 @@ class SimServer(ConsensusView):
         self._watch = place.watch
         self._watched_name = f"{host.name}/{place.disk.number}"
         self._process_name = f"{self._watched_name}/{host.boots}"
-        self._started = int(1000 * (EPOCH + world.now))
+        self._started = int(1000 * (world.epoch + world.now))
         self._journal: Journal | None = world.journal
         self.loop = ProcessLoop(host, world.schedule, self._end)
-        self._port = RequestPort(host, self.loop, world.network, world.streams, self._serve)
+        self.port = RequestPort(host, self.loop, world.network, world.streams, self._serve)
         self._tickets = itertools.count(1)
         self._visitors: dict[raft.Ticket, tuple[Visitor, Request]] = {}
         seed = f"{world.seed}/{host.name}/raft/{host.boots}"
-        config = place.settings.config(self._port.address, server_id_of(core))
+        config = place.settings.config(self.port.address, server_id_of(core))
         if self._journal is not None:
             recipe = raft_recipe_of(config, seed, stored)
             self._journal.fault(world.now, self.name, "raft-boot", recipe=recipe)
@@ -157,16 +162,17 @@ class SimServer(ConsensusView):
         self._view.updates_addresses = place.settings.follows_addresses
         rng = random.Random(f"{seed}/duties")
         autopilot = place.settings.autopilot
-        heartbeats = HeartbeatDeadlines(place.settings.heartbeats, rng)
+        self.heartbeats = heartbeats = HeartbeatDeadlines(place.settings.heartbeats, rng)
         self._clients = HeartbeatRequests(
             self.core,
             self.state,
             core,
-            Sessions(self._port, self.loop, rng),
+            Sessions(self.port, self.loop, rng),
             self.forwarding_address,
             heartbeats,
             rng,
             self.wall_time,
+            lambda: world.has_requests is not None,
         )
         node_of_duties = DutyNode(expect, self._view, heartbeats, rng, self.wall_time, autopilot)
         self.duties = ServerDuties(node_of_duties, self.core, core, self)
@@ -183,7 +189,7 @@ class SimServer(ConsensusView):
     @property
     def address(self) -> Address:
         """The server's Raft address."""
-        return self._port.address
+        return self.port.address
 
     @property
     def term(self) -> int:
@@ -233,7 +239,7 @@ class SimServer(ConsensusView):
 
     def _end(self) -> None:
         """Clean up after the process has died."""
-        self._port.close()
+        self.port.close()
         self._disk.crash()
         self.core.end()
 
@@ -244,7 +250,7 @@ class SimServer(ConsensusView):
 
     def wall_time(self) -> float:
         """Return the seconds since the Unix epoch."""
-        return EPOCH + self.loop.elapsed
+        return self._world.epoch + self.loop.elapsed
 
     def ask(
         self, server: Address, region: str, request: api.Request[Any], seconds: float, then: Then
@@ -262,7 +268,7 @@ class SimServer(ConsensusView):
 
         late = Failed(raft.Failure.LOST, f"no answer within {seconds:g} s")
         self.loop.set_timer(key, self.loop.now + seconds, partial(report, late))
-        self._port.ask_status(server, request, report)
+        self.port.ask_status(server, request, report)
         return waiting.clear
 
     def force_leave(self, name: str) -> None:
@@ -273,7 +279,8 @@ class SimServer(ConsensusView):
         """Do nothing: this is only needed in clusters that include real Nomad servers."""
 
     def write_log(self, level: str, text: str) -> None:
-        """Discard the line: simulated servers have no log."""
+        if self.on_log is not None:
+            self.on_log(level, text)
 
     # --- the core ---------------------------------------------------------------------------------
 
@@ -311,22 +318,22 @@ class SimServer(ConsensusView):
     def _serve(self, request: Any, visitor: Visitor) -> None:  # noqa: ANN401 - any RPC request
         if isinstance(request, Request):
             if problem := self.core.check_recipient(visitor.recipient):
-                self._port.answer(visitor, Refusal(problem))
+                self.port.answer(visitor, Refusal(problem))
                 return
             ticket = raft.Ticket(next(self._tickets))
             self._visitors[ticket] = visitor, request
             self.core.give(raft.RequestReceived(ticket, request, str(visitor.remote)))
             return
         if isinstance(request, NodeRequest):
-            self._clients.serve(request, partial(self._port.answer, visitor))
+            self._clients.serve(request, partial(self.port.answer, visitor))
         elif isinstance(request, StatusPeers):
-            self._port.answer(visitor, tuple(map(str, voters_of(self.configuration))))
+            self.port.answer(visitor, tuple(map(str, voters_of(self.configuration))))
         elif isinstance(request, SwimnomadIdentity):
             process = self._process_name, self._started
             identity = identity_of(self._core, self, self._view.cluster_id, process)
-            self._port.answer(visitor, identity)
+            self.port.answer(visitor, identity)
         else:
-            self._port.answer(visitor, raft_stats_of(self.status))
+            self.port.answer(visitor, raft_stats_of(self.status))
 
     def receive(self, effect: ReceiveSnapshot) -> None:
         found = self._visitors.get(effect.ticket)
@@ -339,7 +346,7 @@ class SimServer(ConsensusView):
             visitor, request = found
             if self._watch is not None:
                 self._watch.note_answered(self._watched_name, effect.reply, request)
-            self._port.answer(visitor, effect.reply)
+            self.port.answer(visitor, effect.reply)
 
     def send(self, effect: Send, recipient: Recipient) -> None:
         if self.settings.is_upstream:
@@ -359,7 +366,7 @@ class SimServer(ConsensusView):
                 return
             contents = kept
         report = partial(self._on_reply, number)
-        self._port.ask(address_of(effect.to), request, contents, report, recipient)
+        self.port.ask(address_of(effect.to), request, contents, report, recipient)
 
     def _on_reply(self, number: int, reply: Any) -> None:  # noqa: ANN401 - a `Reply` or `Failed`
         if isinstance(reply, Failed):
@@ -377,6 +384,8 @@ class SimServer(ConsensusView):
                 self._note_outcome(number, event)
             case _:
                 pass
+        if self.on_event is not None:
+            self.on_event(event)
         self.duties.on_raft(event)
         if isinstance(event, Event):
             for observer in self._place.observers:

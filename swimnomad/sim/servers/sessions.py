@@ -18,7 +18,7 @@ from swimnomad.base.names import Address
 from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.api.status import StatusPeers
 from swimnomad.sim.servers.process_loop import ProcessLoop
-from swimnomad.sim.servers.transport import Failed, Report, RequestPort
+from swimnomad.sim.servers.transport import AgentCall, Failed, Report, RequestPort
 
 KEEPALIVE_INTERVAL = 30.0
 
@@ -40,7 +40,7 @@ class Sessions:
         self._open: set[Address] = set()
         self._is_first = True
 
-    def ask(self, server: Address, request: Request[Any], report: Report) -> None:
+    def ask(self, server: Address, request: Request[Any] | AgentCall, report: Report) -> None:
         """Send a request, and open a session first if there is none."""
         if server not in self._open:
             self._open.add(server)

@@ -73,6 +73,12 @@ Report = Callable[[object], None]
 """Callback that receives a request's reply, or `Failed`, exactly once."""
 
 
+class AgentCall(Value, frozen=True):
+    """A request of the Agent API. `serve` gets the name of the node that it has reached."""
+
+    serve: Callable[[str, Report], None]
+
+
 class _Call:
     __slots__ = ("frame", "hang_ups", "needs_fresh", "report", "sent_at", "time", "to")
 
@@ -185,7 +191,7 @@ class RequestPort:
         """Send a non-Raft request on the shared connection."""
         self._send(_Call(to, Frame(request), IO_TIMEOUT, report), _STATUS)
 
-    def ask_alone(self, to: Address, request: api.Request[Any], report: Report) -> None:
+    def ask_alone(self, to: Address, request: api.Request[Any] | AgentCall, report: Report) -> None:
         """Send a request without a deadline on a pooled connection, where it delays no other."""
         self._send(_Call(to, Frame(request), math.inf, report), None)
 
@@ -307,7 +313,10 @@ class RequestPort:
         visitor = Visitor(self._remotes[stream], frame.contents, frame.recipient)
         self._visits[stream].append(visitor)
         self._places[visitor] = stream
-        self._serve(frame.message, visitor)
+        if type(frame.message) is AgentCall:
+            frame.message.serve(self.name, partial(self.answer, visitor))
+        else:
+            self._serve(frame.message, visitor)
 
     def _end_visit(self, stream: Stream) -> None:
         self._remotes.pop(stream, None)

@@ -59,7 +59,7 @@ class UpstreamServer(SimServer):
         self._held: list[Callable[[], None]] | None = None
         """The acknowledgements that wait for another write; None if they need not wait."""
         self._storage.on_written = self._pick_next
-        self._port.needs_acks = True
+        self.port.needs_acks = True
         super().start()
 
     def _pick_next(self) -> None:
@@ -110,7 +110,7 @@ class UpstreamServer(SimServer):
         elif isinstance(request, AppendEntries) and request.term > self.node.term:
             self._accept_if_moved(request.leader)
         if self._disk.is_full and isinstance(request, AppendEntries) and request.entries:
-            self._port.answer(visitor, Refusal(f"failed to append to logs: {NO_SPACE}"))
+            self.port.answer(visitor, Refusal(f"failed to append to logs: {NO_SPACE}"))
         else:
             super()._serve(request, visitor)
 

@@ -69,6 +69,8 @@ class NodeDetails(Value, frozen=True):
     log: list[tuple[float, str]] = msgspec.field(default_factory=list)
     messages: list[AppMessage] | None = None
     """The application's last messages from and to the node; None without a simulated one."""
+    url: str | None = None
+    """The base URL of a simulated node's Agent API."""
 
 
 def inspect_node(sim: SimBackend, name: str, life: str, record: RecordView) -> NodeDetails:

@@ -24,8 +24,9 @@ from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario
 from swimnomad.scenario.runtime.observer import CheckDecided
 from swimnomad.scenario.runtime.result import CheckResult, Result
-from swimnomad.tools.lab.sim_stage import MOMENT, SLICE
+from swimnomad.tools.lab.sim_stage import MOMENT
 from swimnomad.tools.lab.stage import Stage
+from swimnomad.tools.pacing import SLICE
 
 LIMIT_FACTOR = 2.0
 """Ratio of a saved time limit to the observed time, which allows for slower real agents."""

@@ -12,6 +12,7 @@ import msgspec
 import trio
 
 from swimnomad.errors import UsageError
+from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.files.loader import read_overrides
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -19,16 +20,13 @@ from swimnomad.scenario.runtime.result import detection_of
 from swimnomad.tools.lab.details import NodeDetails, RecordView, inspect_node
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.lessons import Lesson
+from swimnomad.tools.lab.node_ports import NodePorts
 from swimnomad.tools.lab.session import TICK, Json, LabSession
 from swimnomad.tools.lab.settings import with_settings
-from swimnomad.tools.lab.sim_stage import SLICE, SimStage
+from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.lab.stage import Action
+from swimnomad.tools.pacing import BACKLOG_MAX, SLICE, YIELD_SECONDS, RealTimePacer, check_speed
 
-SPEED_MIN, SPEED_MAX = 0.01, 1000.0
-YIELD_SECONDS = 0.004
-"""Seconds yielded to the server between slices of simulation."""
-BACKLOG_MAX = 0.25
-"""Maximum backlog to catch up on, in real seconds. Any excess is dropped and sets `is_behind`."""
 PACKETS_A_SECOND = 2_000
 SECONDS_MAX = 24 * 3600.0
 """Maximum simulated seconds in a session, since rewinding replays from the start."""
@@ -60,15 +58,18 @@ class SimSession(LabSession):
         self.stage = SimStage(scenario, seed)
         self._free_play = scenario, seed
         self._turn = trio.Lock()
-        self._backlog = 0.0
-        """Backlog of real seconds that have not been simulated yet."""
-        self._lag = 0.0
-        """Fraction of recent real time in which the simulation fell behind."""
+        self._pacer = RealTimePacer()
+        self._ports: NodePorts | None = None
         self._packets_left = 0.0
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Advance the simulation at the selected speed until cancelled."""
-        task_status.started()
+        async with plain_nursery() as nursery:
+            self._ports = NodePorts(nursery)
+            task_status.started()
+            await self._keep_pace()
+
+    async def _keep_pace(self) -> None:
         before = trio.current_time()
         while True:
             start = trio.current_time()
@@ -85,19 +86,16 @@ class SimSession(LabSession):
         allowance = self._packets_left + elapsed * PACKETS_A_SECOND
         self._packets_left = min(allowance, PACKETS_A_SECOND * BACKLOG_MAX)
         if self.is_paused:
-            self._backlog = 0.0
+            self._pacer.backlog = 0.0
             return
         stage, start = self.stage, self.stage.now
-        due = self._backlog + elapsed
-        self._backlog = min(due, BACKLOG_MAX)
-        lost = due - self._backlog
-        speed = self.speed  # a lesson may change it
-        self._advance(min(start + self._backlog * speed, SECONDS_MAX))
-        self._backlog = max(self._backlog - (stage.now - start) / speed, 0.0)
-        weight = min(elapsed, 1.0)
-        self._lag += weight * (lost / elapsed - self._lag) if elapsed else 0.0
-        # Use hysteresis, or the indicator on the page would flicker.
-        self.is_behind = self._lag > (0.05 if self.is_behind else 0.1)
+
+        def advance(seconds: float) -> float:
+            self._advance(min(start + seconds, SECONDS_MAX))
+            return stage.now - start
+
+        self._pacer.catch_up(elapsed, self.speed, advance)
+        self.is_behind = self._pacer.is_behind
         if stage.now >= SECONDS_MAX:
             self.is_paused = True
         self._note_packets()
@@ -127,7 +125,9 @@ class SimSession(LabSession):
         if name not in stage.facts.lives:
             raise UsageError(f"unknown node {name!r}")
         record = RecordView(stage.lines, stage.record.numbers)
-        return inspect_node(stage.sim, name, stage.facts.lives[name], record)
+        details = inspect_node(stage.sim, name, stage.facts.lives[name], record)
+        url = self._ports.url_of(stage, name) if self._ports else None
+        return msgspec.structs.replace(details, url=url)
 
     # --- time -------------------------------------------------------------------------------------
 
@@ -137,12 +137,9 @@ class SimSession(LabSession):
         Raises:
             UsageError: If the speed is out of range.
         """
-        if not SPEED_MIN <= speed <= SPEED_MAX:
-            raise UsageError(
-                f"speed must be between {SPEED_MIN:g} and {SPEED_MAX:g}, got {speed:g}"
-            )
+        check_speed(speed)
         self.speed = speed
-        self._lag = 0.0
+        self._pacer.lag = 0.0
 
     async def step(self, seconds: float | None) -> None:
         """Advance by `seconds` as fast as possible or, if None, to the next event.
@@ -286,9 +283,11 @@ class SimSession(LabSession):
     def _show(self, stage: SimStage) -> None:
         """Replace the current simulation with `stage`."""
         before, self.stage = self.stage, stage
+        if self._ports:
+            self._ports.close()
         before.close()
         self.world += 1
-        self._backlog = 0.0
+        self._pacer.backlog = 0.0
         self.packets = deque(maxlen=self.packets.maxlen)
         self.tick()
 

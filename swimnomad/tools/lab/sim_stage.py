@@ -5,25 +5,25 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-import trio
 from msgspec.structs import replace
 
+from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.run import simulated_run
+from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.lab.stage import Action, Stage
+from swimnomad.tools.pacing import time_budget
 
-SLICE = 0.025
-"""Seconds of computation after which the simulation yields to the server."""
 PLACES = 3
 MOMENT = 0.001
 """Time resolution of actions in seconds, so that a scenario file can state their times exactly."""
-EVENTS_PER_CLOCK_READ = 16
-"""Number of events between clock reads, to amortize the cost of reading the clock."""
 
 
 class SimStage(Stage):
     """A simulated cluster, deterministic given its seed and the times of its actions."""
+
+    run: Run[SimBackend]
 
     def __init__(self, scenario: Scenario, seed: int, *, has_journal: bool = False) -> None:
         super().__init__(scenario, "sim", seed)
@@ -44,17 +44,10 @@ class SimStage(Stage):
 
     def advance(self, until: float, cpu_budget: float = math.inf) -> bool:
         """Advance to `until` within a CPU budget; return whether it was reached."""
-        stop = trio.current_time() + cpu_budget if cpu_budget < math.inf else math.inf
-        events = 0
-
-        def is_spent() -> bool:
-            nonlocal events
-            events += 1
-            return events % EVENTS_PER_CLOCK_READ == 0 and trio.current_time() >= stop
-
+        is_spent = time_budget(cpu_budget)
         while True:
             due = self.coming[0].at if self.coming else math.inf
-            if not self._tasks.advance(min(until, due), is_spent if stop < math.inf else _never):
+            if not self._tasks.advance(min(until, due), is_spent):
                 return False
             if due > until:
                 self.record.finish_line()
@@ -89,7 +82,3 @@ class SimStage(Stage):
                 if len(found) >= most:
                     break
         return found
-
-
-def _never() -> bool:
-    return False

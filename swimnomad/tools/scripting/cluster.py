@@ -253,7 +253,7 @@ class Cluster(StepMethods[StepResult]):
         self._app.conditions.append(check)
 
     def http(self, node: str, port: int | None = None, **options: Any) -> httpx.Client:  # noqa: ANN401
-        """Return an HTTP client for a real agent, or for a simulated node that runs your code.
+        """Return an HTTP client for the API of a real or simulated agent, or for your own code.
 
         The client is outside the cluster: it notices the faults of the node, but is on neither side
         of a partition. Time passes during its requests, which are not part of the saved scenario.

@@ -1,4 +1,4 @@
-"""The client of `Simulation.http`: httpx's own transport, run by a simulated process."""
+"""The client of `Simulation.http`, and its transport for nodes that run the user's code."""
 
 # ruff: noqa: ANN401 - passes on httpx's options
 
@@ -11,10 +11,13 @@ from typing import Any, Protocol, TypeVar
 
 import httpx
 
+from swimnomad.scenario.checker import POLL
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
 
 T = TypeVar("T")
 TRANSPORT_OPTIONS = ("verify", "cert", "http1", "http2", "limits")
+SLICE_MIN = 0.001
+"""Seconds between two looks at a call that has just started. They grow to a tenth of its age."""
 
 
 class Call(Protocol):
@@ -23,18 +26,21 @@ class Call(Protocol):
     def __call__(self, function: Callable[[], T], /) -> T: ...
 
 
+def advance_until(condition: Callable[[], object], advance: Callable[[float], None]) -> None:
+    """Call `advance` with some seconds at a time, until a condition is true."""
+    age = 0.0
+    while not condition():
+        seconds = min(max(round(age / 10, 3), SLICE_MIN), POLL)
+        advance(seconds)
+        age += seconds
+
+
 class SimulatedClient(httpx.Client):
-    """An `httpx.Client` whose requests, timeouts and `elapsed` are in simulated time.
+    """An `httpx.Client` whose requests, timeouts and `elapsed` are in simulated time."""
 
-    Attributes:
-        connections: The transport that the client's process must close.
-    """
-
-    def __init__(self, call: Call, now: Callable[[], float], **options: Any) -> None:
-        own = {name: options.pop(name) for name in TRANSPORT_OPTIONS if name in options}
-        self.connections = httpx.HTTPTransport(trust_env=False, **own)
+    def __init__(self, now: Callable[[], float], **options: Any) -> None:
         self._now = now
-        super().__init__(transport=_Transport(self.connections, call), trust_env=False, **options)
+        super().__init__(trust_env=False, **options)
 
     def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
         start = self._now()
@@ -43,9 +49,12 @@ class SimulatedClient(httpx.Client):
         return response
 
 
-class _Transport(httpx.BaseTransport):
-    def __init__(self, connections: httpx.HTTPTransport, call: Call) -> None:
-        self._connections, self._call = connections, call
+class AppTransport(httpx.BaseTransport):
+    """httpx's own transport, run by a simulated process. `options` are those of the client."""
+
+    def __init__(self, call: Call, options: dict[str, Any]) -> None:
+        given = {name: options[name] for name in TRANSPORT_OPTIONS if name in options}
+        self._connections, self._call = httpx.HTTPTransport(trust_env=False, **given), call
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         # Without a timeout, a request to a silent node would simulate for ever.

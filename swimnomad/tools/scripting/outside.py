@@ -9,14 +9,12 @@ from swimnomad.base.prose import listed
 from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.sim.app_cluster import AppCluster
 from swimnomad.scenario.backends.sim.application import RecordedProcess
-from swimnomad.scenario.checker import POLL
 from swimnomad.sim.app.client import ClientProcess
 from swimnomad.sim.app.net.messages import is_loopback
 from swimnomad.sim.cluster import SimCluster
+from swimnomad.tools.scripting.http import advance_until
 
 T = TypeVar("T")
-SLICE_MIN = 0.001
-"""Seconds between two looks at a call that has just started. They grow to a tenth of its age."""
 LISTEN_SECONDS = 10.0
 """Time for which a node may be starting before it must have a port."""
 
@@ -40,7 +38,7 @@ class Outside:
         """Run a blocking function, and advance the time until it returns."""
         self._cluster()  # A replay must come first, or it would not wake the process.
         outcomes = self.process.submit(function)
-        self._advance_until(lambda: outcomes)
+        advance_until(lambda: outcomes, self._advance)
         return cast(T, outcomes[0].unwrap())
 
     def only_port(self, node: str) -> int:
@@ -50,8 +48,9 @@ class Outside:
             UsageError: If it does not listen on exactly one.
         """
         limit = self._cluster().world.now + LISTEN_SECONDS
-        self._advance_until(
-            lambda: self._cluster().tcp_addresses(node) or self._cluster().world.now >= limit
+        advance_until(
+            lambda: self._cluster().tcp_addresses(node) or self._cluster().world.now >= limit,
+            self._advance,
         )
         addresses = self._cluster().tcp_addresses(node)
         ports = sorted({one.port for one in addresses if not is_loopback(one.host)})
@@ -63,10 +62,3 @@ class Outside:
         if addresses:
             raise UsageError(f"{node} listens only on {addresses[0]}; bind it to 0.0.0.0")
         raise UsageError(f"{node} has no TCP port after {LISTEN_SECONDS:g} s; pass `port`")
-
-    def _advance_until(self, condition: Callable[[], object]) -> None:
-        age = 0.0
-        while not condition():
-            seconds = min(max(round(age / 10, 3), SLICE_MIN), POLL)
-            self._advance(seconds)
-            age += seconds

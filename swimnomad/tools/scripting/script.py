@@ -48,6 +48,10 @@ class Script:
         """Whether time has passed since the last step, or since the cluster was started."""
         return self.now > self._step_ended
 
+    def start_of(self, number: int) -> float:
+        """Return the time at which a step started. The first has the number 1."""
+        return self._steps[number - 1][1]
+
     def started(self, now: float) -> None:
         """Record that all nodes have been started."""
         self.now = self._step_ended = now

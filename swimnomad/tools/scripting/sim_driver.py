@@ -45,7 +45,10 @@ if TYPE_CHECKING:
     import httpx
 
     from swimnomad.scenario.backends.sim.app_function import Main
+    from swimnomad.scenario.backends.sim.backend import SimBackend
+    from swimnomad.scenario.runner import Run
     from swimnomad.sim.app.member_list import Members
+    from swimnomad.tools.scripting.agent_requests import AgentRequests
     from swimnomad.tools.scripting.outside import Outside
 
 
@@ -63,6 +66,7 @@ class SimDriver(Driver):
         """The number of failures that a replay has confirmed."""
         self._playback: SimPlayback | None = None
         self._outside: Outside | None = None
+        self._requests: AgentRequests | None = None
         if setup.cluster.app:
             from swimnomad.scenario.backends.sim.app_function import FunctionApp
 
@@ -134,10 +138,31 @@ class SimDriver(Driver):
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
     ) -> httpx.Client:
         from swimnomad.tools.scripting.http import SimulatedClient
+
+        connect = self._connect_to_agent if self.app is None else self._connect_to_app
+        url, transport = connect(node, port, options, wait)
+        return SimulatedClient(lambda: self.now, base_url=url, transport=transport, **options)
+
+    def _connect_to_agent(
+        self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
+    ) -> tuple[str, httpx.BaseTransport]:
+        from swimnomad.tools.scripting.agent_requests import AgentRequests
+        from swimnomad.tools.sim_api.api import HTTP_PORT, api_problem
+
+        if problem := api_problem(self.script.setup.cluster):
+            raise UsageError(problem)
+        if port not in (None, HTTP_PORT) or "verify" in options:
+            raise UsageError(f"a simulated agent serves only plain HTTP, on port {HTTP_PORT}")
+        if self._requests is None:
+            self._requests = AgentRequests(self, wait)
+        return f"http://{node}:{HTTP_PORT}", self._requests
+
+    def _connect_to_app(
+        self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
+    ) -> tuple[str, httpx.BaseTransport]:
+        from swimnomad.tools.scripting.http import AppTransport
         from swimnomad.tools.scripting.outside import Outside
 
-        if self.app is None:
-            raise UsageError('http() requires an app or a program, or real agents: on="live"')
         if self._outside is None:
             self._outside = Outside(
                 lambda: self._current().run.backend.cluster,
@@ -145,15 +170,16 @@ class SimDriver(Driver):
             )
         scheme = "https" if "verify" in options else "http"
         url = f"{scheme}://{node}:{port or self._outside.only_port(node)}"
-        client = SimulatedClient(self._outside.call, lambda: self.now, base_url=url, **options)
-        self._outside.process.resources.callback(client.connections.close)
-        return client
+        transport = AppTransport(self._outside.call, options)
+        self._outside.process.resources.callback(transport.close)
+        return url, transport
 
     def logs(self) -> dict[str, str]:
         lines: dict[str, list[str]] = {}
         previous = self._playback
         self._replay(NodeLogs(lambda node, line: lines.setdefault(node, []).append(f"{line}\n")))
-        if self.app is None:  # Otherwise its processes have moved to the new cluster.
+        # Otherwise processes or requests have moved to the new cluster.
+        if self.app is None and self._requests is None:
             self._playback = previous
         return {node: "".join(node_lines) for node, node_lines in lines.items()}
 
@@ -167,6 +193,10 @@ class SimDriver(Driver):
     def close(self) -> None:
         if self.app is not None:
             self.app.close()
+
+    def current_run(self) -> Run[SimBackend]:
+        """Return the run, which changes with each replay."""
+        return self._current().run
 
     def _current(self) -> SimPlayback:
         return self._playback or self._replay()
@@ -186,8 +216,20 @@ class SimDriver(Driver):
         self._playback = playback = SimPlayback(scenario, self._seed, options)
         playback.run.backend.complete(playback.run.open())
         for number, step in enumerate(scenario.steps, 1):
+            if self._repeat_requests(number - 1):  # They took a part of the step's wait.
+                self.call(Playback.wait_until, self.script.start_of(number))
+                step = replace(step, after=None)
             self.call(Playback.do, step, number)
+        self._repeat_requests(len(scenario.steps))
         return playback
+
+    def _repeat_requests(self, steps: int) -> bool:
+        """Repeat the requests that followed this many steps; return whether there were any."""
+        actions = self._requests.actions_after(steps) if self._requests else []
+        for time, action in actions:
+            self.call(Playback.wait_until, time)
+            action()
+        return bool(actions)
 
 
 def _build_of(scenario: Scenario) -> tuple[bool, tuple[Expectation, ...]]:

@@ -14,10 +14,10 @@ from swimnomad.nomad.config.load import load_config
 from swimnomad.protocol.gossip_settings import SERF_TYPES, SWIM_TYPES
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import SwimConfig
-from swimnomad.scenario.backends.agents.fleet import agent_settings
 from swimnomad.scenario.backends.compose.project import Project, compose_file
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.settings import TunedAgent
 
 TUNED = """

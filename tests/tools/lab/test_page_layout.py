@@ -46,6 +46,7 @@ async def test_the_lab_fits_one_screen(tmp_path: Path, nodes: int) -> None:
             await lab.advance(20)
             await lab.click_node("node-1")
             await lab.reads("#details", "node-5")
+            await lab.reads("#details", "Agent API: http://127.0.0.1:")
             for size in (SCREEN, WINDOW_CONTENT, LAPTOP):
                 await lab.resize(*size)
                 assert await lab.overflowing() == []

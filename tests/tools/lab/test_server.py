@@ -295,3 +295,23 @@ async def test_invalid_input_returns_an_error_message(lab: Lab, autojump_clock: 
     assert answer.json()["error"] == "the body must not exceed 65536 bytes"
     assert (await lab.client.get("/page/nothing.js")).status_code == 404
     assert (await lab.client.get("/page/..%2Fserver.py")).status_code == 404
+
+
+@pytest.mark.live
+async def test_selected_node_has_a_url_until_it_is_killed_or_replaced(lab: Lab) -> None:
+    await lab.post("step", seconds=5)
+    first, second = [(await lab.get(f"node/node-{number}"))["url"] for number in (1, 2)]
+    assert (await lab.get("node/node-1"))["url"] == first
+    async with httpx.AsyncClient(trust_env=False, headers={"connection": "close"}) as client:
+        members = (await client.get(f"{first}/v1/agent/members")).json()
+        assert (members["ServerName"], len(members["Members"])) == ("node-1", 8)
+        await lab.post("do", step={"kill": "node-1"})
+        assert (await lab.get("node/node-1"))["url"] is None
+        with pytest.raises(httpx.ConnectError):
+            await client.get(first)
+        await lab.post("back", to=4)
+        await trio.testing.wait_all_tasks_blocked()
+        with pytest.raises(httpx.ConnectError):
+            await client.get(second)
+        again = (await lab.get("node/node-1"))["url"]
+        assert (await client.get(f"{again}/v1/regions")).json() == ["global"]

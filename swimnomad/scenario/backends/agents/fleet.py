@@ -7,20 +7,14 @@ implements the steps. A `Fleet` starts and stops processes, network namespaces o
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Protocol
-
-from msgspec.structs import asdict, replace
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.clusters.roster import Roster
-from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS, HEARTBEAT_TYPES, AgentDefaults
-from swimnomad.products.syntax import plain
-from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
-from swimnomad.scenario.spec.settings import agent_keys
 
 
 class FaultInjector(Protocol):
@@ -96,32 +90,3 @@ class Fleet(ABC):
 def can_replay(cluster: ScenarioCluster) -> bool:
     """Return whether the agents' journals can be replayed. Journals omit encryption keys."""
     return not cluster.encrypt
-
-
-def agent_settings(
-    cluster: ScenarioCluster, node: NodeSettings | None = None
-) -> Mapping[str, object]:
-    """Return the JSON configuration of one agent, or of all, in addition to the flags."""
-    node = node or replace(cluster.node_settings(""), label="")
-    values = node.values
-    gossip = {"scale": cluster.scale, "compat": cluster.compat, **agent_keys(node.gossip)}
-    settings: dict[str, object] = {
-        "gossip": {**gossip, "label": node.label} if node.label else gossip
-    }
-    server: dict[str, object] = {"encrypt": encode_key(node.key)} if node.key else {}
-    if cluster.raft:
-        defaults = asdict(AgentDefaults())
-
-        def changed(*names: str) -> dict[str, object]:
-            return plain({name: values[name] for name in names if values[name] != defaults[name]})
-
-        server |= changed("raft_protocol", "raft_multiplier", *HEARTBEAT_TYPES)
-        cleanup = {"cleanup_dead_servers": values["cleanup_dead_servers"]}
-        settings["autopilot"] = cleanup | changed(*AUTOPILOT_SETTINGS)
-        # Scenario clients write ACL tokens, and start without a token of their own.
-        settings["acl"] = {"enabled": True, "enforced": False}
-    if server:
-        settings["server"] = server
-    if values["advertise_addr"]:
-        settings["advertise"] = {"serf": values["advertise_addr"]}
-    return settings

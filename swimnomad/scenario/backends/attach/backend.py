@@ -25,7 +25,6 @@ from swimnomad.clusters.written_data import keys_url
 from swimnomad.errors import ClusterRefusal, SwimnomadError, error_text
 from swimnomad.live.runtime.nurseries import (
     cancelled_by_interrupt,
-    run_for_each,
     run_interruptible,
     run_shielded,
 )
@@ -93,10 +92,11 @@ class AttachedFleet(Fleet):
             raise ClusterRefusal(previous.text)
         self._running.comparison = None
         self.faults.check_none_active()
+        await self.faults.place.check_real_time()
         if clients := list(cluster.client_places):
             logger.warning("note: the clients %s take part too", abbreviated(clients, 50))
             # The first request to a container starts its helper, which would delay a step.
-            await run_for_each(lambda name: self._running.roster.nodes[name].shim_faults(), clients)
+            await self.faults.place.shim_faults(clients)
         for node in self._running.roster.members.values():
             self._running.place.follow_log(node, time.time())
         await self._running.survey.wait_converged()

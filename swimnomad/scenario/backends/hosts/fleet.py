@@ -25,11 +25,12 @@ from swimnomad.products.launch import MemberSource, NodeSetup
 from swimnomad.products.program import SEEDS_MAX
 from swimnomad.protocol.cluster_views import MemberEntry
 from swimnomad.protocol.gossip_keys import encode_key
-from swimnomad.scenario.backends.agents.fleet import Fleet, agent_settings, can_replay
+from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
 from swimnomad.scenario.backends.agents.kept_files import journals_in, node_folder, number_journal
 from swimnomad.scenario.backends.hosts.node import HostNode
 from swimnomad.scenario.programs import may_leave, programs_of, requirements_of
 from swimnomad.scenario.runtime.kinds import Condition, Scenario
+from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps.loops import all_steps
 

@@ -30,12 +30,6 @@ from swimnomad.protocol.serf.inputs import (
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Join, Leave
-from swimnomad.protocol.swim.remarks import (
-    BroadcastsDropped,
-    Remark,
-    StreamOnlyContact,
-    SuspicionEnded,
-)
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.junk_sender import JunkSender
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
@@ -110,9 +104,9 @@ class SimBackend(Backend):
             self._core_factory = self.invariants.watch(self._core_factory)
         self.cluster: SimCluster
         """The simulated cluster, set by `open`."""
-        self._nodes: ClientNodes
+        self.client_nodes: ClientNodes
         """Nomad's clients, set by `open` if the cluster has any."""
-        self._client_hosts: dict[str, Host] = {}
+        self.client_hosts: dict[str, Host] = {}
         self._spec = ScenarioCluster()
         self._tcp_packets = TcpPackets(self.world.network)
         self._junk_sender: JunkSender | None = None
@@ -121,7 +115,7 @@ class SimBackend(Backend):
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
         """Publishes events to the run's observer; None if there is no observer."""
-        self._cores = NodeCores(self._spec)
+        self.cores = NodeCores(self._spec)
 
     @property
     def now(self) -> float:
@@ -136,27 +130,21 @@ class SimBackend(Backend):
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Set up the links and boot every node; time counts from the first boot."""
         await self._open_pool(cluster, network)
-        if clients := self._facts.clients.lives:
-            # As on real agents, the scenario starts when all clients are ready.
-            await self._run_until(
-                self.now + OPERATION_TIMEOUT, lambda: not self._nodes.has_leader()
-            )
-            for name in clients:
-                self._nodes.start(name)
-            limit, ready = self.now + OPERATION_TIMEOUT, self._facts.clients.ready
-            await self._run_until(limit, lambda: len(ready) < len(clients))
+        if self._facts.clients.lives:
+            await self.client_nodes.start_all(self._run_until)
 
     async def _open_pool(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
-        self._spec, self._cores = cluster, NodeCores(cluster)
+        self._spec, self.cores = cluster, NodeCores(cluster)
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self.cluster.join_retry = cluster.definition.join_retry
         if self._facts.clients.lives:
             from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
 
-            self._nodes = ClientNodes(self.cluster, self._facts.clients, self._client_hosts)
-        events = SimEvents(self._facts, self._names, self.host_of)
+            self.client_nodes = ClientNodes(self.cluster, self._facts.clients, self.client_hosts)
+        self._events = events = SimEvents(self._facts, self._names, self.host_of)
         self.world.observers.append(events.on_event)
+        self.world.remark_observers.append(events.on_remark)
         self._facts.close_calls.is_followed = not cluster.has_own_protocol
         if self._facts.observer is not ignore:
             self.watch = self._make_watch()
@@ -176,7 +164,7 @@ class SimBackend(Backend):
         )
         if cluster.start != "empty" and not cluster.runs_commands:
             for name, region in cluster.node_regions.items():
-                self.cluster.start(self._cores.initial_spec(name, region))
+                self.cluster.start(self.cores.initial_spec(name, region))
             clusters: dict[str, list[Host]] = {}
             for name, host in self.world.hosts.items():
                 clusters.setdefault(cluster.label_of(name), []).append(host)
@@ -188,7 +176,7 @@ class SimBackend(Backend):
         firsts: dict[str, str] = {}
         regions = cluster.node_regions
         for name in sorted(regions, key=self._facts.tests.__contains__):
-            spec = self._cores.initial_spec(name, regions[name])
+            spec = self.cores.initial_spec(name, regions[name])
             first = firsts.setdefault(cluster.label_of(name), name)
             self.cluster.start(spec, join=(first,) if name != first else ())
             await self._run_until(self.world.now + BOOT_SPACING)
@@ -212,7 +200,7 @@ class SimBackend(Backend):
             from swimnomad.scenario.backends.sim.app_cluster import AppCluster
 
             self._app = app = self._app or application_of(cluster)
-            program_of = self._cores.program_of
+            program_of = self.cores.program_of
             nodes = AppCluster(
                 self.world,
                 self._core_factory,
@@ -233,6 +221,13 @@ class SimBackend(Backend):
         if self.invariants is not None and made.servers is not None:
             made.servers.report = self.invariants.report
         return made
+
+    def stop_recording(self) -> None:
+        """Stop updating the facts, so that memory does not grow in a run that has no result."""
+        self.world.observers.remove(self._events.on_event)
+        self.world.remark_observers.remove(self._events.on_remark)
+        if self.cluster.servers is not None:
+            self.cluster.servers.observers.clear()
 
     async def close(self) -> None:
         """Cancel pending tasks, publish the last events and close the journal."""
@@ -257,7 +252,7 @@ class SimBackend(Backend):
         if raft := self.cluster.servers:
             from swimnomad.sim.servers.idle import IdleServers
 
-            servers = IdleServers(self.world, raft, self._client_hosts)
+            servers = IdleServers(self.world, raft, self.client_hosts)
         self._idle = IdleSkipper(self.world, self._tcp_packets, servers, planned)
         return self._idle
 
@@ -277,7 +272,7 @@ class SimBackend(Backend):
         self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
     ) -> None:
         """Boot a new node."""
-        spec = self._cores.configure(name, settings, region, 0)
+        spec = self.cores.configure(name, settings, region, 0)
         self._names[spec.member_name] = name
         places = self.world.network.places
         if (origin := self._facts.origins.get(name, "")) in places:
@@ -312,13 +307,13 @@ class SimBackend(Backend):
     ) -> None:
         """Restart a dead node. Its link faults ended with its previous process."""
         if self._wake_client(name):
-            self._nodes.start(name)
+            self.client_nodes.start(name)
             return
         self.world.clear_faults(name)
         if not same_data:
-            self._cores.forget_keys(name)
+            self.cores.forget_keys(name)
         before = self.cluster.specs[name]
-        spec = self._cores.configure(name, settings, before.region, before.expect)
+        spec = self.cores.configure(name, settings, before.region, before.expect)
         self.cluster.specs[name] = spec
         self.cluster.restart(name, same_data=same_data, new_address=new_address, join=join)
         has_raft_peers = same_data and self.cluster.server(name) is not None
@@ -364,9 +359,9 @@ class SimBackend(Backend):
 
     def _wake_client(self, name: str) -> Host | None:
         """Return a Nomad client's host in order to change it, or None for any other node."""
-        if name in self._client_hosts:
+        if name in self.client_hosts:
             self.world.wake()
-        return self._client_hosts.get(name)
+        return self.client_hosts.get(name)
 
     async def kill(self, name: str) -> None:
         if client := self._wake_client(name):
@@ -465,8 +460,12 @@ class SimBackend(Backend):
         else:
             self.world.clear_faults(name, fault_name)
 
+    def host(self, name: str) -> Host:
+        """Return the host of a member or a client."""
+        return self.client_hosts.get(name) or self.cluster.host(name)
+
     def host_of(self, name: str) -> str:
-        return (self._client_hosts.get(name) or self.cluster.host(name)).address.host
+        return self.host(name).address.host
 
     async def checksum(self, name: str) -> str:
         if name in self.cluster.app_lists:  # Protocols differ in how long they list the dead.
@@ -553,7 +552,7 @@ class SimBackend(Backend):
         return self._spec.bound(nodes).patience
 
     def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
-        core = self._cores.make(spec, rng)
+        core = self.cores.make(spec, rng)
         if spec.serf is not None and bound_of(core.serf.config, 1) != self._spec.bound(1):
             self._facts.has_app_timings = True
         return core
@@ -564,9 +563,9 @@ class SimBackend(Backend):
         def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
             core = make_core(spec, rng)
             swim = core.serf.swim
-            swim.set_remark_listener(partial(self._on_remark, spec.name))
+            swim.set_remark_listener(partial(self.world.note_remark, spec.name))
             if self._spec.definition.packets == "tcp":
-                values = self._cores.settings_of(spec.name).values
+                values = self.cores.settings_of(spec.name).values
                 self._tcp_packets.start(spec.name, tcp_settings(values), swim)
             if self.watch is not None:
                 self.watch.follow(spec.name, swim)
@@ -575,19 +574,6 @@ class SimBackend(Backend):
             return core
 
         return make
-
-    def _on_remark(self, node: str, remark: Remark) -> None:
-        if self._logs is not None:
-            self._logs.note(node, remark)
-        if isinstance(remark, SuspicionEnded):
-            subject = self._names.get(remark.node)
-            if subject is not None:
-                ended = msgspec.structs.replace(remark, node=subject)
-                self._facts.suspicion_ended(self.now, node, ended)
-        elif isinstance(remark, StreamOnlyContact):
-            self._facts.warnings.add("tcp-only-probe", node, self._names.get(remark.node, ""))
-        elif isinstance(remark, BroadcastsDropped):
-            self._facts.warnings.add("queue", node)
 
     def _core(self, name: str) -> GossipCore:
         core = self.cluster.core(name)

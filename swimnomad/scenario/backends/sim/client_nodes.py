@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from swimnomad.base.names import Address
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+from swimnomad.base.names import OPERATION_TIMEOUT, Address
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table
@@ -11,8 +14,11 @@ from swimnomad.protocol.raft.events import ProposalDone
 from swimnomad.scenario.runtime.nomad_clients import NomadClients
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.host import Host
-from swimnomad.sim.nomad_clients import start_client
+from swimnomad.sim.nomad_clients import SimClient
 from swimnomad.sim.servers.transport import RPC_PORT
+
+BATCH = 1000
+"""Clients that register at once, well below the writes that a leader lets wait."""
 
 
 class ClientNodes:
@@ -26,22 +32,45 @@ class ClientNodes:
         self._clients = clients
         self._index = 0
         self._hosts = hosts
+        self.registered_at: dict[str, float] = {}
+        """The Unix time of each client's first registration."""
         if cluster.servers is not None:
             cluster.servers.observers.append(self._on_raft)
 
-    def has_leader(self) -> bool:
+    async def start_all(
+        self, run_until: Callable[[float, Callable[[], bool]], Awaitable[None]]
+    ) -> None:
+        """Start the clients and, as on real agents, wait until they are ready.
+
+        In a served cluster, they register in batches and as ready, which takes half the writes.
+        Elsewhere, that would change the runs of existing seeds.
+        """
+        world, names = self._cluster.world, list(self._clients.lives)
+        await run_until(world.now + OPERATION_TIMEOUT, lambda: not self._has_leader())
+        size = BATCH if world.is_served else len(names)
+        for first in range(0, len(names), size):
+            batch = names[first : first + size]
+            for name in batch:
+                self.start(name, as_ready=world.is_served)
+            is_waiting = partial(self._has_fewer_ready, first + len(batch))
+            await run_until(world.now + OPERATION_TIMEOUT, is_waiting)
+
+    def _has_fewer_ready(self, count: int) -> bool:
+        return len(self._clients.ready) < count
+
+    def _has_leader(self) -> bool:
         """Return whether a leader is ready to register clients."""
         servers = map(self._cluster.server, self._cluster.specs)
         return any(server and server.is_ready for server in servers)
 
-    def start(self, name: str) -> None:
+    def start(self, name: str, *, as_ready: bool = False) -> None:
         """Boot a client, which is configured with the current addresses of all servers."""
         cluster, world = self._cluster, self._cluster.world
         if name not in self._hosts:
             self._hosts[name] = world.make_host(name, is_observed=False)
         self._hosts[name].faults.clear_faults()
         servers = [Address(cluster.host(one).address.host, RPC_PORT) for one in cluster.specs]
-        start_client(world, self._hosts[name], servers)
+        SimClient(world, self._hosts[name], servers, as_ready=as_ready)
 
     def _on_raft(self, now: float, node: str, event: Event) -> None:
         server = self._cluster.server(node)
@@ -50,6 +79,8 @@ class ClientNodes:
         if (index := server.state.index_of(Table.NODES)) > self._index:
             changed = _changed_nodes(server.state, self._index)
             self._index = index
+            for record in changed:
+                self.registered_at.setdefault(record.name, self._cluster.world.epoch + now)
             self._clients.saw(now, {node.name: node.status for node in changed})
 
 

@@ -5,11 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from msgspec.structs import replace
+
 from swimnomad.base.names import host_of_ip
 from swimnomad.protocol.cluster_views import Seen
 from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import InputDropped, SelfRefuted
+from swimnomad.protocol.swim.remarks import (
+    BroadcastsDropped,
+    Remark,
+    StreamOnlyContact,
+    SuspicionEnded,
+)
 from swimnomad.scenario.runtime.facts import Facts
 
 Handler = Callable[[float, str, Any], None]
@@ -56,6 +64,16 @@ class SimEvents:
         """Dispatch an event from the simulated world to its handlers."""
         for handler in self._handlers.get(type(event), ()):
             handler(now, node, event)
+
+    def on_remark(self, now: float, node: str, remark: Remark) -> None:
+        """Record a diagnostic of a node's gossip core."""
+        if isinstance(remark, SuspicionEnded):
+            if (subject := self._names.get(remark.node)) is not None:
+                self._facts.suspicion_ended(now, node, replace(remark, node=subject))
+        elif isinstance(remark, StreamOnlyContact):
+            self._facts.warnings.add("tcp-only-probe", node, self._names.get(remark.node, ""))
+        elif isinstance(remark, BroadcastsDropped):
+            self._facts.warnings.add("queue", node)
 
     def _on_member(self, now: float, node: str, event: serf.MemberEvent) -> None:
         if subject := self._names.get(event.member.name):

@@ -47,9 +47,10 @@ class NodeLogs:
         """The nodes whose application has logged before its first member started."""
 
     def watch(self, world: World) -> None:
-        """Log the events of a world. Diagnostics are not events: pass them to `note`."""
+        """Log the events and diagnostics of a world."""
         self._world = world
         world.observers.append(lambda _now, node, event: self.note(node, event))
+        world.remark_observers.append(lambda _now, node, remark: self.note(node, remark))
 
     def note_start(self, node: str, core: SerfNode, product: str = "") -> None:
         """Log that a process is about to boot, and which product it simulates."""

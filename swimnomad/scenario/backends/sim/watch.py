@@ -62,7 +62,7 @@ class SimWatch:
         """The SWIM layer of each node's most recent process."""
         self.messages = SimMessages(world, observer, names, self._nodes, sockets)
         self._messages_due = MESSAGES_INTERVAL
-        self._sent = SentCounts()
+        self._sent = SentCounts(is_shared=True)
         """Traffic since the previous sample."""
         self._suspected: set[str] = set()
         """Members whose current suspicion has already been explained with packets."""

@@ -13,6 +13,8 @@ export class NodeDetails {
     Object.assign(this, { world, selection, place });
     this.title = html("h2", {});
     this.facts = html("p", { class: "faint" });
+    this.link = html("a", { target: "_blank", rel: "noreferrer" });
+    this.api = html("p", { class: "faint api", hidden: true }, "Agent API: ", this.link);
     this.suspicions = html("div", { class: "suspicions" });
     this.rows = html("tbody", {});
     this.log = html("ol", { class: "events" });
@@ -32,6 +34,7 @@ export class NodeDetails {
     place.append(
       this.title,
       this.facts,
+      this.api,
       this.suspicions,
       this.traffic,
       this.table,
@@ -72,13 +75,13 @@ export class NodeDetails {
     } catch (error) {
       this.facts.textContent = visible(error.message);
       for (const part of [this.suspicions, this.rows, this.log]) part.replaceChildren();
-      this.traffic.hidden = true;
+      this.traffic.hidden = this.api.hidden = true;
     }
     this.isAsking = false;
     if (this.node() && node !== this.node()) this.look(); // The selection has changed.
   }
 
-  show({ life, table, suspicions, health, queue, ltime, log, messages }) {
+  show({ life, table, suspicions, health, queue, ltime, log, messages, url }) {
     const facts = [
       [health, (score) => `health score ${score}`],
       [queue, (length) => `queue ${length}`],
@@ -89,6 +92,9 @@ export class NodeDetails {
         .filter(([value]) => value !== null && value !== undefined)
         .map(([value, say]) => say(value))
         .join(" · ") || describeProcess(life, Boolean(messages), table.length > 0);
+    this.api.hidden = !url;
+    // Replacing the text would clear a selection while the user copies it.
+    if (url && url !== this.link.textContent) this.link.href = this.link.textContent = url;
     this.traffic.hidden = !messages?.length;
     this.messages.replaceChildren(...(messages ?? []).toReversed().map(showMessage));
     this.suspicions.replaceChildren(...suspicions.map(showSuspicion));

@@ -1,0 +1,145 @@
+"""The process of `cluster up --on sim`. `live/cluster/simulated.py` starts and controls it."""
+
+from __future__ import annotations
+
+import secrets
+import signal
+import sys
+from functools import partial
+from pathlib import Path
+
+import msgspec
+import trio
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.types import Receive, Scope, Send
+
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.names import Address
+from swimnomad.errors import SwimnomadError
+from swimnomad.live.cluster.control import (
+    TOKEN_HEADER,
+    Command,
+    ControlPort,
+    ReadFaults,
+    ReadStatus,
+    SetLinks,
+    SignalNode,
+    SimulatedTime,
+    SimulatorStatus,
+    write_control_port,
+)
+from swimnomad.live.cluster.spec import ClusterSpec
+from swimnomad.live.http.serve import serve
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import AclConfig, GossipConfig
+from swimnomad.protocol.serf.events import Status
+from swimnomad.sim.collector import collected_rarely
+from swimnomad.tools.sim_api.log_files import LogFiles
+from swimnomad.tools.sim_api.served import ServedCluster, scenario_of
+from swimnomad.tools.sim_api.services import HostFaults
+
+
+class Control:
+    """The ASGI application for the commands of `live/cluster/control.py`.
+
+    Any local user can reach its port, so a request needs the token, which only the owner can read.
+    """
+
+    def __init__(self, cluster: ServedCluster, logs: LogFiles) -> None:
+        self.token = secrets.token_urlsafe(16)
+        self._cluster, self._logs = cluster, logs
+        self._links: set[tuple[str, str]] = set()
+        """The node and the name of each fault from the latest `SetLinks`."""
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request = Request(scope, receive)
+        response = Response("missing or invalid token", 403)
+        given = request.headers.get(TOKEN_HEADER, "")
+        if secrets.compare_digest(given.encode(), self.token.encode()):
+            try:
+                command = msgspec.json.decode(await request.body(), type=Command)
+                response = Response(msgspec.json.encode(self._execute(command)))
+            except (SwimnomadError, msgspec.DecodeError) as error:
+                response = Response(str(error), 400)
+        await response(scope, receive, send)
+
+    def _execute(self, command: Command) -> object:
+        cluster = self._cluster
+        match command:
+            case ReadStatus():
+                self._logs.flush()  # The caller may read them next.
+                return self._status(command)
+            case ReadFaults():
+                hosts = map(cluster.backend.host, cluster.names)
+                return {host.name: self._api_faults(host.name) for host in hosts if host.is_running}
+            case SignalNode(action, name):
+                getattr(cluster, action)(name)
+            case SetLinks():
+                self._set_links(command)
+        return None
+
+    def _status(self, command: ReadStatus) -> SimulatorStatus:
+        cluster, pacer = self._cluster, self._cluster.pacer
+        conditions = {name: cluster.condition(name) for name in cluster.names}
+        alive_seen = {
+            name: sum(member.status is Status.ALIVE for member in members.values())
+            for name in (cluster.names if command.counts_members else ())
+            if conditions[name] == "running" and (members := cluster.backend.cluster.members(name))
+        }
+        clock = SimulatedTime(
+            seconds=round(cluster.backend.now, 3),
+            speed=cluster.speed,
+            actual_speed=round(cluster.speed * max(1 - pacer.lag, 0), 3),
+            is_behind=pacer.is_behind,
+            behind_seconds=round(pacer.dropped * cluster.speed, 3),
+        )
+        return SimulatorStatus(conditions, alive_seen, clock)
+
+    def _faults_of(self, name: str) -> HostFaults:
+        return HostFaults(self._cluster.backend.world, self._cluster.backend.host(name))
+
+    def _api_faults(self, node: str) -> dict[str, LinkFault]:
+        faults = self._faults_of(node).list_faults()
+        return {name: fault for name, fault in faults.items() if (node, name) not in self._links}
+
+    def _set_links(self, command: SetLinks) -> None:
+        links = {(node, rule.name): rule.fault for rule in command.rules for node in rule.nodes}
+        for node, name in self._links - links.keys():
+            self._faults_of(node).clear_faults(name)
+        self._links = set(links)
+        for (node, name), fault in links.items():
+            if self._faults_of(node).list_faults().get(name) != fault:
+                self._faults_of(node).set_fault(name, fault)
+
+
+def _configure(spec: ClusterSpec, config: AgentConfig) -> AgentConfig:
+    acl = config.acl if spec.open_acls else AclConfig()
+    gossip = GossipConfig(allow_faults=spec.allow_faults)
+    return msgspec.structs.replace(config, acl=acl, gossip=gossip)
+
+
+async def _serve(directory: Path, spec: ClusterSpec) -> None:
+    assert spec.speed is not None
+    cluster = ServedCluster(scenario_of(spec), spec.base, spec.speed, partial(_configure, spec))
+    logs = LogFiles(directory)
+    cluster.on_boot = logs.follow
+    control = Control(cluster, logs)
+    async with cluster.running(), plain_nursery() as nursery:
+        nursery.start_soon(logs.keep_flushing)
+        listen = partial(serve, control, Address(spec.base, 0), shutdown_trigger=trio.sleep_forever)
+        address: Address = await nursery.start(listen)
+        with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
+            write_control_port(directory, ControlPort(address, control.token))
+            await anext(signals)
+        logs.flush()
+        nursery.cancel_scope.cancel()
+
+
+if __name__ == "__main__":
+    try:
+        with collected_rarely():
+            trio.run(_serve, Path(sys.argv[1]), msgspec.json.decode(sys.argv[2], type=ClusterSpec))
+    except SwimnomadError as failure:
+        sys.exit(str(failure))

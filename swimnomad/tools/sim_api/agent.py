@@ -1,0 +1,267 @@
+"""The parts of an agent that a simulated process has only for its API: log, events and facade."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from functools import cached_property, partial
+from typing import Protocol
+
+from msgspec.structs import replace
+
+from swimnomad.base.names import Address, Value
+from swimnomad.live.agent.state_watch import StateWatch
+from swimnomad.live.logs.event_log import EventLog
+from swimnomad.live.logs.log import AgentLog, level_of
+from swimnomad.live.logs.raft_log import RaftEventLog
+from swimnomad.live.runtime.hub import EventHub
+from swimnomad.nomad.agent import Agent
+from swimnomad.nomad.api.nodes import Node
+from swimnomad.nomad.client.node import OtherCallSucceeded
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import Hosts
+from swimnomad.nomad.gossip.gossip_view import CHANGES, LeaderHeard, SuspicionOver
+from swimnomad.nomad.interfaces.identifiers import uuid_of
+from swimnomad.nomad.jobs.scheduler import JobScheduler
+from swimnomad.nomad.routing.replicated import Replicated
+from swimnomad.protocol.raft.effects import Event as RaftEvent
+from swimnomad.protocol.raft.events import LeaderChanged
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.remarks import Remark, SuspicionEnded
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.runner import Run
+from swimnomad.sim.cores import nomad_core_of
+from swimnomad.sim.host import Host
+from swimnomad.sim.nomad_clients import SimClient
+from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.servers.sessions import Sessions
+from swimnomad.sim.servers.waits import SimConsensus
+from swimnomad.tools.sim_api import facades
+from swimnomad.tools.sim_api.rpc import ClientLink, ClientLinks, SimRemote
+from swimnomad.tools.sim_api.services import HostFaults, SimServices
+from swimnomad.tools.sim_api.tasks import SimTasks, Task
+
+METRICS_INTERVAL = 1.0
+METRICS_LINGER = 120.0
+"""Seconds after a request for metrics during which the gauges are still polled."""
+
+
+class Agents(Protocol):
+    """What an agent needs from `SimApi`."""
+
+    run: Run[SimBackend]
+    configure: Callable[[AgentConfig], AgentConfig]
+
+    def __getitem__(self, name: str) -> SimAgent: ...
+
+    def http_address(self, name: str) -> Address: ...
+
+
+class SimAgent:
+    """The agent in the current process of a host. Each part is built when it is first used.
+
+    Attributes:
+        core: Its gossip stack; None on a client.
+        server: Its Raft server; None on a client, and on a node that only gossips.
+        client: Its client node, or None.
+        on_exit: Callbacks for the end of the process.
+    """
+
+    def __init__(self, agents: Agents, host: Host) -> None:
+        assert host.core is not None
+        self._agents, self._host, self.name = agents, host, host.name
+        self._backend = backend = agents.run.backend
+        self.client = host.core if isinstance(host.core, SimClient) else None
+        self.core = None if self.client else nomad_core_of(host.core)
+        self.server = backend.cluster.server(host.name)
+        self.log = AgentLog(wall_time=self._wall_time)
+        self.on_exit: list[Callable[[], None]] = []
+        self._is_metered = False
+        self._scheduler: Task | None = None
+        self._polls_until = -math.inf
+        host.companions.append(self)
+        if self.server:
+            self.server.on_event = self._on_raft
+            self.server.on_log = partial(self._write_log, "nomad")
+        elif self.client:
+            self.client.on_log = partial(self._write_log, "client")
+
+    @property
+    def http(self) -> Address:
+        """The address of its HTTP API."""
+        return self._agents.http_address(self.name)
+
+    @property
+    def http_url(self) -> str:
+        """The base URL of its HTTP API."""
+        return f"http://{self.http}"
+
+    @cached_property
+    def config(self) -> AgentConfig:
+        """The configuration that it shows."""
+        backend, host = self._backend, self._host
+        if self.client:
+            config = facades.client_config(host, self.client.configured)
+        else:
+            cluster, spec = self._agents.run.scenario.cluster, backend.cluster.specs[self.name]
+            settings = backend.cores.settings_of(self.name)
+            config = facades.server_config(cluster, host, settings, spec.expect)
+        ports, hosts = replace(config.ports, http=self.http.port), Hosts(http=self.http.host)
+        return self._agents.configure(replace(config, ports=ports, addresses=hosts))
+
+    @cached_property
+    def tasks(self) -> SimTasks:
+        """Its event loop."""
+        schedule, role = self._backend.world.schedule, self.server or self.client
+        loop = role.loop if role else ProcessLoop(self._host, schedule, lambda: None)
+        tasks = SimTasks(loop, schedule, self.log)
+        self.on_exit.insert(0, tasks.cancel_all)
+        return tasks
+
+    @cached_property
+    def facade(self) -> Agent:
+        """The interface that the HTTP API calls."""
+        config, services, client = self.config, self._services, self.client
+        if config.gossip.allow_faults:
+            services.faults = HostFaults(self._backend.world, self._host)
+        if not (client or self.server):
+            return facades.GossipFacade(config, self.core, services)
+        services.remote = self._remote
+        if client is None:
+            return facades.SimFacade(config, self.core, services, self.raft)
+        facade = facades.SimFacade(config, None, services, None, client.node, client.servers)
+        facade.on_answer = partial(client.feed, OtherCallSucceeded())
+        return facade
+
+    @cached_property
+    def raft(self) -> Replicated | None:
+        """A server's Raft instance and replicated state."""
+        if (server := self.server) is None:
+            return None
+        return Replicated(
+            state=server.state,
+            consensus=SimConsensus(server.core, server.settings.protocol),
+            watch=StateWatch(server.state),
+            heartbeats=server.heartbeats,
+            new_id=partial(uuid_of, self._services.rng),
+            links=ClientLinks(self._link_to),
+            health=server.duties.node.health,
+            acl_enabled=self.config.acl.enabled,
+            warn=partial(self._write_log, "nomad", "warn"),
+            complete_node=self._complete_node,
+        )
+
+    def start_scheduler(self) -> None:
+        """Start the task with which a server completes drains, unless it is running."""
+        if self.raft and self._scheduler is None:
+            self._scheduler = self.tasks.start(JobScheduler(self.raft, self._services).run())
+
+    @cached_property
+    def _services(self) -> SimServices:
+        return SimServices(self._agents.run, self._host, self.tasks, self._hub)
+
+    @cached_property
+    def _remote(self) -> SimRemote:
+        role = self.server or self.client
+        assert role is not None
+        sessions = Sessions(role.port, role.loop, self._services.rng)
+        return SimRemote(sessions, self._agents.__getitem__)
+
+    def _link_to(self, node_id: str) -> ClientLink | None:
+        """Return a link to a running client that sends its heartbeats to this server."""
+        assert self.server is not None
+        if (node := self.server.state.node(node_id)) is None:
+            return None
+        host = self._backend.client_hosts.get(node.name)
+        if host is None or not isinstance(client := host.core, SimClient):
+            return None
+        if client.servers.in_order[:1] != (self.server.address,):
+            return None
+        established = self._backend.world.epoch + host.booted_at
+        return ClientLink(self._remote, client.port.address, established)
+
+    def _complete_node(self, node: Node) -> Node:
+        if node.name not in self._backend.client_hosts:  # It is from a restored snapshot.
+            return node
+        registered_at = self._backend.client_nodes.registered_at.get(node.name, self._wall_time())
+        return facades.completed(node, self._agents.http_address(node.name), registered_at)
+
+    # --- log and events ---------------------------------------------------------------------------
+
+    def on_gossip(self, event: Event) -> None:
+        """Log, count and publish an event of the gossip core."""
+        self._gossip_log.note(event)
+        self._hub.publish(event)
+
+    def on_remark(self, remark: Remark) -> None:
+        """Log a diagnostic of the gossip core."""
+        self._gossip_log.note(remark)
+        if isinstance(remark, SuspicionEnded):
+            self._hub.publish(SuspicionOver(remark))
+
+    def _on_raft(self, event: Value) -> None:
+        if isinstance(event, RaftEvent):
+            self._raft_log.note(event)
+        if self._is_metered:
+            self.facade.meter.note(event)
+        if isinstance(event, LeaderChanged):
+            self._hub.publish(LeaderHeard(event.leader, event.term))
+
+    def _write_log(self, module: str, level: str, text: str) -> None:
+        self.log.write(level_of(level), module, text)
+
+    def _wall_time(self) -> float:
+        return self._backend.world.epoch + self._host.clock_time
+
+    @cached_property
+    def _hub(self) -> EventHub:
+        hub = EventHub(self._wall_time)
+        hub.keep(*CHANGES)
+        return hub
+
+    @cached_property
+    def _gossip_log(self) -> EventLog:
+        assert self.core is not None
+        return EventLog(self.core.serf.name, self.log.write, self._wall_time)
+
+    @cached_property
+    def _raft_log(self) -> RaftEventLog:
+        return RaftEventLog(self.log.write, self._wall_time)
+
+    # --- metrics ----------------------------------------------------------------------------------
+
+    def poll_metrics(self, seconds: float = METRICS_LINGER) -> None:
+        """Count events from now on, and poll the gauges for a while. A real agent always does."""
+        meter = self.facade.meter
+        if not self._is_metered:
+            self._is_metered = True
+            meter.sample_gossip()
+            self._hub.listen(meter.note)
+        is_polling = self._polls_until > -math.inf
+        self._polls_until = max(self._polls_until, self._backend.now + seconds)
+        if not is_polling:
+            # What was counted since the last poll belongs to the totals, but not to this interval.
+            meter.read()
+            meter.metrics.drop_intervals()
+            self._poll()
+
+    def _poll(self) -> None:
+        if self._backend.now > self._polls_until:
+            self._polls_until = -math.inf
+            return
+        self.facade.meter.read()
+        # Not a timer of the process: on a starved host, that would change the run.
+        self._backend.world.schedule.at(self._backend.now + METRICS_INTERVAL, self._poll)
+
+    # --- `Companion` implementation ---------------------------------------------------------------
+
+    def resume(self) -> None:
+        """Do nothing: the tasks follow their `ProcessLoop`."""
+
+    def reschedule_timers(self) -> None:
+        """Do nothing, as `resume`."""
+
+    def end(self) -> None:
+        self._polls_until = -math.inf
+        while self.on_exit:
+            self.on_exit.pop(0)()

@@ -1,0 +1,118 @@
+"""The Agent API of the nodes of one simulated run."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from functools import partial
+
+from starlette.types import Scope
+
+from swimnomad.base.names import Address
+from swimnomad.errors import UsageError
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import Ports
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.remarks import Remark
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.runner import Run
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.sim.host import Host
+from swimnomad.tools.sim_api.agent import SimAgent
+from swimnomad.tools.sim_api.exchange import Exchange
+
+HTTP_PORT = Ports().http
+
+
+def api_problem(cluster: ScenarioCluster) -> str:
+    """Return why the nodes of a cluster have no Agent API; empty if they have one."""
+    if cluster.runs_own_code:
+        return "nodes that run your own code have no Agent API"
+    if "nomad" not in cluster.definition.joining.roles:
+        return f"the HTTP API of {cluster.definition.title} is not simulated, only that of Nomad"
+    return ""
+
+
+class SimApi:
+    """Gives each node an agent at its first request. A run without requests needs none of this.
+
+    Args:
+        run: The run, which need not be open yet.
+        configure: Adjusts the configuration of each facade. It does not affect gossip or Raft.
+
+    Attributes:
+        bound: The real address of each node's HTTP API, if it has one.
+
+    Raises:
+        UsageError: If the nodes have no Agent API.
+    """
+
+    def __init__(
+        self,
+        run: Run[SimBackend],
+        configure: Callable[[AgentConfig], AgentConfig] = lambda config: config,
+    ) -> None:
+        if problem := api_problem(run.scenario.cluster):
+            raise UsageError(problem)
+        self.run, self.configure = run, configure
+        self.bound: dict[str, Address] = {}
+        self._agents: dict[str, SimAgent] = {}
+        self._pending: list[Exchange] = []
+        self._has_writes = False
+        self._world = world = run.backend.world
+        world.has_requests = self._has_requests
+        world.observers.append(self._on_gossip)
+        world.remark_observers.append(self._on_remark)
+        world.boot_observers.append(self._on_boot)
+
+    def __getitem__(self, name: str) -> SimAgent:
+        """Return the agent of a node that is running or paused."""
+        if name not in self._agents:
+            agent = self._agents[name] = SimAgent(self, self.run.backend.host(name))
+            agent.on_exit.append(partial(self._agents.__delitem__, name))
+        return self._agents[name]
+
+    def http_address(self, name: str) -> Address:
+        """Return the address of a node's HTTP API."""
+        return self.bound.get(name) or Address(self.run.backend.host_of(name), HTTP_PORT)
+
+    def request(
+        self, name: str, scope: Scope, body: bytes, unread_max: float = math.inf
+    ) -> Exchange | None:
+        """Send a request to a node; return None if it is not running. See `Exchange`."""
+        if not self.run.backend.host(name).is_running:
+            return None
+        self._world.wake()
+        if scope["method"] != "GET" and not self._has_writes:
+            self._has_writes = True
+            self._start_schedulers()
+        exchange = Exchange(self[name], scope, body, unread_max)
+        if exchange.is_pending:
+            self._pending = [*(other for other in self._pending if other.is_pending), exchange]
+        return exchange
+
+    def close(self) -> None:
+        """End all requests, before the run is discarded."""
+        for agent in list(self._agents.values()):
+            agent.end()
+
+    def _has_requests(self) -> bool:
+        return any(exchange.is_pending for exchange in self._pending)
+
+    def _start_schedulers(self) -> None:
+        """Start one on each server, since any of them may become the leader."""
+        if servers := self.run.backend.cluster.servers:
+            for name in servers.running:
+                self[name].start_scheduler()
+
+    def _on_boot(self, host: Host) -> None:
+        if self._has_writes:
+            self._start_schedulers()
+
+    def _on_gossip(self, now: float, node: str, event: Event) -> None:
+        if agent := self._agents.get(node):
+            agent.on_gossip(event)
+
+    def _on_remark(self, now: float, node: str, remark: Remark) -> None:
+        if agent := self._agents.get(node):
+            agent.on_remark(remark)

@@ -1,0 +1,224 @@
+"""A simulated cluster that follows a real clock, and whose nodes have real HTTP ports."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, closing
+from ipaddress import IPv4Address
+from typing import cast
+
+import trio
+
+from swimnomad.errors import UsageError
+from swimnomad.live.cluster.local import JOIN_TARGETS_MAX, Condition
+from swimnomad.live.cluster.spec import ClusterSpec
+from swimnomad.live.runtime.loop import TRIO
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.live.runtime.open_files import allow_open_files
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.products.product import Profile
+from swimnomad.scenario.files.capacity import RESERVE_BYTES, estimate, free_bytes
+from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.run import RunOptions, simulated_run
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.sim.host import Host
+from swimnomad.tools.pacing import (
+    BACKLOG_MAX,
+    SLICE,
+    YIELD_SECONDS,
+    RealTimePacer,
+    check_speed,
+    time_budget,
+)
+from swimnomad.tools.sim_api.agent import SimAgent
+from swimnomad.tools.sim_api.api import SimApi
+from swimnomad.tools.sim_api.listeners import Listeners
+
+TICK_MIN, TICK_MAX = 0.001, 0.04
+"""Real seconds between two advances: short after a request, whose response may be due soon."""
+START_SECONDS = 10.0
+"""How far in the past the nodes' clocks start, since the start-up is faster than real time."""
+SETTLE_SECONDS = 0.25
+"""Simulated time for the followers to apply the last write of the start-up."""
+CLOCK_SLACK = 0.5
+"""Seconds by which those clocks may lag before they are set forward."""
+CLIENT_BYTES = 60_000
+"""The memory of a client, with its records on five servers."""
+
+
+class ServedCluster:
+    """The nodes of a scenario at consecutive loopback addresses. Use it inside `running`.
+
+    Args:
+        scenario: A valid scenario without steps.
+        base: The address of the first node.
+        speed: Simulated seconds per real second.
+        configure: See `SimApi`.
+
+    Attributes:
+        names: The servers, and then the clients.
+        on_boot: Receives the agent of each new process.
+    """
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        base: str,
+        speed: float = 1.0,
+        configure: Callable[[AgentConfig], AgentConfig] = lambda config: config,
+    ) -> None:
+        check_speed(speed)
+        self.speed, self.pacer = speed, RealTimePacer()
+        self.names = list(scenario.cluster.all_places)
+        self.on_boot: Callable[[SimAgent], None] = lambda _: None
+        self._run = simulated_run(scenario, 1, RunOptions(has_journal=False, is_endless=True))
+        self.backend = self._run.backend
+        self._world = world = self.backend.world
+        world.first_address, world.epoch = IPv4Address(base), time.time() - START_SECONDS
+        self.api = SimApi(self._run, configure)
+        world.boot_observers.append(self._on_boot)
+        self._listeners: Listeners
+        self._requested = TRIO.signal()
+        self._advanced_at = self._requested_at = 0.0
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Start the nodes, wait until they are ready, and serve them during the block.
+
+        Raises:
+            UsageError: If there are too many nodes for this machine, or a port is in use.
+        """
+        allow_open_files(len(self.names))
+        with closing(Listeners(self.api, self._on_request)) as self._listeners:
+            self.backend.complete(self._run.open())
+            self.backend.stop_recording()
+            self._world.run_for(SETTLE_SECONDS)
+            for name in self.names:
+                self._listen(name)
+            self._advanced_at = trio.current_time()
+            async with plain_nursery() as nursery:
+                nursery.start_soon(self._listeners.serve)
+                nursery.start_soon(self._keep_pace)
+                yield
+                nursery.cancel_scope.cancel()
+
+    # --- processes --------------------------------------------------------------------------------
+
+    def condition(self, name: str) -> Condition:
+        """Return the state of a node's process, or raise `UsageError` for an unknown node."""
+        host = self.backend.host(name)
+        return "paused" if host.is_paused else "running" if host.is_running else "stopped"
+
+    def kill(self, name: str) -> None:
+        """Kill a node. As the other actions, it raises `UsageError` in the wrong state."""
+        self._check_not_stopped(name)
+        run_to_end(self.backend.kill(name))
+
+    def pause(self, name: str) -> None:
+        self._check_not_stopped(name)
+        run_to_end(self.backend.pause(name))
+
+    def resume(self, name: str) -> None:
+        self._check_not_stopped(name)
+        run_to_end(self.backend.resume(name))
+
+    def start(self, name: str) -> None:
+        """Restart a stopped node with its address and data."""
+        if (condition := self.condition(name)) != "stopped":
+            raise UsageError(f"node {name} is {condition}: it must be stopped first")
+        join = [other for other in self._world.hosts if other != name][:JOIN_TARGETS_MAX]
+        settings = self._run.scenario.cluster.node_settings(name)
+        run_to_end(
+            self.backend.restart(name, settings, same_data=True, new_address=False, join=join)
+        )
+        try:
+            self._listen(name)
+        except UsageError:
+            self.kill(name)
+            raise
+
+    def _check_not_stopped(self, name: str) -> None:
+        if self.condition(name) == "stopped":
+            raise UsageError(f"node {name} is not running")
+
+    def _on_boot(self, host: Host) -> None:
+        agent = self.api[host.name]
+        if agent.server and agent.core:  # Doing that for thousands of other nodes would be slow.
+            agent.core.serf.swim.count_kinds()
+        self.on_boot(agent)
+
+    def _listen(self, name: str) -> None:
+        self._listeners.open(name)
+        if (agent := self.api[name]).server:
+            agent.poll_metrics(math.inf)
+
+    # --- time -------------------------------------------------------------------------------------
+
+    async def skip_to(self, end: float) -> None:
+        """Advance the simulated time as fast as possible, and keep serving requests."""
+        while self._world.now < end:
+            self._advance_to(end)
+            await trio.lowlevel.checkpoint()
+
+    async def _keep_pace(self) -> None:
+        while True:
+            self._catch_up()
+            if self.pacer.backlog > TICK_MIN:
+                await trio.sleep(YIELD_SECONDS)
+                continue
+            now = trio.current_time()
+            tick = min(max((now - self._requested_at) / 2, TICK_MIN), TICK_MAX)
+            if await self._requested.wait(now + tick):
+                await trio.sleep(TICK_MIN)
+
+    def _on_request(self) -> None:
+        self._requested_at = trio.current_time()
+        if self.pacer.backlog <= TICK_MIN:  # Otherwise each request would wait for a whole slice.
+            self._catch_up()
+        self._requested.notify()
+
+    def _catch_up(self) -> None:
+        world, now = self._world, trio.current_time()
+        elapsed, self._advanced_at = now - self._advanced_at, now
+        if self.speed == 1 and time.time() - world.epoch - world.now > CLOCK_SLACK:
+            world.epoch = time.time() - world.now - min(elapsed + self.pacer.backlog, BACKLOG_MAX)
+        self.pacer.catch_up(elapsed, self.speed, lambda due: self._advance_to(world.now + due))
+
+    def _advance_to(self, end: float) -> float:
+        """Advance for at most one slice of real time, and return the simulated seconds."""
+        world, is_spent = self._world, time_budget(SLICE)
+        start = world.now
+        world.run_while(lambda: not is_spent(), end)
+        return world.now - start
+
+
+def scenario_of(spec: ClusterSpec, scale: float = 1.0) -> Scenario:
+    """Return the scenario for the servers s1, s2, … and the clients c1, c2, ….
+
+    Raises:
+        UsageError: If a setting is invalid, or the machine has too little memory.
+    """
+    cluster = ScenarioCluster(
+        nodes=tuple(f"s{number + 1}" for number in range(spec.count)),
+        clients=tuple(f"c{number + 1}" for number in range(spec.clients)) or 0,
+        profile=cast(Profile, spec.profile),
+        scale=scale,
+        raft=spec.awaits_leader,
+        raft_protocol="3" if spec.awaits_leader and spec.raft_protocol == 3 else None,
+        start="ready",
+    )
+    scenario = Scenario("cluster", "", cluster, NetworkSpec(), steps=(), expect=())
+    needed = estimate(scenario).memory_bytes + spec.clients * CLIENT_BYTES
+    if needed > (free := free_bytes() - RESERVE_BYTES):
+        raise UsageError(
+            f"{spec.count + spec.clients:,} nodes need about {needed / 1e6:,.0f} MB of memory, "
+            f"but only {max(free, 0) / 1e6:,.0f} MB are free; use fewer nodes"
+        )
+    for problem in problems(scenario, "sim"):
+        if problem.key.startswith("cluster"):
+            raise UsageError(f"{problem.key.removeprefix('cluster.')}: {problem.text}")
+    return scenario

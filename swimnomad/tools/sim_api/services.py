@@ -1,0 +1,133 @@
+"""The `Services` of a simulated agent. Whatever would describe a real machine is refused."""
+
+from __future__ import annotations
+
+import ipaddress
+import random
+import socket
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import AbstractContextManager
+from functools import partial
+from typing import NoReturn, TypeVar
+
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.names import Operation
+from swimnomad.live.logs.log import LogSubscription, level_of
+from swimnomad.live.runtime.hub import EventHub
+from swimnomad.nomad.interfaces.failures import coded
+from swimnomad.nomad.interfaces.remote import Remote
+from swimnomad.nomad.process.leaving import LeaveStep
+from swimnomad.nomad.telemetry.metrics import Readings
+from swimnomad.protocol.serf.inputs import SerfInput
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.runner import Run
+from swimnomad.sim.host import Host
+from swimnomad.sim.servers.waits import Wait
+from swimnomad.sim.world import World
+from swimnomad.tools.sim_api.tasks import SimTasks
+
+T = TypeVar("T")
+
+
+def _refuse(missing: str) -> NoReturn:
+    raise coded(501, f"a simulated node has no {missing}; use real agents for this request")
+
+
+class HostFaults:
+    """The `FaultPort` of a simulated host."""
+
+    def __init__(self, world: World, host: Host) -> None:
+        self._world, self._host = world, host
+
+    def list_faults(self) -> dict[str, LinkFault]:
+        return self._host.faults.list_faults()
+
+    def set_fault(self, name: str, fault: LinkFault) -> None:
+        self._host.faults.set_fault(name, fault)
+        self._world.network.release(self._host.name)
+
+    def clear_faults(self, name: str | None = None) -> int:
+        count = self._host.faults.clear_faults(name)
+        self._world.network.release(self._host.name)
+        return count
+
+
+class SimServices:
+    """Implements `Services` for the current process of a host."""
+
+    def __init__(self, run: Run[SimBackend], host: Host, tasks: SimTasks, hub: EventHub) -> None:
+        self._run, self._world, self._host = run, run.backend.world, host
+        self._tasks, self._hub = tasks, hub
+        # A generator of its own, so that a request does not change what the cores sample.
+        self.rng = random.Random(f"{self._world.seed}/{host.name}/api/{host.boots}")
+        self.remote: Remote | None = None
+        self.faults: HostFaults | None = None
+        self.now, self.run_sliced, self.offload = tasks.now, tasks.run_sliced, tasks.offload
+
+    async def execute(self, make_command: Callable[[Operation], SerfInput]) -> Event:
+        command = self._run.backend.cluster.command
+        event: Event = await Wait(partial(command, self._host.name, make_command))
+        return event
+
+    async def resolve(self, host: str, port: int) -> list[str]:
+        """Resolve the name of a node. The machine's resolver is never asked."""
+        if node := self._world.hosts.get(host):
+            return [node.address.host]
+        try:
+            return [str(ipaddress.ip_address(host))]
+        except ValueError:
+            raise socket.gaierror(socket.EAI_NONAME, "Name or service not known") from None
+
+    async def sleep(self, seconds: float) -> None:
+        await self._tasks.signal().wait(self.now() + seconds)
+
+    async def all_of(self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
+        results = await self._tasks.gather(calls, len(calls))
+        return [results[position] for position in range(len(calls))]
+
+    async def compute(self, work: Callable[[], T]) -> T:
+        return work()
+
+    def wall_time(self) -> float:
+        return self._world.epoch + self._host.clock_time
+
+    async def events(self, *, recent: bool = False) -> AsyncIterator[tuple[float, Event]]:
+        with self._hub.subscribe(recent=recent) as subscription:
+            async for item in subscription:
+                yield item
+
+    def log_lines(
+        self, level: str, *, as_json: bool, recent: bool = False
+    ) -> AbstractContextManager[LogSubscription]:
+        return self._tasks.log.subscribe(level_of(level), as_json=as_json, recent=recent)
+
+    def readings(self) -> Readings:
+        """Return only the host name: there is no process or socket to measure."""
+        return Readings(self._host.name, {}, {})
+
+    async def begin_leave_step(self, step: LeaveStep) -> None:
+        if step is LeaveStep.RECORD:
+            self._run.facts.set_lives(self._world.now, {self._host.name: "left"})
+
+    def request_stop(self, leave: bool) -> None:
+        """Stop the process once the current request has its response."""
+        assert not leave, "only the Serf RPC of a real agent asks for that"
+        stop = partial(self._run.backend.cluster.stop, self._host.name)
+        self._tasks.process.set_timer("stop", self.now(), stop)
+
+    async def host_facts(self) -> NoReturn:
+        _refuse("operating system to describe")
+
+    async def host_reading(self, folder: str) -> NoReturn:
+        _refuse("CPU, memory or disk usage")
+
+    def task_count(self) -> NoReturn:
+        _refuse("runtime")
+
+    def command_line(self) -> NoReturn:
+        _refuse("command line")
+
+    @property
+    def profiler(self) -> NoReturn:
+        _refuse("process to profile")

@@ -220,9 +220,10 @@ def _lines(file: Path, found: Found) -> Iterator[str]:
 
 @contextmanager
 def _progress(runs: int, shrink_runs: int) -> Iterator[tuple[OnProgress, OnShrink]]:
-    """Yield callbacks that update a progress bar, or do nothing if there is no terminal."""
+    """Yield callbacks that update a progress bar, or print lines if there is no terminal."""
     if not sys.stderr.isatty():
-        yield lambda done: None, lambda invariant, runs: None
+        with _progress_lines(runs) as callbacks:
+            yield callbacks
         return
     from rich.progress import BarColumn, MofNCompleteColumn, TextColumn
     from rich.progress import TimeRemainingColumn as TimeLeft
@@ -240,3 +241,22 @@ def _progress(runs: int, shrink_runs: int) -> Iterator[tuple[OnProgress, OnShrin
             bar.update(tasks[invariant], completed=done)
 
         yield lambda done: bar.update(task, completed=done), on_shrink
+
+
+@contextmanager
+def _progress_lines(runs: int) -> Iterator[tuple[OnProgress, OnShrink]]:
+    from swimnomad.cli.simulate.batch_progress import batch_progress
+
+    finished = 0
+
+    def on_progress(done: int) -> None:
+        nonlocal finished
+        finished = done
+        progress.report(lambda: "searching")
+
+    def on_shrink(invariant: str, done: int) -> None:
+        progress.report(lambda: f"shrinking {invariant}, attempt {done:,}")
+
+    with batch_progress(runs, lambda: f"{finished:,} of {runs:,} runs") as progress:
+        progress.is_long = True
+        yield on_progress, on_shrink

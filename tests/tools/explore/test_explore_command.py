@@ -36,14 +36,15 @@ def test_each_violation_produces_a_file_and_a_repro_command(
     assert "revival at node-" in capsys.readouterr().out
 
 
-def test_search_without_violations_writes_no_files(
+def test_search_without_violations_prints_progress_and_writes_no_files(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("swimnomad.cli.simulate.batch_progress.LINE_GAP", 0.0)
     assert main(["explore", str(BASE), "--runs", "1", "--jobs", "2"]) == 0
     captured = capsys.readouterr()
     assert captured.out.splitlines()[-1] == "no violations found"
-    assert captured.err == "", "progress is shown only on a terminal"
+    assert "searching [1 of 1 runs]" in captured.err.splitlines()
     assert list(tmp_path.iterdir()) == []
 
 

@@ -14,6 +14,9 @@
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
 description: Four nodes pause for 15 s each, overlapping; the other four are never marked failed.
+adapt:
+  min-nodes: 8
+  because: four nodes pause while four others are watched
 cluster:
   nodes: 8
   profile: lan

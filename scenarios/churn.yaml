@@ -12,6 +12,7 @@
 #
 # Topic: crashes and restarts. Backends: all.
 description: Random nodes crash and restart for 90 s; then membership converges.
+adapt: {}
 cluster:
   nodes: 10
   profile: lan

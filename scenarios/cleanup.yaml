@@ -13,6 +13,7 @@
 #
 # Topic: leaders and writes. Backends: all.
 description: One of three servers is killed; the leader removes it from gossip and from Raft.
+adapt: {}
 cluster:
   nodes: [s1, s2, s3]
   profile: nomad

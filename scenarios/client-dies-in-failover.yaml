@@ -11,6 +11,9 @@
 #
 # Topic: leaders and writes. Backends: sim.
 description: A Nomad client is killed one second after the leader.
+adapt:
+  products: nomad
+  because: only its clients send heartbeats
 cluster: {product: nomad, nodes: 3, clients: 6}
 steps:
   - {after: 30s, kill: leader}

@@ -10,6 +10,9 @@
 #
 # Topic: leaders and writes. Backends: sim.
 description: A zone with 20 of 60 Nomad clients is partitioned for 45 s.
+adapt:
+  products: nomad
+  because: only its clients send heartbeats
 cluster:
   product: nomad
   zones: {az-a: 2, az-b: 1, az-c: 0}  # the servers

@@ -16,6 +16,7 @@
 #
 # Topic: slow nodes and wrong clocks. Backends: sim.
 description: One clock jumps by a minute and another runs fast; no node is marked failed.
+adapt: {}
 cluster:
   nodes: 6
   profile: lan

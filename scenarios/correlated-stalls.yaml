@@ -13,6 +13,7 @@
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
 description: Six of twelve nodes stall together for 3 s, five times; no node is marked failed.
+adapt: {groups: ["node-[1-6]"]}
 cluster:
   nodes: 12
   profile: lan

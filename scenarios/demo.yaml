@@ -20,6 +20,9 @@
 #
 # Topic: crashes and restarts. Backends: all.
 description: One server crashes and is forced to leave, another leaves, and the first rejoins.
+adapt:
+  min-nodes: 5
+  because: a quorum must remain when two servers are gone
 cluster:
   nodes: [s1, s2, s3, s4, s5]
   profile: lan

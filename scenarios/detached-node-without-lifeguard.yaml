@@ -16,6 +16,7 @@
 #
 # Topic: bad networks. Backends: sim.
 description: A node with heavy inbound loss marks healthy peers failed, and is marked failed itself.
+adapt: {}
 cluster:
   nodes: 20
   profile: lan

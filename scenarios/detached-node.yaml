@@ -19,6 +19,7 @@
 #
 # Topic: bad networks. Backends: all.
 description: One of twenty nodes has heavy inbound loss; with Lifeguard, no healthy node sees a failure.
+adapt: {}
 cluster:
   nodes: 20
   profile: lan
@@ -33,7 +34,7 @@ steps:
     heal:
     id: whole
 expect:
-  - status: {of: "*", as: alive, seen-by: ["node-?", "node-1?"]}
+  - status: {of: "*", as: alive, seen-by: not of no-tcp}
     always: true
   - converged:
     within: bound

@@ -12,6 +12,7 @@
 #
 # Topic: crashes and restarts. Backends: all.
 description: One node is killed, one paused and one partitioned; the cluster recovers each time.
+adapt: {}
 drill: true
 steps:
   - {after: converged, kill: random, id: crash}

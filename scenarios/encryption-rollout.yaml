@@ -10,6 +10,7 @@
 #
 # Topic: rollouts. Backends: sim.
 description: Gossip encryption is turned on in three rolling restarts.
+adapt: {}
 cluster: {product: consul, nodes: 10, start: converged}
 steps:
   - rolling:

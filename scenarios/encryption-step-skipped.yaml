@@ -9,6 +9,10 @@
 #
 # Topic: rollouts. Backends: sim.
 description: Gossip encryption is turned on without the second of three rolling restarts.
+adapt:
+  min-nodes: 10
+  max-nodes: 10
+  because: its check is timed for the middle of their second rollout
 cluster: {product: consul, nodes: 10, start: converged}
 steps:
   - rolling:

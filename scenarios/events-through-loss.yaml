@@ -11,6 +11,7 @@
 #
 # Topic: events, queries and keys. Backends: sim.
 description: Despite 25% loss, an event reaches all twenty nodes by gossip or push/pull.
+adapt: {}
 cluster:
   nodes: 20
   profile: lan

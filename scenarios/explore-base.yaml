@@ -14,6 +14,9 @@
 #
 # Topic: clusters to explore. Backends: sim.
 description: Three nodes form a cluster, with no faults.
+adapt:
+  max-nodes: 10
+  because: they must all join within its 5 s
 cluster:
   nodes: 3
   profile: local

@@ -17,6 +17,7 @@
 #
 # Topic: clusters to explore. Backends: sim.
 description: Three servers elect a leader and serve client writes.
+adapt: {}
 cluster:
   nodes: 3
   profile: local

@@ -20,6 +20,7 @@
 #
 # Topic: bad networks. Backends: all.
 description: Scattered delays are harmless; the same delays in a row get a live node marked failed.
+adapt: {}
 cluster:
   nodes: 5
   profile: local

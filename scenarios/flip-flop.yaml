@@ -16,6 +16,7 @@
 #
 # Topic: bad networks. Backends: all.
 description: One of thirty nodes receives nothing for 20 s in every 40 s; its peers see each other as alive.
+adapt: {}
 cluster:
   nodes: 30
   profile: lan
@@ -35,7 +36,7 @@ steps:
     heal:
     id: calm
 expect:
-  - status: {of: ["node-?", "node-[12]?"], as: alive, seen-by: ["node-?", "node-[12]?"]}
+  - status: {of: not of deaf, as: alive, seen-by: not of deaf}
     always: true
   - converged:
     within: bound

@@ -14,6 +14,9 @@
 #
 # Topic: leaders and writes. Backends: all.
 description: Two of five servers crash and are forced to leave; three Raft peers remain.
+adapt:
+  min-nodes: 5
+  because: a quorum must survive two crashes
 cluster:
   nodes: 5
   profile: local

@@ -10,6 +10,7 @@
 #
 # Topic: leaving and pruning. Backends: all.
 description: One crashed node is forced to leave, and another is pruned.
+adapt: {}
 cluster:
   nodes: 5
   profile: lan

@@ -12,6 +12,7 @@
 #
 # Topic: leaders and writes. Backends: sim.
 description: The leader exits when its disk is full, and rejoins when space is available.
+adapt: {waits: raft}
 cluster:
   nodes: 3
   profile: local

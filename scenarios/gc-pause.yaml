@@ -13,6 +13,7 @@
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
 description: One of ten nodes pauses for 8 s every minute.
+adapt: {}
 cluster: {nodes: 10, profile: lan}
 steps:
   - after: converged

@@ -16,6 +16,10 @@
 #
 # Topic: leaving and pruning. Backends: sim.
 description: Half of the nodes leave while intents are dropped; the rest agree that they are gone.
+adapt:
+  min-nodes: 4
+  because: two must stay to compare their lists
+  groups: ["node-[1-8]", ["node-9", "node-1[0-6]"]]
 cluster:
   nodes: 16
   profile: lan

@@ -11,6 +11,9 @@
 #
 # Topic: bad networks. Backends: all.
 description: One node is flooded with junk while another crashes; only the crashed one is marked failed.
+adapt:
+  min-nodes: 5
+  because: node-5 crashes while four others are watched
 cluster:
   nodes: 5
   profile: local

@@ -11,6 +11,7 @@
 #
 # Topic: events, queries and keys. Backends: all.
 description: Six nodes rotate their gossip key under 10% loss, and none loses contact.
+adapt: {}
 cluster:
   nodes: 6
   profile: lan

@@ -14,6 +14,7 @@
 #
 # Topic: crashes and restarts. Backends: all.
 description: One of five servers is killed; all peers mark it failed, with no false positives.
+adapt: {}
 cluster:
   nodes: 5
   profile: local

@@ -14,6 +14,10 @@
 #
 # Topic: leaders and writes. Backends: all.
 description: The leader is partitioned into a minority during writes; the majority elects a new one.
+adapt:
+  min-nodes: 5
+  because: the two that are partitioned must be a minority
+  waits: raft
 cluster:
   nodes: 5
   profile: local

@@ -17,6 +17,7 @@
 #
 # Topic: leaders and writes. Backends: all.
 description: The leader pauses during writes and is replaced; it resumes in time to refute the suspicion.
+adapt: {waits: raft}
 cluster:
   nodes: 5
   profile: lan

@@ -14,6 +14,7 @@
 #
 # Topic: leaders and writes. Backends: all.
 description: Two successive leaders are killed during writes, and both restart.
+adapt: {waits: raft}
 cluster:
   nodes: 5
   profile: local

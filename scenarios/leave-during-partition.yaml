@@ -16,6 +16,11 @@
 #
 # Topic: leaving and pruning. Backends: sim.
 description: A node leaves during a partition; the far side sees it as failed, later as left.
+adapt:
+  min-nodes: 6
+  because: each side has three observers
+  groups: [[node-1, node-2, node-3], [node-4, node-5, node-6]]
+  waits: gossip
 cluster:
   nodes: 6
   profile: lan

@@ -15,6 +15,7 @@
 #
 # Topic: leaving and pruning. Backends: all.
 description: One node leaves and rejoins; it is marked left, never failed.
+adapt: {waits: gossip}
 cluster:
   nodes: 5
   profile: lan
@@ -27,11 +28,11 @@ steps:
     restart: node-4
     id: return
 expect:
-  - status: {of: node-4, as: left, seen-by: [node-1, node-2, node-3, node-5]}
+  - status: {of: node-4, as: left}
     within: 5s
     of: farewell
   # After the leave it is left, then alive when it rejoins, and never failed.
-  - status: {of: node-4, as: [left, alive], seen-by: [node-1, node-2, node-3, node-5]}
+  - status: {of: node-4, as: [left, alive]}
     always: true
     of: farewell
   - converged:

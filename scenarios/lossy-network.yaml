@@ -11,6 +11,7 @@
 #
 # Topic: bad networks. Backends: all.
 description: 20% of UDP packets are lost for two minutes; only the crashed node is marked failed.
+adapt: {waits: gossip}
 cluster:
   nodes: 8
   profile: local

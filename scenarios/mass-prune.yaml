@@ -18,6 +18,9 @@
 #
 # Topic: leaving and pruning. Backends: sim.
 description: An isolated node misses a prune and keeps the dead members until the prune is repeated.
+adapt:
+  min-nodes: 12
+  because: node-9 to node-12 crash
 cluster:
   nodes: 12
   profile: lan

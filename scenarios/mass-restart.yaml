@@ -21,6 +21,9 @@
 #
 # Topic: crashes and restarts. Backends: sim.
 description: Half of the nodes restart and forget a crash; the crashed node rejoins and all see it alive.
+adapt:
+  min-nodes: 6
+  because: three restart, one crashes and two remember it
 cluster:
   nodes: 6
   profile: lan

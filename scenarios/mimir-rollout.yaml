@@ -13,6 +13,7 @@
 #
 # Topic: rollouts. Backends: sim.
 description: Sixty Mimir pods are replaced in a rollout; none is marked failed.
+adapt: {}
 cluster: {nodes: 60, product: mimir, start: converged}
 steps:
   - at: 5s

@@ -15,6 +15,7 @@
 #
 # Topic: names and neighbouring clusters. Backends: sim.
 description: A node that left can move at once; one that crashed must wait for the reclaim time.
+adapt: {}
 cluster:
   nodes: 5
   profile: lan
@@ -40,10 +41,10 @@ steps:
     event: halfway
     id: halfway
 expect:
-  - status: {of: node-4, as: alive, seen-by: [node-1, node-2, node-3, node-5]}
+  - status: {of: node-4, as: alive}
     within: 5s
     of: moved
-  - status: {of: node-5, as: failed, seen-by: "node-[1-4]"}
+  - status: {of: node-5, as: failed}
     within: 100ms
     of: halfway
   - status: {of: node-5, as: alive}

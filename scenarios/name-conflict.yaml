@@ -12,6 +12,7 @@
 #
 # Topic: names and neighbouring clusters. Backends: sim.
 description: A duplicate node name appears for a minute; the original node is never suspected.
+adapt: {}
 cluster:
   nodes: 5
   profile: lan
@@ -24,7 +25,7 @@ steps:
     heal:
     id: over
 expect:
-  - status: {of: "*", as: alive, seen-by: ["node-1", "node-2", "node-4", "node-5"]}
+  - status: {of: "*", as: alive, seen-by: not of twin}
     always: true
     of: twin
   - converged:

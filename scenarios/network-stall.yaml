@@ -14,6 +14,7 @@
 #
 # Topic: bad networks. Backends: all.
 description: The network stalls for 8 s, three times; none of the eight nodes is marked failed.
+adapt: {}
 cluster:
   nodes: 8
   profile: lan

@@ -13,6 +13,7 @@
 #
 # Topic: bad networks. Backends: all.
 description: One of a hundred nodes loses 80% of its UDP packets for 40 s; no node is marked failed.
+adapt: {}
 cluster:
   nodes: 100
   profile: lan

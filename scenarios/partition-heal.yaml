@@ -13,6 +13,10 @@
 #
 # Topic: bad networks. Backends: all.
 description: Three nodes are partitioned from seven for long enough to be marked failed, then rejoin.
+adapt:
+  min-nodes: 4
+  because: each side needs two
+  waits: gossip
 cluster:
   nodes: [few-1, few-2, few-3, many-1, many-2, many-3, many-4, many-5, many-6, many-7]
   profile: local

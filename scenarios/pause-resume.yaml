@@ -11,6 +11,7 @@
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
 description: A node is paused until it is marked failed, then resumes; no other node is marked failed.
+adapt: {}
 cluster:
   nodes: 5
   profile: local
@@ -30,7 +31,7 @@ expect:
   - converged:
     within: bound
     of: thaw
-  - status: {of: [node-1, node-2, node-4, node-5], as: alive}
+  - status: {of: not of freeze, as: alive}
     always: true
     of: freeze
   - false-positives: 0

@@ -12,6 +12,7 @@
 #
 # Topic: leaders and writes. Backends: sim.
 description: Servers lose power in turn during writes; no acknowledged write is lost.
+adapt: {waits: raft}
 cluster:
   nodes: 5
   profile: local

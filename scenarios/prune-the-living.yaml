@@ -14,6 +14,7 @@
 #
 # Topic: leaving and pruning. Backends: sim.
 description: A live node is pruned by mistake, refutes the leave, and remains in every member list.
+adapt: {}
 cluster:
   nodes: 5
   profile: lan

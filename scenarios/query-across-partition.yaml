@@ -13,6 +13,7 @@
 #
 # Topic: events, queries and keys. Backends: all.
 description: During a partition only the near side replies to queries; afterwards all nodes do.
+adapt: {}
 cluster:
   nodes: 7
   profile: lan
@@ -29,7 +30,7 @@ steps:
     after: converged
     repeat: {times: 3, steps: [{query: {name: who-hears-now, target: node-1, relay: 1}}]}
 expect:
-  - query-answered: {name: who-hears, by: [node-1, node-2, node-3, node-4, node-5]}
+  - query-answered: {name: who-hears, by: not of cut}
     within: 15s
     of: during
   - query-answered: who-hears-now

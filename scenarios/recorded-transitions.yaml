@@ -13,6 +13,10 @@
 #
 # Topic: crashes and restarts. Backends: all.
 description: Force-leave of a live and a dead server, a rejoin and a leave, as recorded from Nomad.
+adapt:
+  min-nodes: 3
+  max-nodes: 3
+  because: it repeats a recording
 cluster:
   nodes: [s1, s2, s3]
   profile: nomad

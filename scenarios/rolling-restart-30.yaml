@@ -9,6 +9,7 @@
 #
 # Topic: crashes and restarts. Backends: all.
 description: Thirty nodes leave and restart in turn.
+adapt: {}
 cluster: {nodes: 30, profile: lan}
 steps:
   - after: converged

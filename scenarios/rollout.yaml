@@ -14,6 +14,7 @@
 #
 # Topic: rollouts. Backends: sim.
 description: All nodes are restarted in turn; no write is lost, and the cluster recovers.
+adapt: {}
 cluster: {nodes: 3, servers: 3, product: consul}
 steps:
   - rollout: {address: new, pause: 10s}

@@ -13,6 +13,7 @@
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
 description: One of five nodes pauses, is suspected, and refutes in time.
+adapt: {}
 cluster:
   nodes: 5
   profile: lan

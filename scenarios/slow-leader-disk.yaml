@@ -11,6 +11,7 @@
 #
 # Topic: leaders and writes. Backends: sim.
 description: The disk of Consul's leader is frozen for a minute during writes.
+adapt: {}
 cluster: {product: consul, nodes: 3, raft: true}
 steps:
   - {after: leader, write: {rate: 2, for: 100s}}

@@ -14,6 +14,7 @@
 #
 # Topic: leaving and pruning. Backends: sim.
 description: A node leaves over a slow, lossy link; all peers mark it left, never failed.
+adapt: {}
 cluster:
   nodes: 7
   profile: lan

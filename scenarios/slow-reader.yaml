@@ -17,6 +17,7 @@
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
 description: One of eight nodes is starved of CPU for a minute; no healthy node is marked failed.
+adapt: {}
 cluster:
   nodes: 8
   profile: lan
@@ -29,7 +30,7 @@ steps:
     heal: hunger
     id: fed
 expect:
-  - status: {of: ["node-[1-4]", "node-[6-8]"], as: alive}
+  - status: {of: not of hunger, as: alive}
     always: true
     of: hunger
   - converged:

@@ -15,6 +15,10 @@
 #
 # Topic: bad networks. Backends: sim.
 description: A partition outlasts the reaping of failed members; only a join merges the two sides.
+adapt:
+  min-nodes: 6
+  because: each side has three observers
+  groups: [[node-4, node-5, node-6], [node-1, node-2, node-3], node-4]
 cluster:
   nodes: 6
   profile: local

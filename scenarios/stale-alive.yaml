@@ -18,6 +18,9 @@
 #
 # Topic: leaving and pruning. Backends: sim.
 description: A member moves and leaves; a stale record from a resumed node does not bring it back.
+adapt:
+  min-nodes: 6
+  because: one pauses, one moves and four observe
 cluster:
   nodes: 6
   profile: lan

@@ -13,6 +13,9 @@
 #
 # Topic: bad networks. Backends: all.
 description: Four random nodes are isolated in turn and reconnect in another order; membership converges.
+adapt:
+  min-nodes: 5
+  because: up to four are isolated
 cluster:
   nodes: 9
   profile: local

@@ -15,6 +15,7 @@
 #
 # Topic: bad networks. Backends: all.
 description: A node without TCP stays alive and detects a crash, but cannot rejoin after a restart.
+adapt: {waits: gossip}
 cluster:
   nodes: 6
   profile: local

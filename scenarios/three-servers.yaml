@@ -17,6 +17,7 @@
 #
 # Topic: crashes and restarts. Backends: sim.
 description: One of three servers crashes; the others mark it failed and keep a health score of 0.
+adapt: {}
 cluster:
   nodes: 3
   profile: local

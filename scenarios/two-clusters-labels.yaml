@@ -18,6 +18,9 @@
 #
 # Topic: names and neighbouring clusters. Backends: all.
 description: A machine moves to another cluster and keeps its address; labels keep the clusters separate.
+adapt:
+  min-nodes: 6
+  because: each cluster starts with three
 cluster:
   nodes: [a-1, a-2, a-3, b-1, b-2, b-3]
   profile: local

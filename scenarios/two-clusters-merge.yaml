@@ -18,6 +18,7 @@
 #
 # Topic: names and neighbouring clusters. Backends: sim.
 description: A machine moves to another cluster and keeps its address; the two clusters merge.
+adapt: {}
 cluster:
   nodes: [a-1, a-2, a-3]
   profile: local

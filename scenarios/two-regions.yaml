@@ -12,6 +12,9 @@
 #
 # Topic: bad networks. Backends: sim.
 description: Two regions are partitioned until each marks the other failed, then reconnect.
+adapt:
+  min-nodes: 4
+  because: each region needs two
 cluster:
   regions: {europe: [eu-1, eu-2, eu-3], america: [us-1, us-2, us-3]}
   profile: nomad

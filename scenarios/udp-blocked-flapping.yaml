@@ -14,6 +14,7 @@
 #
 # Topic: bad networks. Backends: sim.
 description: Without the TCP fallback, a node whose UDP is blocked flaps until the block is removed.
+adapt: {}
 cluster:
   nodes: 6
   profile: lan
@@ -34,7 +35,7 @@ steps:
     heal: firewall
     id: opened
 expect:
-  - status: {of: [node-1, node-2, node-3, node-4, node-5], as: alive, seen-by: "node-[1-5]"}
+  - status: {of: not of firewall, as: alive, seen-by: not of firewall}
     always: true
     of: firewall
   - converged:

@@ -10,6 +10,7 @@
 #
 # Topic: bad networks. Backends: all.
 description: UDP to one of five nodes is blocked for two minutes.
+adapt: {}
 cluster: {nodes: 5, profile: lan}
 steps:
   - after: converged

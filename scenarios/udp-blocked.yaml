@@ -16,6 +16,10 @@
 #
 # Topic: bad networks. Backends: all.
 description: One node has no UDP for two minutes; it is never marked failed, but learns of a crash late.
+adapt:
+  min-nodes: 6
+  because: one is blocked, one crashes and four observe
+  waits: gossip
 cluster:
   nodes: 6
   profile: local

@@ -9,6 +9,7 @@
 #
 # Topic: bad networks. Backends: all.
 description: One of three zones is partitioned from the others for two minutes.
+adapt: {waits: gossip}
 cluster:
   zones: {az-a: 5, az-b: 5, az-c: 5}
   profile: lan

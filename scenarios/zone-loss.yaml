@@ -10,6 +10,7 @@
 #
 # Topic: bad networks. Backends: all.
 description: One of three zones drops 30% of its UDP and TCP packets.
+adapt: {}
 cluster:
   zones: {az-a: 5, az-b: 5, az-c: 5}
   profile: lan

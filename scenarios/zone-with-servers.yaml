@@ -11,6 +11,7 @@
 #
 # Topic: leaders and writes. Backends: sim.
 description: A zone with two of five Consul servers is partitioned for 90 s during writes.
+adapt: {min-nodes: 105, max-nodes: 105, because: it places each server; set cluster.clients instead}
 cluster:
   product: consul
   zones: {az-a: [server-1, server-4], az-b: [server-2, server-5], az-c: [server-3]}

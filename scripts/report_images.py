@@ -40,6 +40,7 @@ class Report:
         options: More words for the command.
         moment: Where the slider shall stand, in seconds; None: where the page puts it.
         command: Of `swimnomad`.
+        scenario: The scenario, if the report has another name.
     """
 
     parts: Mapping[str, str]
@@ -47,6 +48,7 @@ class Report:
     options: Sequence[str] = ()
     moment: float | None = None
     command: str = "run"
+    scenario: str = ""
 
 
 MEASURES = {
@@ -58,6 +60,13 @@ SWEEP = (
     *("--set", "cluster.overrides.probe_interval=1s,3s"),
     *("--set", "cluster.overrides.suspicion_mult=1,2,4"),
 )
+
+
+def _experiment(scenario: str, part: str, selector: str, setting: str) -> Report:
+    options = ("--seeds", "1..10", "--set", setting)
+    return Report({part: selector}, "index.html", options, command="sweep", scenario=scenario)
+
+
 REPORTS: Mapping[str, Report] = {
     "leader-frozen": Report({"timeline": "#timeline", "calls": "#calls", "messages": "#messages"}),
     "partition-heal": Report(
@@ -66,6 +75,16 @@ REPORTS: Mapping[str, Report] = {
     "gc-pause": Report({"timeline": "#timeline"}),
     "kill-one": Report({"overview": "main"}, "index.html", ("--seeds", "1..100")),
     "crash-during-loss": Report(MEASURES, "index.html", SWEEP, command="sweep"),
+    "size": _experiment("kill-one", "detection", "#detection_p99_s", "cluster.nodes=10,30,100,300"),
+    "fan-out": _experiment(
+        "events-through-loss", "spread", "#event_spread", "cluster.overrides.gossip_nodes=1,2,4"
+    ),
+    "loss": _experiment(
+        "crash-during-loss",
+        "false-positives",
+        "#false_positives_per_node_hour",
+        "network.loss=0,20%,40%,60%",
+    ),
 }
 """By the name of the scenario."""
 
@@ -95,7 +114,7 @@ def main() -> None:
                 "-m",
                 "swimnomad",
                 report.command,
-                name,
+                report.scenario or name,
                 "--report",
                 directory,
             ]

@@ -18,7 +18,7 @@ from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, NETWORK_STALL, Fa
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.observer import CheckDecided
 from swimnomad.scenario.runtime.pending import Pending
-from swimnomad.scenario.runtime.result import CheckResult
+from swimnomad.scenario.runtime.result import NOT_REACHED, NOT_SET_UP, CheckResult
 from swimnomad.scenario.runtime.timeline import Subscriptions
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
@@ -60,6 +60,8 @@ class Checker:
         self._pending = [Pending(expectation, self._origin) for expectation in scenario.expect]
         self._undecided = list(self._pending)
         """The checks to poll. It is replaced, not changed, since a task may be iterating."""
+        self._overdue: list[Pending] = []
+        """The checks that have missed their limit, and are watched to say by how much."""
         self._late: list[tuple[str, Action]] = []
         """Deferred checks: the ID of the step whose fault must end first, and a start callback."""
 
@@ -160,6 +162,10 @@ class Checker:
         for pending in self._undecided:
             if pending.result is None and pending.check is not None:
                 await self._judge(pending, now)
+        for pending in self._overdue:
+            if await pending.note_if_late(now):
+                self._overdue = [other for other in self._overdue if other is not pending]
+                self._unsubscribe(pending)
 
     async def _judge(self, pending: Pending, now: float) -> None:
         expectation = pending.expectation
@@ -196,6 +202,10 @@ class Checker:
             else:
                 pending.is_unconfirmed = True
         elif is_due:
+            # A script has acted on the result by then, and asking every node would cost too much.
+            check = pending.expectation.args
+            if not (was_unconfirmed or self._scenario.exact_timing or check.IS_COSTLY):
+                self._overdue = [*self._overdue, pending]
             late = f"the step took {show_seconds(now - pending.start)} to have this effect"
             self._decide(pending, False, when, hint=late if was_unconfirmed else "")
 
@@ -247,9 +257,13 @@ class Checker:
     ) -> None:
         """Record a result, as `Pending.decide` does, and notify the observer."""
         self._undecided = [other for other in self._undecided if other is not pending]
+        if pending not in self._overdue:
+            self._unsubscribe(pending)
+        self._observer(CheckDecided(self._now, pending.decide(passed, when, after, hint=hint)))
+
+    def _unsubscribe(self, pending: Pending) -> None:
         self._facts.unsubscribe(pending.subscriptions)
         pending.subscriptions = Subscriptions()
-        self._observer(CheckDecided(self._now, pending.decide(passed, when, after, hint=hint)))
 
     async def _begin(self, pending: Pending, scene: Scene) -> None:
         """Start a check. Its time limit is measured from the start of its context."""
@@ -299,11 +313,13 @@ class Checker:
             return False
         return step.id == of if of else step is self._scenario.steps[-1]
 
-    async def finish(self, calm_since: float) -> None:
+    async def finish(self, calm_since: float, *, is_set_up: bool = True) -> None:
         """Finalize the remaining checks. `calm_since` is the time of the run's last step."""
         for pending in self._pending:
             if pending.result is None:
                 pending.result = await self._final(pending, calm_since)
+                if not (is_set_up or pending.result.passed):  # It would repeat the step's failure.
+                    pending.result = msgspec.structs.replace(pending.result, measured=NOT_SET_UP)
                 self._observer(CheckDecided(self._now, pending.result))
 
     async def finish_passing(self, calm_since: float) -> None:
@@ -323,8 +339,7 @@ class Checker:
 
     async def _final(self, pending: Pending, calm_since: float) -> CheckResult:
         if pending.check is None:
-            word, measured = pending.expectation.word, "the run ended before its step ran"
-            return CheckResult(word, False, "the check runs", measured)
+            return CheckResult(pending.expectation.word, False, "the check runs", NOT_REACHED)
         judgement = await pending.judge()
         if pending.expectation.always:
             return pending.decide(judgement.holds and judgement.broken is None, "always")

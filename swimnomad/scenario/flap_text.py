@@ -62,6 +62,8 @@ def flap_rows(flaps: Sequence[Flap]) -> list[tuple[str, int, str, str]]:
     rows = []
     for node, group in sorted(by_node.items(), key=lambda item: -len(item[1])):
         longest = "until the end" if _is_ongoing(group) else show_seconds(_longest(group))
+        if not (_is_ongoing(group) or _longest(group)):
+            longest = "an instant"
         rows.append((node, len(group), longest, _timing(_by_cause(group)[0])))
     return rows
 
@@ -83,7 +85,10 @@ def _clause(group: Sequence[Flap], name_nodes: NameNodes) -> str:
         often = "once each" if count == len(nodes) else f"{count:,} times in total"
     cause = f"({_timing(group)})" if len(_phases(group)) > 1 else _timing(group)
     if _is_ongoing(group):
-        length = "until the end" if count == 1 else "in some cases until the end"
+        are_all = all(flap.end_s is None for flap in group)
+        length = "until the end" if are_all else "in some cases until the end"
+    elif not _longest(group):
+        length = "only for an instant"
     else:
         length = f"for {'up to ' if count > 1 else ''}{show_seconds(_longest(group))}"
     who = f"{name_nodes(nodes)} {'was' if len(nodes) == 1 else 'were'}"

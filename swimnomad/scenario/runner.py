@@ -158,7 +158,8 @@ class Run(Generic[B_co]):
             if app_checks(self.scenario, self.facts, self._seed) == [APP_PASSED]:
                 self._observer(CheckDecided(backend.now, APP_PASSED))
             if not self._must_stop():
-                await self._checker.finish(self._pacer.calm_since)
+                is_set_up = bool(self._log.executed or self._is_endless or not self.failed_steps)
+                await self._checker.finish(self._pacer.calm_since, is_set_up=is_set_up)
             return await self._with_summary(await self._result(), is_over=True)
         finally:
             await self.close()

@@ -69,6 +69,7 @@ def idle_traffic(nodes: Mapping[Host, SerfNode], retry_rate: float) -> Iterator[
         sent = sum(len(packets.pack(one, False, None)) for one in messages)
         per_tick = partial(Increment, host, first, config.probe_interval)
         yield per_tick("datagrams_sent", 2 * rate)
+        yield per_tick("skipped_acks", rate)
         retries = rate * retry_rate
         relayed = 2 * retries * min(config.indirect_checks, peers - 1)  # Pairs of ping and ack.
         yield per_tick("datagrams_sent", 2 * relayed)

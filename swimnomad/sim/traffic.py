@@ -15,6 +15,16 @@ class MtuCounts:
     dropped: int = 0
 
 
+@dataclass(frozen=True, slots=True)
+class ProductSizes:
+    """How a product's messages differ in size from those that its simulated nodes send."""
+
+    probe_bytes: int = 0
+    """Bytes to add for each ping that is answered over UDP."""
+    state_ratio: float = 1.0
+    """Size of its push/pull state, relative to the simulated one."""
+
+
 class Traffic:
     """Counts of the datagrams, streams and bytes that a host has sent and received."""
 
@@ -24,6 +34,7 @@ class Traffic:
         "datagrams_dropped",
         "datagrams_received",
         "datagrams_sent",
+        "skipped_acks",
         "stream_bytes_sent",
         "streams_opened",
     )
@@ -35,6 +46,8 @@ class Traffic:
         self.datagram_bytes_received = 0
         self.datagrams_dropped = 0
         """Datagrams dropped because a paused or starved process's receive buffer was full."""
+        self.skipped_acks = 0
+        """Acks that the node would have sent while idle time was skipped."""
         self.streams_opened = 0
         self.stream_bytes_sent = 0
 

@@ -70,6 +70,9 @@ FIELDS = [
     "write_outage_total_s",
     "write_outage_is_lower_bound",
     "leaderless_is_lower_bound",
+    "has_membership",
+    "event_spread",
+    "failure_spread",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}
@@ -174,6 +177,8 @@ def test_json_on_stdout_is_a_single_object(swimnomad: CommandLine, tmp_path: Pat
             "measured",
             "after_s",
             "limit_s",
+            "step",
+            "late_s",
         }
 
 

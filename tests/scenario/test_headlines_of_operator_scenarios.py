@@ -60,7 +60,10 @@ def test_check_waits_for_address_change_to_propagate(duration, check):
 
 def test_outdated_address_is_reported():
     (check,) = run(text_of("new-address").replace("within: 10m", "within: 2s")).checks
-    assert check.measured == "node-2 lists node-1 as alive at an outdated address"
+    assert check.measured == (
+        "membership converged after 43.8 s, 41.8 s late; at the limit, "
+        "node-2 lists node-1 as alive at an outdated address"
+    )
 
 
 @pytest.mark.needs("time")

@@ -29,7 +29,7 @@ def command(*, base: str | None) -> int:
     otherwise.
     """
     from swimnomad.cli.common.failures import OPERATION_FAILED
-    from swimnomad.cli.simulate.run import Runs
+    from swimnomad.cli.simulate.runs import Runs
     from swimnomad.cli.simulate.scenario_file import ScenarioFile
     from swimnomad.scenario.files.shipped import library_folder
 

@@ -9,6 +9,7 @@ from swimnomad.base.prose import abbreviated, plural
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import sample
+from swimnomad.tools.batch.measures import APPENDED, MEASURES, estimate, show_number
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import percentile, wilson_interval
 
@@ -86,6 +87,11 @@ def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Ite
         total = f"{'at least ' if None in counts else ''}{sum(one or 1 for one in counts):,}"
         closest = f"the closest with {show_seconds(left)} to spare (seed {seed})"
         yield f"close calls: {total} in {plural(len(calls), 'run')}, {closest}"
+    runs = sample.sample_of(results)
+    for name in filter(runs.runs_with, APPENDED):
+        measure = MEASURES[name]
+        value = show_number(estimate(runs.values(name), measure.quantity).value, measure.quantity)
+        yield f"{measure.label}: {value} {'in the median run' if measure.is_time else 'on average'}"
     lasts = [run.detection.max_s for run in results if run.detection.max_s is not None]
     if lasts:
         medians = [run.detection.p50_s for run in results if run.detection.p50_s is not None]

@@ -141,7 +141,7 @@ def command(
         sweep = Sweep(grid, seeds, store, "" if allow_commands or app else "add --allow-commands")
     fix_hash_seed(sweep.scenarios, inputs)
     check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
-    echo_notes(sweep.scenarios[0])
+    echo_notes(max(sweep.scenarios, key=lambda scenario: len(scenario.notes)))
     echo_model_limits(sweep.scenarios)
     if which:
         click.echo(which, err=True)

@@ -22,7 +22,6 @@ from swimnomad.tools.batch.measures import MEASURES
 from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.engines import open_engine
 from swimnomad.tools.sweep.outcomes import (
-    LEGEND,
     CellValue,
     Outcomes,
     SweepTable,
@@ -99,7 +98,9 @@ def _print_table(table: SweepTable, grid: Grid) -> None:
         _Column(heading, [[one.settings[setting.key]] for one in found])
         for heading, setting in zip(grid.headings, table.settings, strict=True)
     ]
-    if len(found) > 1:
+    constants = [column for column in settings if len(set(column.values)) == 1]
+    settings = [column for column in settings if column not in constants]
+    if table.is_ranked:
         settings.append(_Column("rank", [[str(one.rank)] for one in found]))
     measured = list(_columns(table))
     # A single row has nothing to differ from.
@@ -108,13 +109,16 @@ def _print_table(table: SweepTable, grid: Grid) -> None:
     columns = [*settings, *shown]
     rows = zip(*(map(_cell, column.cells) for column in columns), strict=True)
     click.echo()
+    if constants:
+        values = ", ".join(f"{column.title}={column.values[0]}" for column in constants)
+        echo_wrapped(printable(f"With {values}:"))
     echo_table([column.title for column in columns], rows, folds=True)
     click.echo()
     if equal := [f"{one.title} {one.values[0]}" for one in measured if one not in differing]:
         echo_wrapped(f"In every row: {', '.join(equal)}.")
     if omitted := [column.title for column in differing if column not in shown]:
         echo_wrapped(f"Too wide for the terminal: {', '.join(omitted)}; use --csv or --report.")
-    echo_wrapped(LEGEND)
+    echo_wrapped(table.legend)
 
 
 @dataclass(frozen=True)

@@ -137,6 +137,7 @@ class SwimNode:
         "_streams",
         "_takes_bare",
         "exchanger",
+        "pings_answered",
     )
 
     def __init__(
@@ -148,6 +149,8 @@ class SwimNode:
         keyring: Keyring | None = None,
     ) -> None:
         config.validate()
+        self.pings_answered = 0
+        """Number of acks sent for UDP pings. Only these acks can carry a payload."""
         keyring = Keyring() if keyring is None else keyring
         nonces = keyring.nonces or partial(rng.randbytes, NONCE_BYTES)
         self._keyring = keyring
@@ -532,6 +535,7 @@ class SwimNode:
         if ping.node == context.config.name or self._is_for_us(ping, source):
             to = reply_address(ping.source_ip, ping.source_port, source)
             payload = context.delegate.ack_payload() if context.has_application else b""
+            self.pings_answered += 1
             self._sender.send_piggybacked(to, encode_ack(ping.sequence, payload))
 
     def _is_for_us(self, ping: Ping, source: Address) -> bool:

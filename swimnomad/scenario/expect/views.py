@@ -291,11 +291,17 @@ def one_node(of: str, survey: Survey, where: str) -> Problems:
 
 
 def _judge_watch(watch: PairWatch) -> Judgement:
+    breach = ""
+    if watch.first_entry:
+        observer, subject, seen = watch.first_entry
+        entry = f"did not list {subject}" if seen == "none" else f"listed {subject} as {seen}"
+        breach = f"{observer} {entry}"
     return Judgement(
         watch.holds_since is not None,
         since=watch.holds_since,
         broken=watch.first_wrong,
         looked=watch.pairs > 0,
+        breach=breach,
     )
 
 

@@ -26,7 +26,7 @@ from swimnomad.scenario.steps.requests import KeyRotateStep
 
 _SHAPE = ("nodes", "zones", "start", "raft", "program", "programs", "clients")
 """The keys of `cluster` that need no note: they are checked, or say nothing about behaviour."""
-_NODE_FIELDS = (*TARGET_FIELDS, "between")
+_NODE_FIELDS = (*TARGET_FIELDS, "between", "groups")
 _AS_IT_WAS = "an attached cluster must be left as it was"
 
 
@@ -111,7 +111,9 @@ def targets_in(value: object) -> Iterator[str]:
             yield from targets_in(item)
     elif isinstance(value, msgspec.Struct):
         for field, item in msgspec.structs.asdict(value).items():
-            if field in _NODE_FIELDS:
+            if field == "groups":
+                yield from (target for group in getattr(value, field) for target in group)
+            elif field in _NODE_FIELDS:
                 yield from (item,) if isinstance(item, str) else item
             else:
                 yield from targets_in(item)
@@ -170,10 +172,17 @@ def with_aliases(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401
         if field not in _NODE_FIELDS or not content:
             changes[field] = with_aliases(content, aliases)
         elif isinstance(content, tuple):
-            changes[field] = tuple(name for item in content for name in _real_names(item, aliases))
+            changes[field] = _real_targets(content, aliases)
         elif "within" not in value.__struct_fields__:  # The `of` of an expectation is a step.
             changes[field] = aliases.get(content, content)
     return replace(value, **changes)
+
+
+def _real_targets(targets: tuple[Any, ...], aliases: Mapping[str, str]) -> tuple[Any, ...]:
+    """Replace the aliases in a list of targets, or in a list of such lists."""
+    if all(isinstance(group, tuple) for group in targets):
+        return tuple(_real_targets(group, aliases) for group in targets)
+    return tuple(name for target in targets for name in _real_names(target, aliases))
 
 
 def _real_names(target: str, aliases: Mapping[str, str]) -> list[str]:

@@ -11,6 +11,7 @@ import shlex
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
+from itertools import count, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
@@ -45,14 +46,21 @@ from swimnomad.scenario.runtime.kinds import (
     TimedStep,
 )
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
-from swimnomad.scenario.spec.cluster import AttachedCluster, NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.cluster import (
+    Adaptation,
+    AttachedCluster,
+    NetworkSpec,
+    ScenarioCluster,
+    Targets,
+)
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.quantities import Duration, Settings
+from swimnomad.scenario.spec.quantities import NODES_MAX, Duration, Settings
 from swimnomad.scenario.spec.units import parse_duration
 from swimnomad.scenario.spec.validate_cluster import size_problems
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.links import LossStep
-from swimnomad.scenario.steps.loops import LoopStep
+from swimnomad.scenario.steps.boots import StartStep
+from swimnomad.scenario.steps.links import ALL_NODES, LossStep, PartitionStep
+from swimnomad.scenario.steps.loops import LoopStep, all_steps
 
 if TYPE_CHECKING:
     from swimnomad.scenario.files.like import Likeness
@@ -152,7 +160,11 @@ def read_step(text: str, before: Scenario, on: str) -> TimedStep:
         node = compose(text.encode(errors="surrogatepass"), _HERE)
         reader = Reader(_HERE)
         reader.product = before.cluster.definition
-        step = _Parser(reader).step(node, "")
+        parser = _Parser(reader)
+        parser.cluster = before.cluster
+        for earlier in all_steps(before.steps):
+            parser.note_started(earlier.args)
+        step = parser.step(node, "")
     if step.at is not None or step.after is not None:
         raise ConfigError("this step runs immediately, so it cannot have `at` or `after`")
     extended = msgspec.structs.replace(before, steps=(*before.steps, step))
@@ -161,6 +173,13 @@ def read_step(text: str, before: Scenario, on: str) -> TimedStep:
         if problem.key.startswith(place):
             raise ConfigError(f"{problem.key.removeprefix(place)}: {problem.text}")
     return step
+
+
+def read_adaptation(root: yaml.MappingNode) -> Adaptation | None:
+    """Return the `adapt` section of a valid file, or None if it has none."""
+    reader = Reader(_HERE)
+    section = reader.pairs(root, "").get("adapt")
+    return None if section is None else reader.struct(section, Adaptation, "adapt")
 
 
 def read_overrides(text: str) -> dict[str, object]:
@@ -266,6 +285,8 @@ class _Parser:
         self._reader = reader
         self._folder = folder
         self.errors = Errors()
+        self.cluster = ScenarioCluster()
+        self._started: list[str] = []
         self._has_duration = False
         self._is_complete = True
         self._is_network_outside = False
@@ -286,6 +307,7 @@ class _Parser:
             if key not in parts:
                 self._is_complete = False
                 self._knows_nodes &= key in validate_form.TOP_KEYS and key != "cluster"
+        parts.pop("adapt", None)  # It applies to the file, before that is loaded.
         parts = {key.replace("-", "_"): value for key, value in parts.items()}
         defaults = {"description": "", "cluster": ScenarioCluster(), "network": NetworkSpec()}
         scenario = Scenario(**{**defaults, "duration": 0.0, "steps": (), "expect": (), **parts})
@@ -315,7 +337,7 @@ class _Parser:
                 node, key, f"unknown key; expected one of {validate_form.why_not_on_top(key, node)}"
             )
         if key == "cluster":
-            cluster = read_cluster(self._reader, node, self._folder)
+            cluster = self.cluster = read_cluster(self._reader, node, self._folder)
             return with_files(cluster, self._folder, self._reader)
         if key == "network":
             return self._network(found)
@@ -323,7 +345,7 @@ class _Parser:
             return self._readable(node, key, self.step)
         if key == "expect":
             return self._readable(node, key, self._expectation)
-        kinds = {"name": str, "description": str, "duration": Duration}
+        kinds = {"adapt": Adaptation, "name": str, "description": str, "duration": Duration}
         kinds |= {"skip-idle": bool, "exact-timing": bool, "settle": Duration, "drill": bool}
         return self._reader.read(node, kinds[key], key)
 
@@ -425,7 +447,10 @@ class _Parser:
             reader.fail(where, key, reason)
         special = {"steps": self._steps, "wait": self._after}
         is_loop = issubclass(known[word], LoopStep)
-        args: Word = reader.struct(where, known[word], key, special if is_loop else None)
+        args: Word = self._short_form(known[word], where, key) or reader.struct(
+            where, known[word], key, special if is_loop else None
+        )
+        self.note_started(args)
         is_over_tcp = reader.product is not None and reader.product.packets == "tcp"
         if isinstance(args, LossStep) and is_over_tcp and f"{key}.transport" not in reader.lines:
             args = msgspec.structs.replace(args, transport="both")
@@ -435,6 +460,38 @@ class _Parser:
         if is_endless and not self._has_duration:
             return msgspec.structs.replace(args, times=RECURRENCES)
         return args
+
+    def note_started(self, args: StepKind | CheckKind) -> None:
+        """Remember the nodes that a step starts, so that their names are not given out again."""
+        if isinstance(args, StartStep):
+            self._started += args.target
+
+    def _short_form(self, kind: type, node: yaml.Node, key: str) -> Any:  # noqa: ANN401 - a `kind`
+        """Parse `start: 3` or `partition: [[a, b], [c]]`; return None for any other form."""
+        if kind is StartStep and isinstance(node, yaml.ScalarNode):
+            is_number = node.value.isdecimal() and not node.style
+            return self._numbered_start(node, key) if is_number else None
+        items = node.value if isinstance(node, yaml.SequenceNode) else ()
+        if kind is PartitionStep and any(isinstance(item, yaml.SequenceNode) for item in items):
+            side, *others = self._reader.read(node, tuple[Targets, ...], key)
+            return PartitionStep(side, others[0] if others else ALL_NODES, groups=tuple(others[1:]))
+        return None
+
+    def _numbered_start(self, node: yaml.Node, key: str) -> StartStep | None:
+        """Return the start of a number of nodes, or None if the cluster's names are numbers."""
+        if any(size_problems(self.cluster, "model")):  # Its nodes must not be listed.
+            return None
+        names = list(self.cluster.node_places)
+        if not names or all(name.isdecimal() for name in names):
+            return None
+        number = self._reader.read(node, int, key)
+        if not 1 <= number <= NODES_MAX - len(self._started):
+            self._reader.fail(node, key, f"expected 1 to {NODES_MAX} new nodes, got {number}")
+        prefixes = {name.rstrip("0123456789") for name in names}
+        prefix = prefixes.pop() if len(prefixes) == 1 else "node-"
+        taken = {*names, *self._started}
+        unused = (name for index in count(1) if (name := f"{prefix}{index}") not in taken)
+        return StartStep(tuple(islice(unused, number)))
 
     def _steps(self, node: yaml.Node, key: str) -> tuple[TimedStep, ...]:
         """Parse a list of steps, or a single step."""

@@ -104,7 +104,7 @@ def _steps(steps: Sequence[TimedStep], above: str) -> Problems:
         elif isinstance(step.args, KillStep) and step.args.lasting:
             yield Problem(f"{key}.kill.for", f"{NOT_POSSIBLE}, which cannot restart nodes")
         elif isinstance(step.args, LatencyStep):
-            yield from _latency(step.args.delay, f"{key}.latency.delay")
+            yield from _latency(step.args.latency, f"{key}.latency.delay")
         elif isinstance(step.args, LossStep) and step.args.burst:
             yield Problem(f"{key}.loss.burst", f"{NOT_POSSIBLE}, where losses are independent")
 

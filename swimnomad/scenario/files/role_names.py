@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from swimnomad.scenario.files.attaching import renamed, targets_in
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.kinds import NodeStep, Scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.validate_cluster import size_problems
 from swimnomad.scenario.steps.boots import StartStep
@@ -22,8 +22,13 @@ def role_names(scenario: Scenario) -> dict[str, str]:
     own, no node becomes `s3`: a step must not hit another node because the real `s3` is missing.
     """
     cluster = scenario.cluster
-    steps = (step.args for step in all_steps(scenario.steps))
-    started = [name for args in steps if isinstance(args, StartStep) for name in args.target]
+    started: list[str] = []
+    acted_on: set[str] = set()
+    for step in all_steps(scenario.steps):
+        if isinstance(step.args, StartStep):  # After `kill: s3`, `start: s3` is not a new node.
+            started += [name for name in step.args.target if name not in acted_on]
+        elif isinstance(step.args, NodeStep):
+            acted_on.update(step.args.target)
     names = {name: name for name in (*cluster.all_places, *started)}
     taken = [*names, *cluster.zones, *cluster.regions, *scenario.network.sites]
     for prefix, nodes in _by_role(cluster).items():

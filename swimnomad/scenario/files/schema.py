@@ -22,11 +22,12 @@ from swimnomad.products.program import BUILT_IN, Program
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files.reading import LATENCIES, QUANTILES, TRACES
 from swimnomad.scenario.runtime.kinds import CheckKind, Condition, StepKind, TimedStep
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.cluster import Adaptation, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import BYTES_PATTERN, DURATION_PATTERN, NUMBER_PATTERN
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.links import PartitionStep
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 Json = dict[str, Any]
@@ -96,6 +97,7 @@ def scenario_schema() -> Json:
                 "exact-timing": _kind(bool),
                 "settle": _ref("duration"),
                 "drill": _kind(bool),
+                "adapt": {"anyOf": [_struct(Adaptation), _NOTHING]},
                 "steps": {
                     "anyOf": [{"type": "array", "items": _ref("step")}, _ref("step"), _NOTHING]
                 },
@@ -183,6 +185,8 @@ def _arguments(word: Word) -> Json:
     forms = [form]
     if word.SHORT and _required(word) <= {word.SHORT}:
         forms.append(form["properties"][word.SHORT])
+    if word is PartitionStep:
+        forms.append(form["properties"]["groups"])
     if not _required(word):
         forms.append(_NOTHING)
     return {"description": first_line(word), "anyOf": forms}

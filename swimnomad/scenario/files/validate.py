@@ -59,6 +59,7 @@ from swimnomad.scenario.spec.units import is_duration
 from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.scenario.steps.boots import BootStep, RestartStep, StartStep
+from swimnomad.scenario.steps.links import PartitionStep
 from swimnomad.scenario.steps.loops import (
     BATCH_ID,
     EACH,
@@ -164,6 +165,9 @@ class _Validator(Survey):
             yield from self._repeated(args, key)
         elif isinstance(args, RollingStep):
             yield from self._rolling(args, key)
+        elif isinstance(args, PartitionStep):
+            for number, group in enumerate(args.groups):
+                yield from self._targets(PartitionStep(group), f"{key}.groups[{number}]")
         yield from self._targets(args, key)
 
     def _arguments(self, args: StepKind, word: str, key: str) -> Problems:
@@ -376,6 +380,8 @@ class _Validator(Survey):
             return f"the cluster has no {target}; use `cluster.servers` to make some nodes servers"
         if target in self.ids:
             return f"{text}; for the nodes of that step write `of {target}`"
+        if key.endswith(".join") and target.isdecimal():
+            return f"{text}; to add new nodes, write `start: {target}`"
         if form := rewritten(target):
             return f"{text}; write `{form}`"
         if key.startswith("expect") and is_duration(target):

@@ -33,6 +33,7 @@ TOP_KEYS = (
     "drill",
     "steps",
     "expect",
+    "adapt",
 )
 STEP_KEYS = ("at", "after", "timeout", "id", "background")
 """The keys that may appear next to the name of a step."""
@@ -43,6 +44,7 @@ FORM_LENGTH_MAX = 120
 OTHER_WORDS: Mapping[str, str] = {
     "wait": "`after: 10s` on the next step, or `duration: 10s` at the top",
     "sleep": "`after: 10s` on the next step, or `duration: 10s` at the top",
+    "add": "`start: 3` for three new nodes, or `start: [NAME, …]`",
     "crash": "`kill`",
     "stop": "`kill`, `leave` or `pause`",
     "freeze": "`pause`",
@@ -62,6 +64,13 @@ OTHER_WORDS: Mapping[str, str] = {
     "no-false-positives": "`false-positives: 0`",
 }
 """Maps the names that other tools use for steps and checks to swimnomad's names."""
+NOT_STEPS: Mapping[str, str] = {
+    "expect": "checks go under `expect` at the top; give the previous step `id: cut`, and write"
+    " `{status: {of: node-1, as: failed, seen-by: node-3}, within: 20s, of: cut}` there",
+    "http": "a scenario file cannot send HTTP requests; check a member list with `status` under"
+    " `expect`, or use a Python script (docs/how-to/python.md)",
+}
+"""The errors for things that users try as steps, and that no step does."""
 
 Nodes = Mapping[str, yaml.Node]
 Word = type[StepKind] | type[CheckKind]
@@ -84,6 +93,8 @@ def why_unknown(kind: str, word: str, known: Mapping[str, Word]) -> str:
     if word in CHECKS:
         where = f", or write `after: {word}`" if word in CONDITIONS else ""
         return f"{word} is a check; move it under `expect`{where}"
+    if kind == "step" and word in NOT_STEPS:
+        return NOT_STEPS[word]
     text = f"unknown {kind}; expected one of {choices(word, known)}"
     if other := OTHER_WORDS.get(word.lower().replace("_", "-")):
         return f"{text}; write {other}"
@@ -142,6 +153,10 @@ def why_misplaced(kind: str, word: str, found: Nodes, known: Word, beside: Seque
     if kind == "condition":
         first = next(iter(strays))
         return _wait(first, strays[first]) if first in _WAITS else ""
+    if list(strays) == ["random"] and known.SHORT == "target":
+        target = f"random {flow(strays['random'])}"
+        form = f"{{{_pairs(rest)}target: {target}}}" if rest else target
+        return _with_form("unexpected key random", f"{word}: {form}")
     if "for" in strays and _lasts_until(word):
         return f"unexpected key for; {_beside(word, 'for', beside)}"
     if "delay" in fields and all(name in DISTRIBUTIONS for name in strays):

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.programs import without_programs
 from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.spec.cluster import JOINS_SKIPPED
 
 
 def with_app(scenario: Scenario, app: str, members: str) -> Scenario:
@@ -18,7 +19,7 @@ def with_app(scenario: Scenario, app: str, members: str) -> Scenario:
     # The file must not choose a directory or a command, because --app needs no --allow-commands.
     scenario = without_programs(scenario)
     cluster = replace(scenario.cluster, app=app, app_members=members, app_dir="", start="empty")
-    notes = list(scenario.notes)
+    notes = [note for note in scenario.notes if note != JOINS_SKIPPED]
     if cluster.product and not cluster.raft:
         notes.append(f"The application ran in place of {cluster.definition.title}.")
         cluster = replace(cluster, product="")

@@ -14,12 +14,14 @@ from swimnomad.base.prose import (
     some_names,
     times,
 )
+from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.expect.nodes import EventDeliveredCheck
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind, word_of
 from swimnomad.scenario.runtime.outage_causes import OutageCause
 from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
 from swimnomad.scenario.spec.units import show_seconds, write_share
 from swimnomad.scenario.steps.boots import RestartStep
@@ -208,6 +210,10 @@ def _product(cluster: ScenarioCluster, result: Result) -> str:
     changed = (f"{name} = {value}" for name, value in result.settings.items())
     settings = ", ".join(changed) or "default settings"
     title = f"{cluster.definition.title} {cluster.version}".strip()
+    is_started = not (capabilities(result.backend).is_simulated or result.backend == ATTACHED)
+    if is_started and cluster.main_program == OWN_AGENT and not cluster.kind:
+        changes = f" ({settings})" if result.settings else ""
+        return f"swimnomad with {title}'s settings{changes} on "
     return f"{title} ({settings}) on "
 
 

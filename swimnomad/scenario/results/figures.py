@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from swimnomad.scenario.expect.nodes import EventDeliveredCheck
 from swimnomad.scenario.runtime.availability import with_availability
 from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
+from swimnomad.scenario.runtime.result import CheckResult, Result, Spread, detection_of, spread_of
 from swimnomad.scenario.skipping import skipped_time
 from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.steps.requests import EventStep
 from swimnomad.sim.idle import IdleSkipper
 
 
@@ -55,5 +57,30 @@ def figures_of(
         app_bytes=facts.app_traffic.bytes_sent if facts.has_app else None,
         logged_errors=facts.caught.logged if facts.has_app else None,
         first_logged_error=facts.caught.first_logged,
+        has_membership=facts.has_membership,
+        event_spread=_event_spread(scenario, facts),
+        failure_spread=_failure_spread(facts),
     )
     return with_availability(result, scenario, facts, backend.now)
+
+
+def _event_spread(scenario: Scenario, facts: Facts) -> Spread | None:
+    """Return the spread of the first event that is not merely a marker for other checks."""
+    checks = [expectation.args for expectation in scenario.expect]
+    checked = {check.name for check in checks if isinstance(check, EventDeliveredCheck)}
+    for (kind, name), sent in facts.asked.items():
+        if kind is EventStep and (name in checked or not checks):
+            arrivals = {
+                node: min(time for time in times if time >= sent)
+                for node, times in facts.deliveries.get(name, {}).items()
+                if times and max(times) >= sent
+            }
+            return spread_of(list(arrivals.values()), len({*arrivals, *facts.running}), sent)
+    return None
+
+
+def _failure_spread(facts: Facts) -> Spread | None:
+    if (kill := facts.outages.first_kill) is None:
+        return None
+    peers = set(kill.observers).intersection(facts.running).union(kill.reported)
+    return spread_of(list(kill.reported.values()), len(peers))

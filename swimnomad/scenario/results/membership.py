@@ -58,10 +58,13 @@ def flaps(run: ObservedRun) -> Clauses:
     else:
         yield Topic.NO_FLAPS, f"no {live}node was marked failed"
     if across:
-        nodes = run.describe(dict.fromkeys(flap.node for flap in across))
+        nodes = dict.fromkeys(flap.node for flap in across)
+        marked = f"peers across the partition marked {run.describe(nodes)} failed"
+        if len(nodes) == result.nodes:
+            marked = "each side marked the other's nodes failed"
         first = show_seconds(min(flap.start_s - (flap.fault_start_s or 0.0) for flap in across))
         late = late_note(across, "the partition")
-        yield Topic.PARTITION, f"the other side marked {nodes} failed, starting after {first}{late}"
+        yield Topic.PARTITION, f"{marked}, starting after {first}{late}"
     if result.false_positives:
         yield Topic.FALSE_POSITIVES, f"false positives: {result.false_positives:,}"
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import textwrap
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
@@ -13,7 +14,7 @@ from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
 from swimnomad.scenario.flap_text import flap_rows
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
-from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.runtime.result import NOT_REACHED, NOT_SET_UP, CheckResult, Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.units import show_seconds
 
@@ -95,11 +96,20 @@ def _check_list(result: Result) -> Iterator[str]:
     """Yield the lines of the checks, without the times that the summary has stated."""
     summary = " ".join([result.headline, *(result.facts or {}).values()])
     stated = set(_DURATION.findall(summary))
+    skipped = [check for check in result.checks if check.measured in (NOT_REACHED, NOT_SET_UP)]
+    claims = Counter((check.name, _DURATION.sub("", check.expected)) for check in result.checks)
     for check in result.checks:
+        if check in skipped:
+            continue
+        if check.step and claims[check.name, _DURATION.sub("", check.expected)] > 1:
+            check = replace(check, measured=f'after "{printable(check.step)}", {check.measured}')
         time = show_seconds(check.after_s or 0.0)
         if check.passed and time in stated:
             check = replace(check, measured=check.measured.replace(f" after {time}", " in time"))
         yield from check_lines(check)
+    if skipped:
+        names = ", ".join(dict.fromkeys(check.name for check in skipped))
+        yield f"SKIP  {names}: not checked, because the run ended early"
 
 
 def _traceback(result: Result) -> list[str]:

@@ -9,6 +9,7 @@ from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.runtime.result import Load
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
 
 
@@ -26,7 +27,8 @@ def notes(run: ObservedRun) -> Iterator[str]:
     if _load(run) is None:
         return
     cluster = run.scenario.cluster
-    lacks_coordinates = cluster.product and cluster.definition.serf and not cluster.program
+    is_stand_in = not (cluster.program or capabilities(run.result.backend).is_simulated)
+    lacks_coordinates = is_stand_in and cluster.product_sizes.probe_bytes > 0
     omitted = " and Serf's coordinates (130 bytes per ack)" if lacks_coordinates else ""
     has_joins = cluster.start == "empty" and not run.scenario.settle
     joins = ", and includes the initial joins" if has_joins else ""

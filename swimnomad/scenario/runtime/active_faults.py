@@ -97,12 +97,17 @@ class LastingFaults:
             self._standing.pop(name, None)
         await self.install()
 
-    async def add(self, step: StepIdentity, rule: LinkRule, lasting: float | None) -> None:
-        """Add a link fault, which ends after `lasting` seconds unless that is None."""
+    async def add(
+        self, step: StepIdentity, rule: LinkRule, lasting: float | None, part: int = 0
+    ) -> None:
+        """Add a link fault, which ends after `lasting` seconds unless that is None.
+
+        `part` numbers the rules of a step that has several.
+        """
         if rule.fault.blocked and not rule.is_stall:
             self.facts.excuse(rule.targets + rule.peers)
         cause = self._next_cause(step)
-        name = cause.step.name
+        name = f"{cause.step.name}~part{part}" if part else cause.step.name
         if lasting is not None and name in self._rules:
             name = f"{name}~{cause.turn}"  # The previous round's fault ends on its own schedule.
         self._rules[name] = rule

@@ -31,6 +31,8 @@ class Usage(Value, frozen=True):
 
     messages: int | None
     bytes: int
+    added_bytes: int = 0
+    """The part of `bytes` that was not sent, but that the product would have sent."""
 
 
 class Backend(Protocol):

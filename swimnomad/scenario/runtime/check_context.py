@@ -21,13 +21,14 @@ class Judgement(Value, frozen=True):
 
     `since`: when it started to pass, if that is known exactly. `broken`: when it first failed since
     it started, for `always`. `looked`: whether there was anything to check; a check that never had
-    anything fails regardless of `holds`.
+    anything fails regardless of `holds`. `breach`: what happened at `broken`, if that is known.
     """
 
     holds: bool
     since: float | None = None
     broken: float | None = None
     looked: bool = True
+    breach: str = ""
 
 
 class Counts(Value, frozen=True):

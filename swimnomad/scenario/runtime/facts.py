@@ -377,11 +377,22 @@ class Facts:
         for watch in self.watches:
             watch.recount(now)
 
-    def cut_off(self, now: float, side: Iterable[str], others: Iterable[str], place: str) -> None:
-        """Record the start of a partition between two sides."""
+    def cut_off(
+        self,
+        now: float,
+        side: Iterable[str],
+        others: Iterable[str],
+        place: str,
+        further: Iterable[Iterable[str]] = (),
+    ) -> None:
+        """Record the start of a partition between two sides, and any `further` ones."""
         running = self.running
-        sides = [[name for name in running if name in names] for names in (set(side), set(others))]
-        for subjects, observers in (sides, reversed(sides)):
+        sides = [
+            [name for name in running if name in names]
+            for names in map(set, (side, others, *further))
+        ]
+        for subjects in sides:
+            observers = [name for far in sides if far is not subjects for name in far]
             for name in subjects:
                 near = tuple(one for one in observers if not self.is_apart(one, name))
                 self.outages.begin(Outage(name, "partition", place, now, near, {}))

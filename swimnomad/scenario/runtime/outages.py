@@ -33,6 +33,7 @@ class Outages:
     def __init__(self) -> None:
         self.followers: list[Callable[[Outage], None]] = []
         """Callbacks that receive each new outage."""
+        self.first_kill: Outage | None = None
         self._open: dict[str, list[Outage]] = {}
 
     def of(self, subject: str) -> Sequence[Outage]:
@@ -42,6 +43,8 @@ class Outages:
     def begin(self, outage: Outage) -> None:
         """Record that a node has become unreachable."""
         self._open.setdefault(outage.subject, []).append(outage)
+        if self.first_kill is None and outage.cause == "kill":
+            self.first_kill = outage
         for follow in self.followers:
             follow(outage)
 

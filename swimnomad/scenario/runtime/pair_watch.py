@@ -55,6 +55,8 @@ class PairWatch:
         self.holds_since: float | None = now
         """The time since which no entry has been wrong; None while one is."""
         self.first_wrong: float | None = None
+        self.first_entry: tuple[str, str, str] | None = None
+        """The observer, subject and status of an entry that was wrong at `first_wrong`."""
         self.recount(now)
 
     def recount(self, now: float) -> None:
@@ -75,6 +77,8 @@ class PairWatch:
         self, now: float, after: tuple[int, int], before: tuple[int, int] = (0, 0)
     ) -> None:
         """Update the totals for pairs whose counts have changed from `before` to `after`."""
+        if self.first_wrong is None and after[1]:
+            self.first_entry = next(self.differences(self._nodes), None)
         self.pairs += after[0] - before[0]
         self._set(now, self.wrong + after[1] - before[1])
 
@@ -82,6 +86,8 @@ class PairWatch:
         """Update the count after a status change."""
         allowed = self._allowed(observer, subject)
         if allowed is not None:
+            if self.first_wrong is None and seen not in allowed:
+                self.first_entry = observer, subject, seen
             self._set(now, self.wrong + (seen not in allowed) - (before not in allowed))
 
     def differences(self, observers: Iterable[str]) -> Iterator[tuple[str, str, str]]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import math
 
+from msgspec.structs import replace
+
 from swimnomad.base.texts import printable
 from swimnomad.scenario.runtime.check_context import Judgement
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation
@@ -41,6 +43,7 @@ class Pending:
         self.is_superseded = False
         """Whether a later step has disturbed the cluster again."""
         self.result: CheckResult | None = None
+        self._latest = Judgement(False)
         self._first_since: float | None = None
 
     @property
@@ -58,7 +61,7 @@ class Pending:
     async def judge(self) -> Judgement:
         """Evaluate the check now."""
         assert self.check is not None
-        judgement = await self.check.judge()
+        judgement = self._latest = await self.check.judge()
         self.has_looked = self.has_looked or judgement.looked
         if self._first_since is None:
             self._first_since = judgement.since
@@ -80,6 +83,12 @@ class Pending:
         check = self.check
         assert check is not None
         measured = check.measured() if self.has_looked else "there was nothing to check"
+        if self.expectation.always and not passed and self._latest.broken is not None:
+            time = show_seconds(self._latest.broken)
+            if self._latest.holds:  # The current state would read as a pass.
+                measured = f"{self._latest.breach or 'it failed briefly'} at {time}"
+            else:
+                measured = f"{measured} (first wrong at {time})"
         if hint and self.has_looked and not passed:
             measured = f"{measured}; {hint}"
         if self.unwatched:
@@ -92,5 +101,20 @@ class Pending:
             measured=printable(measured),
             after_s=None if after is None else round(after, 6),
             limit_s=None if self.deadline == math.inf else round(self.deadline - self.start, 6),
+            step=self.expectation.of or None,
         )
         return self.result
+
+    async def note_if_late(self, now: float) -> bool:
+        """Return whether a check that missed its limit passes now; if so, amend its result."""
+        assert self.check is not None
+        assert self.result is not None
+        judgement = await self.check.judge()
+        if not (judgement.holds and judgement.looked):
+            return False
+        late = (now if judgement.since is None else judgement.since) - self.deadline
+        if late > 0:  # Otherwise it passes only because the nodes that failed it have stopped.
+            measured = f"{printable(self.check.measured())}, {show_seconds(late)} late"
+            measured += f"; at the limit, {self.result.measured}"
+            self.result = replace(self.result, measured=measured, late_s=round(late, 6))
+        return True

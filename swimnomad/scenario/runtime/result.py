@@ -12,12 +12,19 @@ from swimnomad.base.names import Value
 from swimnomad.scenario.runtime.close_calls import CloseCall
 from swimnomad.scenario.runtime.flaps import Flap
 
+NOT_REACHED = "the run ended before its step ran"
+NOT_SET_UP = "the run ended before its first step"
+"""The `measured` texts of the checks that a failed step has prevented."""
+SPREAD_STEPS = 20
+"""Number of points on the curve of a `Spread`."""
+
 
 class CheckResult(Value, frozen=True):
     """The result of one check. `expected` and `measured` are human-readable text.
 
     `after_s`: seconds from its step (or from the start of the step's processes) until it passed;
-    null unless it passed within a time limit. `limit_s`: that limit, or null.
+    null unless it passed within a time limit. `limit_s`: that limit, or null. `step`: the ID of
+    its step, or null. `late_s`: seconds by which it missed its limit, if it passed later.
     """
 
     name: str
@@ -26,6 +33,8 @@ class CheckResult(Value, frozen=True):
     measured: str
     after_s: float | None = None
     limit_s: float | None = None
+    step: str | None = None
+    late_s: float | None = None
 
 
 class Detection(Value, frozen=True):
@@ -41,15 +50,33 @@ class Detection(Value, frozen=True):
     max_s: float | None
 
 
+class Spread(Value, frozen=True):
+    """How fast one piece of news spread. A time is null if that many nodes never knew.
+
+    Attributes:
+        nodes: The nodes that learned of it, or were still running at the end without it.
+        half_s: Seconds until half of them knew.
+        all_s: Seconds until all of them knew.
+        times_s: Seconds until 5%, 10%, … and 100% of them knew.
+    """
+
+    nodes: int
+    half_s: float | None
+    all_s: float | None
+    times_s: tuple[float | None, ...]
+
+
 class Load(Value, frozen=True):
     """The mean traffic per node per second, over the nodes that ran the whole time.
 
     `messages` counts UDP packets and TCP connections, and is null if the backend cannot count them.
+    On `sim`, `added_bytes` is the part of `bytes` that corrects for the product's message sizes.
     """
 
     nodes: int
     messages: float | None
     bytes: float
+    added_bytes: float = 0.0
 
 
 class WriteOutage(Value, frozen=True):
@@ -203,6 +230,9 @@ class Result(Value, frozen=True):
         write_outage_total_s: The sum of their lengths.
         write_outage_is_lower_bound: Whether the end of one of them was not observed.
         leaderless_is_lower_bound: Whether a region had no leader when the run ended.
+        has_membership: False if the nodes ran the user's code, and had no member lists.
+        event_spread: The first user event, from when it was sent; null without one.
+        failure_spread: The first crash, from its first failure event; null without one.
     """
 
     scenario: str
@@ -256,6 +286,9 @@ class Result(Value, frozen=True):
     write_outage_total_s: float | None = None
     write_outage_is_lower_bound: bool = False
     leaderless_is_lower_bound: bool = False
+    has_membership: bool = True
+    event_spread: Spread | None = None
+    failure_spread: Spread | None = None
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""
@@ -272,3 +305,16 @@ def detection_of(times: Sequence[float]) -> Detection:
         return round(ordered[math.ceil(share * len(ordered)) - 1], 6)
 
     return Detection(len(ordered), rank(0.5), rank(0.9), rank(0.99), rank(1.0))
+
+
+def spread_of(times: Sequence[float], nodes: int, start: float | None = None) -> Spread | None:
+    """Summarize when some of `nodes` learned the news. `start` defaults to the first such time."""
+    ordered = sorted(times)
+    if not ordered:
+        return None
+    origin = ordered[0] if start is None else start
+    counts = (math.ceil(nodes * step / SPREAD_STEPS) for step in range(1, SPREAD_STEPS + 1))
+    curve = tuple(
+        round(ordered[count - 1] - origin, 6) if count <= len(ordered) else None for count in counts
+    )
+    return Spread(nodes, curve[SPREAD_STEPS // 2 - 1], curve[-1], curve)

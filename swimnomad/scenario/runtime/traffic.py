@@ -45,4 +45,5 @@ class TrafficMeter:
             nodes=len(pairs),
             messages=sum(messages) / seconds if len(messages) == len(pairs) else None,
             bytes=sum(now.bytes - was.bytes for now, was in pairs) / seconds,
+            added_bytes=sum(now.added_bytes - was.added_bytes for now, was in pairs) / seconds,
         )

@@ -15,6 +15,7 @@ from swimnomad.base.names import Value
 from swimnomad.products.agent_settings import AGENT_TYPES
 from swimnomad.products.catalog import product_named
 from swimnomad.products.launch import MemberSource
+from swimnomad.products.nomad import NOMAD
 from swimnomad.products.product import Product, Profile
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.gossip_keys import decode_key
@@ -31,6 +32,7 @@ from swimnomad.scenario.spec.quantities import (
 )
 from swimnomad.scenario.spec.targets import NodePlaces, matching
 from swimnomad.sim.cluster import node_names
+from swimnomad.sim.traffic import ProductSizes
 
 Targets = tuple[str, ...]
 """A selection of nodes; `targets.py` lists the forms."""
@@ -38,6 +40,11 @@ DiskCrash = Literal["keep", "lose", "tear"]
 """What a crash does to the latest disk write: it may complete, is lost, or is half written."""
 _IMPLIED: Any = ""
 """Placeholder for a default that depends on the product; `__post_init__` replaces it."""
+COORDINATE_BYTES = 129
+"""Bytes that Serf's network coordinate adds to an ack."""
+UNTAGGED_STATE_RATIO = 0.46
+"""Size of a compressed push/pull state without tags, relative to one with tags. Six real Serf
+agents send 406 bytes, and six real Consul agents 878."""
 FIRST_KEY = bytes(range(32))
 """The gossip key of an encrypted cluster, unless its scenario names another."""
 
@@ -165,6 +172,21 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             "encrypt": self.encrypt,
             **{name: value for name, value in self.overrides.items() if name in AGENT_TYPES},
         }
+
+    @property
+    def product_sizes(self) -> ProductSizes:
+        """The corrections to count traffic as the product sends it.
+
+        Simulated nodes have the names and tags of Nomad servers, and compute no coordinates.
+        """
+        product = self.definition
+        if not product.serf or product is OWN_AGENT.definition:
+            return ProductSizes()
+        probe_bytes = 0 if "coordinates" in self.overrides else COORDINATE_BYTES
+        if product is not NOMAD and not self.is_wan_pool:  # A ping has two names.
+            probe_bytes -= 2 * len(f".{next(iter(self.sizes))}")
+        # The tags are there to find Raft servers, so a plain Serf agent has none.
+        return ProductSizes(probe_bytes, 1.0 if product.has_raft else UNTAGGED_STATE_RATIO)
 
     def key_of(self, value: object) -> bytes:
         """Return the key for a value of the setting `encrypt`; empty for no encryption."""
@@ -451,6 +473,25 @@ class NetworkSpec(LinkFields, frozen=True):
     def highest_loss(self) -> float:
         """The loss rate of the worst link."""
         return max(link.loss or 0.0 for link in (self, *self.links))
+
+
+JOINS_SKIPPED = "The joins were skipped to save time; `--set cluster.start=empty` includes them."
+"""The note of a scenario that starts converged because it was adapted to a large cluster."""
+
+
+class Adaptation(Value, frozen=True, rename="kebab"):
+    """The `adapt` section: how a scenario follows a change of its size or product."""
+
+    min_nodes: int = 1
+    max_nodes: int | None = None
+    products: tuple[ProductName, ...] = ()
+    """The products to which the scenario applies; empty for all."""
+    because: str = ""
+    """The reason for these restrictions, which a refusal quotes."""
+    groups: tuple[Targets, ...] = ()
+    """The targets that select a fraction of the cluster, rather than particular nodes."""
+    waits: Literal["gossip", "raft"] | None = None
+    """The protocol whose speed the times of the steps follow; None if they are fixed."""
 
 
 class Setup(Value, frozen=True):

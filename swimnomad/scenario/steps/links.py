@@ -44,7 +44,8 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
     """Partitions `side` from `against` (default: all other nodes).
 
     With `one-way: true`, only what `side` sends is dropped. Nodes on neither side keep their links,
-    which gives a partial partition.
+    which gives a partial partition. `groups` lists further sides, each cut off from all others.
+    In a file, a list of lists gives all sides at once.
     """
 
     NOUN: ClassVar[str] = "a partition"
@@ -58,6 +59,7 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
     lasting: Duration | None = None
     every: Duration | None = None
     times: int | None = None
+    groups: tuple[Targets, ...] = ()
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Require at least one node on each side, and none on both."""
@@ -67,21 +69,33 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
         against = survey.matching(self.against)
         if not any(map(is_late, self.side + self.against)) and against <= side:
             yield Problem(key, "there is no node on the other side")
+        if self.groups and (self.one_way or self.against == ALL_NODES or survey.on == "model"):
+            text = "requires `against`, and is not supported with `one-way` or on the model"
+            yield Problem(f"{key}.groups", text)
+        taken = side | against
+        for nodes in map(survey.matching, self.groups):
+            if nodes & taken:
+                yield Problem(f"{key}.groups", f"{min(nodes & taken)!r} is on two sides")
+            taken |= nodes
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        all_nodes = tuple(run.facts.processes)
-        targets = tuple(run.draw(self.side, all_nodes))
-        others = [name for name in all_nodes if name not in targets]
-        peers = tuple(run.draw(self.against, others))
-        run.facts.cut_off(run.backend.now, targets, peers, place)
+        free = list(run.facts.processes)
+        sides: list[tuple[str, ...]] = []
+        for targets in (self.side, self.against, *self.groups):
+            sides.append(tuple(run.draw(targets, free)))
+            free = [name for name in free if name not in sides[-1]]
+        run.facts.cut_off(run.backend.now, sides[0], sides[1], place, sides[2:])
         way: Literal["out", "both"] = "out" if self.one_way else "both"
-        rule = LinkRule(LinkFault(blocked=True), targets, peers, way, is_partition=True)
-        await run.lasting.add(run.step, rule, self.lasting)
-        return targets
+        for part, side in enumerate(sides[:-1]):
+            peers = tuple(name for later in sides[part + 1 :] for name in later)
+            rule = LinkRule(LinkFault(blocked=True), side, peers, way, is_partition=True)
+            await run.lasting.add(run.step, rule, self.lasting, part)
+        return sides[0]
 
     def text(self, who: str) -> str:
         """Return a description such as `partition node-1 from node-2 (one way)`."""
         others = "the other nodes" if self.against == ALL_NODES else some_names(self.against)
+        others = " and from ".join([others, *map(some_names, self.groups)])
         return f"partition {who} from {others}" + (" (one way)" if self.one_way else "")
 
 
@@ -222,7 +236,10 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
 
 
 class LatencyStep(LinkStep, frozen=True, tag="latency"):
-    """Adds `delay` to each packet. `transport` is `udp`, `tcp` or `both` (the default)."""
+    """Adds `delay` to each packet. `transport` is `udp`, `tcp` or `both` (the default).
+
+    With `jitter`, a constant delay varies uniformly by up to that much in either direction.
+    """
 
     NOUN: ClassVar[str] = "added latency"
     LOOK: ClassVar = FaultLook("added latency", "link")
@@ -230,14 +247,27 @@ class LatencyStep(LinkStep, frozen=True, tag="latency"):
     SHORT: ClassVar[str] = "delay"
     delay: Latency = Latency("constant", 0.1)
     transport: Literal["udp", "tcp", "both"] = "both"
+    jitter: Duration = 0.0
+
+    def problems(self, survey: Survey, key: str) -> Problems:
+        if self.jitter and (self.delay.kind != "constant" or self.jitter > self.delay.a):
+            yield Problem(f"{key}.jitter", "requires a constant `delay` that is at least as long")
+
+    @property
+    def latency(self) -> Latency:
+        """The distribution of the delay, including the jitter."""
+        if not self.jitter:
+            return self.delay
+        mean = self.delay.a
+        return Latency("uniform", round(mean - self.jitter, 9), round(mean + self.jitter, 9))
 
     def fault(self) -> LinkFault:
-        return LinkFault(transport=self.transport, latency=self.delay)
+        return LinkFault(transport=self.transport, latency=self.latency)
 
     def effect(self) -> str:
         """Return a description such as `delay packets {} by 200 ms`."""
         what = "packets" if self.transport == "both" else f"{self.transport.upper()} packets"
-        return f"delay {what} {{}} by {show_latency(self.delay)}"
+        return f"delay {what} {{}} by {show_latency(self.latency)}"
 
 
 class DuplicateStep(ShareStep, frozen=True, tag="duplicate"):

@@ -25,6 +25,13 @@ class MessageSizes(NamedTuple):
     """Size of a suspect or dead message."""
     record: float = 137.0
     """Size of one member's entry in a push/pull."""
+    ack_payload: int = 0
+    """Bytes to add for each ping that is answered over UDP."""
+
+    @property
+    def direct_ack(self) -> int:
+        """The size of an ack from the member that was pinged."""
+        return self.ack + self.ack_payload
 
 
 class Population:

@@ -78,7 +78,7 @@ class Probes:
             return
         self._unread.add(*select(members.is_paused[pings[2]], *pings))
         times, senders, targets = select(members.is_running[pings[2]], *pings)
-        acks = self._send(np.maximum(times, now), targets, senders, members.sizes.ack)
+        acks = self._send(np.maximum(times, now), targets, senders, members.sizes.direct_ack)
         rounds = self._open
         # Only a prober's latest ping belongs to its open round.
         latest = dict(zip(zip(senders.tolist(), targets.tolist(), strict=True), acks, strict=True))
@@ -100,7 +100,7 @@ class Probes:
             matters &= ~is_idle
             idle = int(np.count_nonzero(is_idle))
             members.datagrams += 2 * idle
-            members.bytes += (members.sizes.ping + members.sizes.ack) * idle
+            members.bytes += (members.sizes.ping + members.sizes.direct_ack) * idle
         if not matters.any():
             return
         probers, times, targets, states = select(matters, probers, times, targets, states)
@@ -184,7 +184,7 @@ class Probes:
             self._unread.add(arrival[unread], senders[unread], targets[unread])
             arrival = arrival.copy()
             arrival[silent] = np.inf
-        return self._send(arrival, targets, senders, members.sizes.ack)
+        return self._send(arrival, targets, senders, members.sizes.direct_ack)
 
     def _send(
         self, sent: Times, senders: Ints, receivers: Ints, size: int, is_buddy: Mask | None = None

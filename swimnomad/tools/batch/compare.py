@@ -153,14 +153,18 @@ def compare(
     """
     rows = [
         _row(name, unit, {one: list(map(read, its)) for one, its in results.items()})
-        for name, unit, read in _measures(scenario, results[YARDSTICK][0])
+        for name, unit, read in _measures(
+            scenario, results[YARDSTICK][0], has_model="model" in results
+        )
     ]
     said = [row for row in rows if any(cell.middle is not None for cell in row.cells.values())]
     runs = {backend: len(its) for backend, its in results.items()}
     return Comparison(scenario.name, runs, tuple(said), dict(left_out or {}))
 
 
-def _measures(scenario: Scenario, example: Result) -> Iterator[tuple[str, Unit, Read]]:
+def _measures(
+    scenario: Scenario, example: Result, *, has_model: bool
+) -> Iterator[tuple[str, Unit, Read]]:
     """Yield the name, unit and getter of each metric to compare."""
     for place in range(-len(scenario.expect), 0):  # failed steps precede the checks
         yield example.checks[place].expected, Unit.HELD, partial(_passed, place)
@@ -176,7 +180,14 @@ def _measures(scenario: Scenario, example: Result) -> Iterator[tuple[str, Unit, 
     yield "longest time without a leader", Unit.SECONDS, attrgetter("leaderless_s")
     yield "longest write outage", Unit.SECONDS, attrgetter("write_outage_s")
     yield "messages sent by a node", Unit.RATE, lambda run: run.load.messages if run.load else None
-    yield "bytes sent by a node", Unit.RATE, lambda run: run.load.bytes if run.load else None
+    yield "bytes sent by a node", Unit.RATE, partial(_bytes, has_model)
+
+
+def _bytes(has_model: bool, run: Result) -> float | None:
+    if run.load is None:
+        return None
+    # The model counts a product's message sizes as `sim` does, but our real agents do not.
+    return run.load.bytes if has_model else run.load.bytes - run.load.added_bytes
 
 
 def _passed(place: int, run: Result) -> float:

@@ -1,14 +1,17 @@
 """The kinds of harm that runs can show, from the worst to the mildest, and the ranking by them.
 
 `run --seeds`, `sweep` and `tune` all take their order and their words from `HARMS`. A milder harm
-decides only between samples that are equal in all worse ones.
+decides only between samples that are equal in all worse ones. `COSTS` have no such order: a sample
+is better than another only if it is worse in none of them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from operator import le
 from typing import NamedTuple
 
 from swimnomad.base.prose import abbreviated, all_of, plural
@@ -31,6 +34,7 @@ class Harm:
         name: The measure by which samples are compared.
         describe: Returns a clause on a sample, whether or not it shows the harm.
         tolerance: The fraction by which a score may exceed another, and still count as equal.
+        margin: The amount by which it may do so in addition.
         is_median: Whether the score is that of the median run, instead of the mean.
         is_grave: Whether it is a failure rather than a cost, so that a summary must lead with it.
     """
@@ -38,6 +42,7 @@ class Harm:
     name: str
     describe: Callable[[Sample], str]
     tolerance: float = 0.0
+    margin: float = 0.0
     is_median: bool = False
     is_grave: bool = False
 
@@ -56,7 +61,9 @@ class Harm:
         scores = {place: self.score(samples[place]) for place in places}
         tiers: list[list[int]] = []
         for place in sorted(places, key=scores.__getitem__):
-            if not tiers or scores[place] > scores[tiers[-1][0]] * (1 + self.tolerance):
+            if not tiers or scores[place] - self.margin > scores[tiers[-1][0]] * (
+                1 + self.tolerance
+            ):
                 tiers.append([])
             tiers[-1].append(place)
         return [sorted(tier) for tier in tiers]
@@ -146,10 +153,12 @@ def _faulty_flaps(sample: Sample) -> str:
     return f"{clause}, and no healthy one" if are_all else clause
 
 
-def _detection(sample: Sample) -> str:
-    if not sample.observed(measures.DETECTION):
-        return "no crash was detected"
-    return _median_and_worst(measures.DETECTION, sample, 0.0, "a crash was detected after")
+def _time(name: str, subject: str, absent: str, sample: Sample) -> str:
+    return _median_and_worst(name, sample, 0.0, subject) if sample.observed(name) else absent
+
+
+def _timed(name: str, subject: str, absent: str, margin: float = 0.0) -> Harm:
+    return Harm(name, partial(_time, name, subject, absent), 0.1, margin, is_median=True)
 
 
 def _traffic(sample: Sample) -> str:
@@ -165,7 +174,7 @@ def _counted(name: str, noun: str, verb: str) -> Harm:
     return Harm(name, partial(_count, name, noun, verb), tolerance=0.1)
 
 
-HARMS = (
+DAMAGES = (
     _grave(measures.LOST_DATA, "data was lost or wrong in", "no check found lost data"),
     Harm(measures.UNRECOVERED, _unrecovered, is_grave=True),
     _grave(
@@ -179,10 +188,19 @@ HARMS = (
     Harm(measures.LEADERLESS, _leaderless, tolerance=0.1),
     _counted(measures.CLIENTS_DOWN, "running client", "was marked down"),
     _counted(measures.HEALTHY_FLAPS, "healthy node", "was marked failed"),
-    Harm(measures.DETECTION, _detection, tolerance=0.1, is_median=True),
+)
+COSTS = (
+    _timed(measures.DETECTION, "a crash was detected after", "no crash was detected"),
     Harm(measures.FAULTY_FLAPS, _faulty_flaps, tolerance=0.1),
+    _timed(
+        measures.EVENT_SPREAD, "the event reached all nodes after", "the event missed some nodes"
+    ),
+    _timed(
+        measures.CONVERGENCE, "the time to converge was", "convergence was not observed", margin=1.0
+    ),
     Harm(measures.TRAFFIC, _traffic, tolerance=0.2, is_median=True),
 )
+HARMS = (*DAMAGES, *COSTS)
 SEVERITY = {harm.name: place for place, harm in enumerate(HARMS)}
 """The place of each harm in `HARMS`, by name."""
 
@@ -192,15 +210,23 @@ def is_dead(sample: Sample) -> bool:
     return sample.runs_with(measures.UNRECOVERED) == len(sample.seeds)
 
 
-def harms_in(sample: Sample, *, has_traffic: bool = False) -> Iterator[Harm]:
+def repeats_detection(sample: Sample) -> bool:
+    """Return whether the time to converge is just that of detecting a crash, within 5%."""
+    detection = sample.mean(measures.DETECTION)
+    return abs(sample.mean(measures.CONVERGENCE) - detection) <= 0.05 * detection
+
+
+def harms_in(sample: Sample, *, is_compared: bool = False) -> Iterator[Harm]:
     """Yield the harms that a sample shows, worst first, without those that a worse one implies.
 
-    Traffic is left out by default, because it matters only in a comparison.
+    Traffic and the time to converge are left out by default, because they are harms only in a
+    comparison.
     """
     is_left_out = {
         measures.LOST_QUORUM: is_dead(sample),
         measures.LEADERLESS: sample.runs_with(measures.OUTAGE_TOTAL) > 0,
-        measures.TRAFFIC: not has_traffic,
+        measures.CONVERGENCE: not is_compared or repeats_detection(sample),
+        measures.TRAFFIC: not is_compared,
     }
     yield from (one for one in HARMS if one.has_happened(sample) and not is_left_out.get(one.name))
 
@@ -232,16 +258,50 @@ def split(samples: Sequence[Sample], places: Sequence[int], harm: Harm) -> list[
     return harm.tiers(samples, places)
 
 
-def rank(samples: Sequence[Sample]) -> list[Standing]:
-    """Return the standing of each sample."""
+CostTiers = tuple[int, ...]
+"""A sample's tier in each of `COSTS`; 0 is the best."""
+
+
+def cost_tiers(samples: Sequence[Sample], places: Sequence[int]) -> dict[int, CostTiers]:
+    """Return the tiers of the samples with these indexes, compared with each other."""
+    tiers: dict[int, CostTiers] = dict.fromkeys(places, ())
+    for cost in COSTS:
+        for number, tier in enumerate(split(samples, places, cost)):
+            for place in tier:
+                tiers[place] += (number,)
+    return tiers
+
+
+def cost_standings(tiers: dict[int, CostTiers]) -> dict[int, Standing]:
+    """Rank samples by the number of others that are better in one cost, and worse in none."""
+    counts = Counter(tiers.values())
+    standings = {}
+    for costs in counts:
+        better = [other for other in counts if other != costs and all(map(le, other, costs))]
+        pairs = zip(COSTS, costs, min(better, default=costs), strict=True)
+        worse_in = next((cost.name for cost, tier, best in pairs if tier > best), None)
+        standings[costs] = Standing(1 + sum(counts[other] for other in better), worse_in)
+    return {place: standings[costs] for place, costs in tiers.items()}
+
+
+def rank(samples: Sequence[Sample], conditions: Sequence[Hashable] = ()) -> list[Standing]:
+    """Return the standing of each sample. Costs are compared only under equal `conditions`."""
     groups = [list(range(len(samples)))] if samples else []
     worse_in: dict[int, str] = {}
-    for harm in HARMS:
+    for harm in DAMAGES:
         tiers = [split(samples, group, harm) for group in groups]
         for best_so_far in tiers[:1]:
             worse_in |= {place: harm.name for tier in best_so_far[1:] for place in tier}
         groups = [tier for of_group in tiers for tier in of_group]
     standings: dict[int, Standing] = {}
     for group in groups:
-        standings |= {place: Standing(len(standings) + 1, worse_in.get(place)) for place in group}
+        ahead = len(standings)
+        comparable: dict[Hashable, list[int]] = {}
+        for place in group:
+            comparable.setdefault(conditions[place] if conditions else None, []).append(place)
+        for places in comparable.values():
+            for place, within in cost_standings(cost_tiers(samples, places)).items():
+                standings[place] = Standing(
+                    ahead + within.rank, worse_in.get(place, within.worse_in)
+                )
     return [standings[place] for place in range(len(samples))]

@@ -27,6 +27,8 @@ FAILED_MEMBERS, SKIPPED = "failed_members", "skipped_s"
 LOST_DATA, UNRECOVERED, UNCONVERGED = "lost_data", "not_recovered", "not_converged"
 LOST_QUORUM, OUTAGES, OUTAGE_TOTAL = "lost_quorum", "write_outages", "write_outage_total_s"
 HEALTHY_FLAPS, FAULTY_FLAPS = "healthy_flaps", "faulty_flaps"
+CONVERGENCE, EVENT_SPREAD = "convergence_s", "event_spread_all_s"
+FALSE_POSITIVE_RATE = "false_positives_per_node_hour"
 _WRITES_UNENDED, _LEADERLESS_UNENDED = "write_outage_unended", "leaderless_unended"
 """Names of the measures that summaries and charts use."""
 
@@ -42,6 +44,7 @@ class Quantity(Enum):
     FRACTION = "of the runs"
     RATE = "1/s"
     BYTES = "B/s"
+    HOURLY = "1/h"
 
 
 @dataclass(frozen=True)
@@ -78,7 +81,7 @@ class Measure:
     def label(self) -> str:
         """The axis label: the title followed by "per run" or "per node" where that applies."""
         per = dict.fromkeys((Quantity.COUNT, Quantity.TOTAL), " per run")
-        per |= dict.fromkeys((Quantity.RATE, Quantity.BYTES), " per node")
+        per |= dict.fromkeys((Quantity.RATE, Quantity.BYTES, Quantity.HOURLY), " per node")
         return self.title + per.get(self.quantity, "")
 
 
@@ -90,6 +93,11 @@ def _gossip(ours: int | None, app: int | None) -> int | None:
 def _per_node_second(total: float | None, result: Result) -> float | None:
     seconds = result.nodes * result.cluster_seconds
     return total / seconds if total is not None and seconds else None
+
+
+def _of_membership(value: float | None, result: Result) -> float | None:
+    """Return a figure, unless the run had no member lists or the application cut it short."""
+    return value if result.has_membership and not result.app_errors else None
 
 
 def _faulty_flaps(result: Result) -> int:
@@ -194,7 +202,7 @@ MEASURES: Mapping[str, Measure] = {
         "not converged",
         Quantity.FRACTION,
         "runs that ended with a wrong member list",
-        lambda result: result.convergence_s is None,
+        lambda result: _of_membership(result.convergence_s is None, result),
     ),
     LOST_QUORUM: Measure(
         "lost quorum",
@@ -243,13 +251,54 @@ MEASURES: Mapping[str, Measure] = {
         lambda result: None if result.leaderless_s is None else result.leaderless_is_lower_bound,
         is_shown=False,
     ),
+    CONVERGENCE: Measure(
+        "convergence",
+        Quantity.PERIOD,
+        "time from the last step until all member lists were right",
+        lambda result: _of_membership(result.convergence_s, result),
+    ),
+    "event_spread_half_s": Measure(
+        "event to half",
+        Quantity.SECONDS,
+        "time from sending an event until half of the nodes have received it",
+        lambda result: result.event_spread.half_s if result.event_spread else None,
+    ),
+    EVENT_SPREAD: Measure(
+        "event to all",
+        Quantity.SECONDS,
+        "time from sending an event until all nodes have received it",
+        lambda result: result.event_spread.all_s if result.event_spread else None,
+    ),
+    "failure_spread_half_s": Measure(
+        "failure to half",
+        Quantity.PERIOD,
+        "time from the first failure event about a crash until half of the peers know of it",
+        lambda result: result.failure_spread.half_s if result.failure_spread else None,
+    ),
+    "failure_spread_all_s": Measure(
+        "failure to all",
+        Quantity.PERIOD,
+        "time from the first failure event about a crash until all peers know of it",
+        lambda result: result.failure_spread.all_s if result.failure_spread else None,
+    ),
+    FALSE_POSITIVE_RATE: Measure(
+        "false positive rate",
+        Quantity.HOURLY,
+        "false positives per node and hour",
+        lambda result: _of_membership(
+            _per_node_second(3600 * result.false_positives, result), result
+        ),
+    ),
 }
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
+APPENDED = tuple(MEASURES)[tuple(MEASURES).index(CONVERGENCE) :]
+"""The measures whose columns follow all that a summary row had in version 0.6.0."""
 
 
 _DISPLAY_FIRST = (
     *(LOST_DATA, UNRECOVERED, UNCONVERGED, LOST_QUORUM, WRITE_OUTAGE, OUTAGE_TOTAL, OUTAGES),
     *(LEADERLESS, CLIENTS_DOWN, HEALTHY_FLAPS, DETECTION, FAULTY_FLAPS, LEADER_CHANGES),
+    *(EVENT_SPREAD, TRAFFIC, FALSE_POSITIVE_RATE),
 )
 
 
@@ -295,7 +344,7 @@ def _unit(quantity: Quantity, number: float | None) -> tuple[float, str]:
         return 0.01, "%"
     if quantity is Quantity.BYTES:
         return (1000.0, " kB/s") if number >= 1000 else (1.0, " B/s")
-    return 1.0, "/s" if quantity is Quantity.RATE else " s"
+    return 1.0, {Quantity.RATE: "/s", Quantity.HOURLY: "/h"}.get(quantity, " s")
 
 
 def _digits(number: float | None, scale: float) -> str:
@@ -317,9 +366,9 @@ def estimate(values: Sequence[float], quantity: Quantity) -> Estimate:
         values: One value per run, possibly `NEVER`. Must not be empty.
         quantity: The kind of value.
     """
-    if quantity in (Quantity.FRACTION, Quantity.TOTAL):
+    if quantity in (Quantity.FRACTION, Quantity.TOTAL, Quantity.HOURLY):
         mean, count = sum(values) / len(values), len(values)
-        if quantity is Quantity.TOTAL or mean == NEVER:
+        if quantity is not Quantity.FRACTION or mean == NEVER:
             return Estimate(mean, None, None)
         return Estimate(mean, *wilson_interval(round(sum(values)), count))
     # A count that never varies, such as that of killed nodes, does not come from rare events.

@@ -13,15 +13,23 @@ import hashlib
 import html
 import json
 import re
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
+from xml.etree.ElementTree import tostring
+
+import msgspec
 
 from swimnomad.base.texts import printable
 from swimnomad.base.web import COMMON_STYLE, FOLDER
 from swimnomad.scenario.flap_text import FAULT_NOUNS
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
+from swimnomad.scenario.runtime.result import Spread
+from swimnomad.tools.report.epidemic import TITLES, epidemic_chart
+from swimnomad.tools.report.markup import tag
 from swimnomad.tools.report.reader import read_record, read_record_bytes
 from swimnomad.tools.report.record import (
+    Ending,
     Header,
     MessageLine,
     RunRecord,
@@ -32,6 +40,8 @@ from swimnomad.tools.report.record import (
 
 PACKED_MAX = 2_900_000
 """Maximum size of the embedded record in characters; above it, packets are omitted."""
+SPREAD_SECONDS_MAX = 1e9
+"""Limit on the times of a curve, since a record may come from anywhere."""
 
 _QUICK, _SMALLEST = 4, 9
 """Gzip levels. The first is five times faster and produces 20% more bytes."""
@@ -46,9 +56,9 @@ def make_page(record: RunRecord) -> str:
     data = _encode(record)
     for level in (_QUICK, _SMALLEST):
         if len(packed := _pack(data, level)) <= PACKED_MAX:
-            return _fill_template(record.header, packed)
+            return _fill_template(record.header, record.ending, packed)
     packed = _pack(_encode(record, without=MessageLine), _SMALLEST)
-    return _fill_template(record.header, packed, left_out="messages")
+    return _fill_template(record.header, record.ending, packed, left_out="messages")
 
 
 def write_page(record: Path, page: Path, *, is_trusted: bool = False) -> None:
@@ -74,10 +84,27 @@ def _page_unchecked(record: Path) -> str | None:
     packed = _pack(data, _QUICK)
     if len(packed) > PACKED_MAX:
         return None
-    return _fill_template(decode_header(data.partition(b"\n")[0]), packed)
+    try:
+        ending = msgspec.json.decode(data.rstrip(b"\n").rpartition(b"\n")[2], type=Ending)
+    except msgspec.DecodeError:  # The run was interrupted.
+        ending = None
+    return _fill_template(decode_header(data.partition(b"\n")[0]), ending, packed)
 
 
-def _fill_template(header: Header, packed: str, left_out: str = "") -> str:
+def _epidemics(ending: Ending | None) -> str:
+    """Return the section with the run's epidemic charts; empty if its result has no valid curve."""
+    result = (ending.result if ending else None) or {}
+    charts = []
+    for field in TITLES:
+        with suppress(msgspec.ValidationError):
+            curve = msgspec.convert(result.get(field), Spread).times_s
+            if all(0 <= (time or 0) <= SPREAD_SECONDS_MAX for time in curve):
+                charts.append(epidemic_chart(field, {"": curve}))
+    section = tag("section", tag("h2", "Spread"), *charts, id="spread")
+    return tostring(section, "unicode", method="html") if charts else ""
+
+
+def _fill_template(header: Header, ending: Ending | None, packed: str, left_out: str = "") -> str:
     script, style = _script("main.js"), page_style()
     log_lines = {kind: text.log_line for kind, text in WARNING_TEXTS.items()}
     parts = {
@@ -85,6 +112,7 @@ def _fill_template(header: Header, packed: str, left_out: str = "") -> str:
         # Text in a record comes from the network, so allow only the page's own script.
         "policy": "default-src 'none'; img-src data:; base-uri 'none'; form-action 'none'; "
         f"script-src '{_digest(script)}'; style-src '{_digest(style)}'",
+        "epidemics": _epidemics(ending),
         "style": style,
         "script": script,
         "left-out": left_out,

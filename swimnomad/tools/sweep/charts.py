@@ -12,14 +12,17 @@ from xml.etree.ElementTree import Element
 from swimnomad.tools.batch.measures import MEASURES, show_round
 from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.report.distributions import nice_step
+from swimnomad.tools.report.epidemic import CURVES_MAX
 from swimnomad.tools.report.markup import tag
 from swimnomad.tools.sweep.grid import Setting
 from swimnomad.tools.sweep.outcomes import Combination
 
 MAPS_MAX = 12
 """Maximum number of heat maps per measure. The table still lists every combination."""
-CURVES_MAX = 6
-"""Maximum number of lines per chart, limited by the number of distinguishable colours."""
+LOG_RATIO = 20
+"""Ratio of the highest to the lowest value from which an axis is logarithmic."""
+INSET = 24
+"""Pixels between each end of a numeric axis and its outermost value."""
 HEAT_MAX = 62
 """Colour intensity of the highest cell in percent, low enough to keep its text readable."""
 WIDTH, HEIGHT = 460, 250
@@ -136,25 +139,26 @@ def _heat_cell(picture: Picture, values: tuple[str, ...]) -> Element:
 def curves(picture: Picture) -> Element:
     """Plot the measure against the first setting, with one line per value of the second.
 
-    Values are evenly spaced because they need not be numeric. Bars show 95% confidence intervals.
+    Bars show 95% confidence intervals.
     """
     along, *others = picture.settings
     series = others[0].values if others else ("",)
     top = _top(picture)
     step = nice_step(top, TICKS_MAX)
     ceiling = math.ceil(top / step - 1e-9) * step
-    room = (WIDTH - LEFT - RIGHT) / len(along.values)
+    positions, is_logarithmic = _positions(along)
+    heading = picture.headings[along.key] + (" (log scale)" if is_logarithmic else "")
 
     def height(value: float) -> float:
         return FLOOR - min(value / ceiling, 1.0) * (FLOOR - TOP)
 
-    parts = [*_levels(picture, step, ceiling), *_names(along.values, room)]
+    parts = [*_levels(picture, step, ceiling), *_names(positions)]
     middle = (LEFT + WIDTH - RIGHT) / 2
-    parts.append(tag("text", picture.headings[along.key], class_="tick", x=middle, y=HEIGHT - 10))
+    parts.append(tag("text", heading, class_="tick", x=middle, y=HEIGHT - 10))
     for number, one in enumerate(series):
         places = [
-            (LEFT + room * (place + 0.5) + 5 * (number - (len(series) - 1) / 2), values)
-            for place, value in enumerate(along.values)
+            (x + 5 * (number - (len(series) - 1) / 2), values)
+            for x, value in positions
             if (values := (value, one) if others else (value,)) in picture.combinations
         ]
         parts.append(_curve(picture, places, height, number))
@@ -209,11 +213,30 @@ def _levels(picture: Picture, step: float, ceiling: float) -> Iterator[Element]:
         yield tag("text", text, class_="tick name", x=LEFT - 6, y=y + 4)
 
 
-def _names(values: Sequence[str], room: float) -> Iterator[Element]:
+def _positions(setting: Setting) -> tuple[list[tuple[float, str]], bool]:
+    """Return each value after its x-coordinate, in order, and whether the scale is logarithmic."""
+    numbers, width = setting.numbers, WIDTH - LEFT - RIGHT
+    if numbers is None or min(numbers) == max(numbers):
+        gap = width / len(setting.values)
+        return [
+            (LEFT + gap * (index + 0.5), value) for index, value in enumerate(setting.values)
+        ], False
+    if is_logarithmic := 0 < min(numbers) * LOG_RATIO <= max(numbers):
+        numbers = [math.log(number) for number in numbers]
+    lowest = min(numbers)
+    scale = (width - 2 * INSET) / (max(numbers) - lowest)
+    pixels = (LEFT + INSET + (number - lowest) * scale for number in numbers)
+    return sorted(zip(pixels, setting.values, strict=True)), is_logarithmic
+
+
+def _names(positions: Sequence[tuple[float, str]]) -> Iterator[Element]:
     """Yield the x-axis labels, skipping some if they would overlap."""
-    every = math.ceil((max(map(len, values)) + 1) * LETTER / room)
-    for place in range(0, len(values), every):
-        yield tag("text", values[place], class_="tick", x=LEFT + room * (place + 0.5), y=FLOOR + 17)
+    taken_until = -math.inf
+    for x, value in positions:
+        half = (len(value) + 1) * LETTER / 2
+        if x - half >= taken_until:
+            taken_until = x + half
+            yield tag("text", value, class_="tick", x=x, y=FLOOR + 17)
 
 
 def _key(picture: Picture, setting: Setting) -> Element:

@@ -3,63 +3,164 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from swimnomad.base.prose import listed, plural
-from swimnomad.tools.batch.harm import HARMS, Harm, harms_in, is_dead, split
-from swimnomad.tools.batch.measures import TRAFFIC
+from swimnomad.tools.batch.harm import (
+    COSTS,
+    DAMAGES,
+    HARMS,
+    SEVERITY,
+    Harm,
+    cost_standings,
+    cost_tiers,
+    harms_in,
+    is_dead,
+    repeats_detection,
+    split,
+)
+from swimnomad.tools.batch.measures import (
+    CONVERGENCE,
+    DETECTION,
+    EVENT_SPREAD,
+    FAULTY_FLAPS,
+    TRAFFIC,
+)
 from swimnomad.tools.batch.sample import Sample, pooled
 from swimnomad.tools.batch.statistics import is_changed
+from swimnomad.tools.sweep.trend import trends
 
 NAMES_MAX = 3
+BENEFITS = {
+    DETECTION: "faster detection",
+    FAULTY_FLAPS: "fewer flaps",
+    EVENT_SPREAD: "faster events",
+    CONVERGENCE: "faster convergence",
+    TRAFFIC: "less traffic",
+}
 BY_CHANCE = "That difference may be due to chance; run more seeds to confirm it."
 
 
-def conclusion(samples: Sequence[Sample], names: Sequence[str]) -> list[str]:
-    """Return sentences on which combinations are worst and best, and on what else happened.
+class Variant(NamedTuple):
+    """A combination's display name, its sizes and loss rates, and its other values."""
+
+    name: str
+    conditions: tuple[float, ...]
+    choices: tuple[str, ...]
+
+
+def conclusion(samples: Sequence[Sample], variants: Sequence[Variant]) -> list[str]:
+    """Return sentences on the ranking, trade-off or trend, and on what else happened.
 
     Args:
         samples: The runs of each combination; there must be at least one.
-        names: The display name of each combination.
+        variants: The values of each combination.
     """
-    return list(_Conclusion(samples, names).sentences())
+    return list(_Conclusion(samples, variants).sentences())
 
 
 class _Conclusion:
-    def __init__(self, samples: Sequence[Sample], names: Sequence[str]) -> None:
-        self._samples, self._names = samples, names
+    def __init__(self, samples: Sequence[Sample], variants: Sequence[Variant]) -> None:
+        self._samples, self._variants = samples, variants
+        self._names = [variant.name for variant in variants]
         self._all = list(range(len(samples)))
         self._told: set[str] = set()
         """The names of the harms that a sentence has covered."""
 
     def sentences(self) -> Iterator[str]:
-        sentences = [*self._ranking(), *self._other_harms()]
+        has_choice = len({variant.choices for variant in self._variants}) > 1
+        sentences = [
+            *(self._ranking() if has_choice else self._recovery()),
+            *self._other_harms(DAMAGES),
+            *self._trends(),
+            *self._other_harms(COSTS),
+        ]
         yield from sentences or [f"No harm was observed in {plural(self._runs(), 'run')}."]
 
     def _ranking(self) -> Iterator[str]:
         """Yield who is worst and best by each harm that sets the best so far apart."""
-        best, is_first = self._all, True
-        for harm in HARMS:
+        best = self._all
+        for harm in DAMAGES:
             tiers = split(self._samples, best, harm)
-            if len(tiers) == 1:
-                continue
-            if is_first:
-                yield self._headline(harm, tiers)
-            else:
-                first, last = (self._where(tier, harm) for tier in (tiers[0], tiers[-1]))
-                yield f"Among the best, first place goes to {first}; last place to {last}."
-            if self._may_be_chance(harm, tiers[0], tiers[-1]):
-                yield BY_CHANCE
-            self._told.add(harm.name)
-            best, is_first = tiers[0], False
+            if len(tiers) > 1:
+                yield from self._best_and_worst(harm, tiers)
+                best = tiers[0]
+        hardest = max(self._variants[place].conditions for place in best)
+        yield from self._costs(
+            [place for place in best if self._variants[place].conditions == hardest]
+        )
 
-    def _headline(self, deciding: Harm, tiers: Sequence[Sequence[int]]) -> str:
-        """Return the first sentence. It starts with any grave harm that all combinations share."""
-        everything, lead = self._pooled(self._all), "The"
+    def _recovery(self) -> Iterator[str]:
+        """Yield the harms of the dead clusters, which the other sentences leave out."""
+        dead = [place for place in self._all if is_dead(self._samples[place])]
+        for harm in harms_in(self._pooled(dead)) if dead and dead != self._all else ():
+            if harm.is_grave:
+                yield self._with([dead], harm)
+
+    def _costs(self, places: Sequence[int]) -> Iterator[str]:
+        """Yield the combinations that are best in every cost, or else the trade-off."""
+        tiers = cost_tiers(self._samples, places)
+        if winners := [place for place in places if not any(tiers[place])]:
+            standings = cost_standings(tiers)
+            last = max(places, key=lambda place: standings[place].rank)
+            if name := standings[last].worse_in:
+                losers = [place for place in places if tiers[place] == tiers[last]]
+                yield from self._best_and_worst(HARMS[SEVERITY[name]], [winners, losers])
+            return
+        ranges = {cost: split(self._samples, places, cost) for cost in COSTS}
+        if repeats_detection(self._pooled(places)) and len(ranges[COSTS[0]]) > 1:
+            del ranges[HARMS[SEVERITY[CONVERGENCE]]]
+        ranges = {cost: groups for cost, groups in ranges.items() if len(groups) > 1}
+        leaders = [
+            f"{self._name(groups[0])} for {BENEFITS[cost.name]}" for cost, groups in ranges.items()
+        ]
+        lead = "Among the best, the" if self._told else self._lead(COSTS[0])
+        yield f"{lead} choice is a trade-off: {'; '.join(leaders)}."
+        for cost, groups in ranges.items():
+            self._told.add(cost.name)
+            yield self._with([groups[0], groups[-1]], cost)
+            if self._may_be_chance(cost, groups[0], groups[-1]):
+                yield BY_CHANCE
+
+    def _trends(self) -> Iterator[str]:
+        """Yield the trends along each condition, with the other values of the first combination."""
+        first = self._variants[0]
+        for axis in range(len(first.conditions)):
+            line = sorted(
+                (variant.conditions[axis], place)
+                for place, variant in enumerate(self._variants)
+                if variant.choices == first.choices
+                and variant.conditions[:axis] == first.conditions[:axis]
+                and variant.conditions[axis + 1 :] == first.conditions[axis + 1 :]
+                and not is_dead(self._samples[place])
+            )
+            if len(line) > 1:
+                samples = [self._samples[place] for _, place in line]
+                for name, sentence in trends(samples, [self._names[place] for _, place in line]):
+                    self._told.add(name)
+                    yield sentence
+
+    def _best_and_worst(self, harm: Harm, tiers: Sequence[Sequence[int]]) -> Iterator[str]:
+        if self._told:
+            first, last = (self._where(tier, harm) for tier in (tiers[0], tiers[-1]))
+            yield f"Among the best, first place goes to {first}; last place to {last}."
+        else:
+            yield self._headline(harm, tiers)
+        if self._may_be_chance(harm, tiers[0], tiers[-1]):
+            yield BY_CHANCE
+        self._told.add(harm.name)
+
+    def _lead(self, deciding: Harm) -> str:
+        """Return the start of the first sentence, with any grave harm that all runs share."""
+        everything = self._pooled(self._all)
         for harm in HARMS[: HARMS.index(deciding)]:
             if harm.is_grave and harm.has_happened(everything):
                 self._told.add(harm.name)
-                lead = f"Whatever the settings, {harm.describe(everything)}; the"
-                break
+                return f"Whatever the settings, {harm.describe(everything)}; the"
+        return "The"
+
+    def _headline(self, deciding: Harm, tiers: Sequence[Sequence[int]]) -> str:
+        lead = self._lead(deciding)
         is_harmed = deciding.is_grave and deciding.has_happened(self._pooled(tiers[0]))
         worst, best = (
             f"{'is' if len(tier) == 1 else 'are'} {self._where(tier, deciding)}"
@@ -70,23 +171,23 @@ class _Conclusion:
     def _where(self, places: Sequence[int], harm: Harm) -> str:
         return f"{self._name(places)}, where {harm.describe(self._pooled(places))}"
 
-    def _other_harms(self) -> Iterator[str]:
+    def _with(self, tiers: Sequence[Sequence[int]], harm: Harm) -> str:
+        parts = (f"{self._name(tier)}, {harm.describe(self._pooled(tier))}" for tier in tiers)
+        return f"With {'; with '.join(parts)}."
+
+    def _other_harms(self, harms: Sequence[Harm]) -> Iterator[str]:
         """Yield the range of each harm that has not decided anything."""
         places = [place for place in self._all if not is_dead(self._samples[place])] or self._all
         lead = "Where the cluster recovered," if places != self._all else "Whatever the settings,"
         lead = f"With {self._name(places)}," if len(places) == 1 else lead
         everything = self._pooled(places)
-        for harm in harms_in(everything, has_traffic=True):
-            if harm.name in self._told:
+        for harm in harms_in(everything, is_compared=True):
+            if harm.name in self._told or harm not in harms:
                 continue
             least, *more = split(self._samples, places, harm)
             if more:
-                parts = (
-                    f"{self._name(tier)}, {harm.describe(self._pooled(tier))}"
-                    for tier in (more[-1], least)
-                )
-                yield f"With {'; with '.join(parts)}."
-            elif harm.name != TRAFFIC:
+                yield self._with([more[-1], least], harm)
+            elif harm.name not in (TRAFFIC, CONVERGENCE):
                 yield f"{lead} {harm.describe(everything)}."
 
     def _may_be_chance(self, harm: Harm, best: Sequence[int], worst: Sequence[int]) -> bool:

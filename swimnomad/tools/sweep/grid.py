@@ -15,30 +15,35 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import yaml
+from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import compose, is_empty
 from swimnomad.errors import ConfigError, UsageError
+from swimnomad.products.catalog import BY_NAME
 from swimnomad.scenario.expect import CHECKS
-from swimnomad.scenario.files.loader import load_tree, read_tree
+from swimnomad.scenario.files.loader import load_tree, read_adaptation, read_tree
 from swimnomad.scenario.files.network_file import network_tree
 from swimnomad.scenario.files.reading import TRACES, show
 from swimnomad.scenario.files.validate_form import TOP_KEYS
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.cluster import Adaptation, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import STANDARD_KEYS, fields_of
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.spec.settings import SETTING_KINDS
-from swimnomad.scenario.spec.units import comma_advice
+from swimnomad.scenario.spec.units import comma_advice, duration_seconds
 from swimnomad.scenario.steps import STEPS
+from swimnomad.sim.model.limits import MEMBERS_MAX
 
 if TYPE_CHECKING:
     from swimnomad.scenario.files.like import Likeness
 
 COMBINATIONS_MAX = 10_000
+NODES_KEY, PRODUCT_KEY = "cluster.nodes", "cluster.product"
 _KEY = re.compile(r"[^\s.\[\]]+(\[\d{1,6}\])*(\.[^\s.\[\]]+(\[\d{1,6}\])*)*")
 _PART = re.compile(r"\[(\d+)\]|([^.\[\]]+)")
+_CONDITION = re.compile(r"cluster\.(nodes|clients)|.*\.loss(\.rate|\.share)?")
 _OPENING, _CLOSING = "[{", "]}"
 _MARK = yaml.Mark("", 0, -1, 0, None, 0)
 """Source position of substituted values: line 0, which cannot occur in a file."""
@@ -49,6 +54,23 @@ class Setting(Value, frozen=True):
 
     key: str
     values: tuple[str, ...]
+
+    @property
+    def numbers(self) -> list[float] | None:
+        """The values as numbers, if all are counts, rates or durations."""
+        numbers = [number for value in self.values if (number := _number(value)) is not None]
+        return numbers if len(numbers) == len(self.values) else None
+
+    @property
+    def is_condition(self) -> bool:
+        """Whether it is a size or a loss rate, which a cluster has rather than chooses."""
+        return _CONDITION.fullmatch(self.key) is not None and self.numbers is not None
+
+
+def _number(text: str) -> float | None:
+    if match := re.fullmatch(r"(\d{1,12}(?:\.\d+)?) ?(%?)", text):
+        return float(match[1]) / (100 if match[2] else 1)
+    return duration_seconds(text)
 
 
 class Grid:
@@ -95,8 +117,9 @@ class Grid:
         self._root = read_tree(path, like)
         # Load the plain file first, so that its errors are not blamed on the settings. The settings
         # may, however, replace values that the model does not support.
-        load_tree(self._root, path, on if on == "sim" else None, like=like)
-        if {"cluster.product", "cluster.config"} & set(keys):
+        self._written = load_tree(self._root, path, on if on == "sim" else None, like=like).cluster
+        self._adaptation = None if like else read_adaptation(self._root)
+        if {PRODUCT_KEY, "cluster.config"} & set(keys):
             self._root = _without_timings(self._root)
         self._fixed = [("skip-idle", "true")] if skip_idle else []
 
@@ -114,15 +137,24 @@ class Grid:
             UsageError: If a value or the combination is invalid.
         """
         root: yaml.Node = self._root
-        keys = (setting.key for setting in self.settings)
-        for key, value in (*self._fixed, *zip(keys, values, strict=True)):
+        changes = dict(zip((setting.key for setting in self.settings), values, strict=True))
+        notes: list[str] = []
+        if self._adaptation is not None and changes.keys() & {NODES_KEY, PRODUCT_KEY}:
+            try:
+                root, notes = self._adapted(self._adaptation, changes)
+            except UsageError as error:
+                raise UsageError(
+                    f"{self.path.stem} with {self.describe(values)}: {error}"
+                ) from None
+        for key, value in (*self._fixed, *changes.items()):
             parts = _parts(key)
             if parts[0] == "network" and len(parts) > 1:
                 root = _with_network(root, self.path.parent)
             root = _replaced(root, parts, _value_node(key, value), "")
         assert isinstance(root, yaml.MappingNode)
         try:
-            return self.adapt(self._load(root))
+            scenario = self._load(root)
+            return self.adapt(replace(scenario, notes=(*scenario.notes, *notes)))
         except ConfigError as error:
             own = f"{self.path}:{_MARK.line + 1}: "
             # Errors are sorted by line, and the others usually follow from an invalid value.
@@ -130,6 +162,25 @@ class Grid:
             if first.startswith(own):
                 raise UsageError(f"--set {first.removeprefix(own)}") from None
             raise UsageError(f"with {self.describe(values)}: {first}") from None
+
+    def _adapted(self, rules: Adaptation, changes: dict[str, str]) -> tuple[yaml.Node, list[str]]:
+        """Return the file for a size and product, with notes. The size is removed from `changes`.
+
+        Invalid values are left for the loader to reject.
+        """
+        from swimnomad.scenario.files.adapting import AdaptedFile
+
+        file = AdaptedFile(self._root, self._written, rules)
+        if changes.get(PRODUCT_KEY) in BY_NAME:
+            file.set_product(changes[PRODUCT_KEY])
+        if _is_size(changes.get(NODES_KEY, "")):
+            file.resize(int(changes.pop(NODES_KEY)))
+            # All sizes of a sweep start alike, or only some would count the traffic of joins.
+            sizes = next(setting.values for setting in self.settings if setting.key == NODES_KEY)
+            if not changes.keys() & {"cluster.start", "cluster.app", "cluster.program"}:
+                file.skip_joins(max(map(int, filter(_is_size, sizes))))
+        file.extend_times()
+        return file.root, file.notes
 
     def describe(self, values: Sequence[str]) -> str:
         """Format a combination in command-line syntax."""
@@ -145,6 +196,10 @@ class Grid:
             short if shortest.count(short) == 1 else key
             for key, short in zip(keys, shortest, strict=True)
         )
+
+
+def _is_size(text: str) -> bool:
+    return re.fullmatch(r"[1-9][0-9]{0,8}", text) is not None and int(text) <= MEMBERS_MAX
 
 
 def _check_top(key: str) -> None:

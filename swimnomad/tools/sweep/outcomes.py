@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from array import array
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
@@ -10,9 +11,10 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.scenario.runtime.result import Result, SkippedTime
+from swimnomad.scenario.runtime.result import SPREAD_STEPS, Result, SkippedTime
 from swimnomad.tools.batch.harm import Standing, rank
 from swimnomad.tools.batch.measures import (
+    APPENDED,
     DETECTION,
     FLAPS,
     LEADERLESS,
@@ -29,8 +31,9 @@ from swimnomad.tools.batch.measures import (
 )
 from swimnomad.tools.batch.runs_summary import describe_skipping
 from swimnomad.tools.batch.sample import FAILED, Sample, failed_checks
-from swimnomad.tools.batch.statistics import Estimate, is_changed, wilson_interval
-from swimnomad.tools.sweep.conclusion import conclusion
+from swimnomad.tools.batch.statistics import Estimate, is_changed, nearest_rank, wilson_interval
+from swimnomad.tools.report.epidemic import TITLES
+from swimnomad.tools.sweep.conclusion import Variant, conclusion
 from swimnomad.tools.sweep.grid import Grid, Setting
 
 if TYPE_CHECKING:
@@ -40,11 +43,12 @@ if TYPE_CHECKING:
 CellValue = str | int | float | bool | None
 """The type of a cell in machine-readable output."""
 ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
+RANK_LEGEND = "Rank 1 is the least harmful."
 LEGEND = (
-    "Rank 1 is the least harmful. Times and rates are those of the median run, counts and totals"
+    "Times and rates are those of the median run, counts and totals"
     " are means per run, and ≥ marks an outage that had not ended. Below each value is its 95%"
     " confidence interval (– if runs are too few, or all agree). ↓ ↑: significantly lower or higher"
-    " than the first row, paired by seed."
+    " than the first row, paired by seed. Bytes exclude packet headers."
 )
 
 
@@ -63,6 +67,7 @@ class Combination(Value, frozen=True):
         worse_in: The worst harm in which it is behind those of rank 1: a measure, or `failed`.
         worst: The highest value of each time in any run; null if a run has none.
         lower_bounds: The times whose end was not observed in some run.
+        spreads: The median `times_s` of the runs' `event_spread` and `failure_spread`.
     """
 
     settings: dict[str, str]
@@ -75,6 +80,7 @@ class Combination(Value, frozen=True):
     worse_in: str | None
     worst: dict[str, float]
     lower_bounds: tuple[str, ...]
+    spreads: dict[str, tuple[float | None, ...]] = msgspec.field(default_factory=dict)
 
     @property
     def runs_passed(self) -> int:
@@ -117,7 +123,7 @@ class SweepTable(Value, frozen=True):
         combinations: The combinations with at least one run, in grid order.
         backend: `sim` or `model`.
         skipping: A sentence on the effect of `skip-idle`; null without it.
-        conclusion: The summary, starting with the worst and the best combinations.
+        conclusion: The summary, starting with the ranking, the trade-off or the trend.
     """
 
     scenario: str
@@ -136,6 +142,16 @@ class SweepTable(Value, frozen=True):
             for name in display_order(self.combinations[0].measures)
             if self.is_nonzero(name) or any(one.worst.get(name, 0) > 0 for one in self.combinations)
         ]
+
+    @property
+    def is_ranked(self) -> bool:
+        """Whether any combination is better than another."""
+        return any(combination.rank > 1 for combination in self.combinations)
+
+    @property
+    def legend(self) -> str:
+        """The explanation of the table."""
+        return f"{RANK_LEGEND} {LEGEND}" if self.is_ranked else LEGEND
 
     def is_nonzero(self, name: str) -> bool:
         """Return whether any combination has a finite value above 0 for a measure."""
@@ -165,6 +181,8 @@ class Outcomes:
         self._skipped: set[SkippedTime] = set()
         """The distinct outcomes of `skip-idle`, without their amounts."""
         self._failed_checks: defaultdict[int, dict[str, None]] = defaultdict(dict)
+        self._curves: defaultdict[int, dict[str, array[float]]] = defaultdict(dict)
+        """The concatenated `times_s` of each combination's runs, by the field of the result."""
         shape = (len(grid), len(seeds), len(MEASURES) + 1)
         self._numbers: NDArray[np.float64] = np.full(shape, np.nan)
         """For each run, a pass flag followed by its measures; NaN if it has not run."""
@@ -175,6 +193,10 @@ class Outcomes:
         self._failed_checks[combination].update(dict.fromkeys(failed_checks(result)))
         self._numbers[combination, result.seed - self.seeds[0]] = numbers
         self.scenario_name = result.scenario
+        for field in TITLES:
+            if spread := getattr(result, field):
+                times = self._curves[combination].setdefault(field, array("d"))
+                times.extend(NEVER if time is None else time for time in spread.times_s)
         if result.skipped:
             self._skipped.add(SkippedTime(0.0, min(result.skipped.jumps, 1), result.skipped.reason))
 
@@ -197,11 +219,13 @@ class Outcomes:
         names = self.measured
         places = np.flatnonzero(~np.isnan(self._numbers[:, :, 0]).all(axis=1)).tolist()
         samples = [self.sample(place) for place in places]
+        variants = self._variants(places)
+        standings = rank(samples, [variant.conditions for variant in variants])
         found = [
             self._combination(place, names, sample, standing)
-            for place, sample, standing in zip(places, samples, rank(samples), strict=True)
+            for place, sample, standing in zip(places, samples, standings, strict=True)
         ]
-        sentences = conclusion(samples, [self.name(place) for place in places]) if places else []
+        sentences = conclusion(samples, variants) if places else []
         skipping = describe_skipping(self._skipped)
         return SweepTable(
             self.scenario_name,
@@ -234,6 +258,20 @@ class Outcomes:
         varied = [triple for triple in triples if len(triple[0].values) > 1] or triples
         return " ".join(f"{heading}={value}" for _, heading, value in varied)
 
+    def _variants(self, places: Sequence[int]) -> list[Variant]:
+        numbers = {
+            axis: dict(zip(setting.values, setting.numbers or (), strict=True))
+            for axis, setting in enumerate(self.grid.settings)
+            if setting.is_condition
+        }
+        variants = []
+        for place in places:
+            values = self.combinations[place]
+            conditions = tuple(numbers[axis][values[axis]] for axis in numbers)
+            choices = tuple(value for axis, value in enumerate(values) if axis not in numbers)
+            variants.append(Variant(self.name(place), conditions, choices))
+        return variants
+
     def _combination(
         self, place: int, names: Sequence[str], sample: Sample, standing: Standing
     ) -> Combination:
@@ -263,6 +301,9 @@ class Outcomes:
             worse_in=standing.worse_in,
             worst={name: max(sample.values(name)) for name in names if MEASURES[name].is_time},
             lower_bounds=tuple(filter(sample.is_lower_bound, names)),
+            spreads={
+                field: _median_curve(times) for field, times in sorted(self._curves[place].items())
+            },
         )
 
     def _slowest(self, runs: NDArray[np.float64]) -> int:
@@ -296,6 +337,12 @@ class Outcomes:
                 yield {**settings, "seed": self.seeds[seed], "passed": passed, **numbers}
 
 
+def _median_curve(times: Sequence[float]) -> tuple[float | None, ...]:
+    return tuple(
+        _finite(nearest_rank(times[step::SPREAD_STEPS], 0.5)) for step in range(SPREAD_STEPS)
+    )
+
+
 def _column(name: str) -> int:
     return list(MEASURES).index(name) + 1
 
@@ -320,4 +367,9 @@ def summary_rows(table: SweepTable) -> Iterator[Mapping[str, CellValue]]:
             row[name] = _finite(found.value)
             row[f"{name}_low"], row[f"{name}_high"] = _finite(found.low), _finite(found.high)
         worst = {f"{name}_worst": _finite(value) for name, value in one.worst.items()}
-        yield {**row, "slowest_seed": one.slowest_seed, "rank": one.rank, **worst}
+        row |= {"slowest_seed": one.slowest_seed, "rank": one.rank, **worst}
+        for name in APPENDED:  # Readers may rely on the positions of the earlier columns.
+            for column in (name, f"{name}_low", f"{name}_high", f"{name}_worst"):
+                if column in row:
+                    row[column] = row.pop(column)
+        yield row

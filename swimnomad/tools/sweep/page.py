@@ -6,15 +6,16 @@ for each measure that is not always zero, and a table that links to each combina
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from math import prod
 from xml.etree.ElementTree import Element
 
 from swimnomad.tools.batch.measures import MEASURES
+from swimnomad.tools.report.epidemic import TITLES, epidemic_chart
 from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.sweep.charts import MAPS_MAX, Picture, draw
 from swimnomad.tools.sweep.grid import Setting
-from swimnomad.tools.sweep.outcomes import LEGEND, Combination, SweepTable
+from swimnomad.tools.sweep.outcomes import Combination, SweepTable
 from swimnomad.tools.sweep.tradeoff import sweep_style, tradeoff_chart
 
 ROWS_MAX = 2_000
@@ -67,6 +68,7 @@ def sweep_page(
         tag("p", description, class_="about") if description else None,
         tag("p", answer, class_="conclusion"),
         tag("ul", *(tag("li", detail) for detail in details), class_="conclusion"),
+        *_epidemics(table, {key: headings[key] for key in keys}),
         tradeoff_chart(table, headings, pages),
         tag(
             "dl",
@@ -80,8 +82,19 @@ def sweep_page(
         tag("div", *measures, class_="measures"),
         tag("h2", "All combinations"),
         _table(table, headings, pages),
-        tag("p", LEGEND, class_="quiet"),
+        tag("p", table.legend, class_="quiet"),
     )
+
+
+def _epidemics(table: SweepTable, varied: Mapping[str, str]) -> Iterator[Element]:
+    for field in TITLES:
+        curves = {}
+        for combination in table.combinations:
+            if field in combination.spreads:
+                values = (f"{name}={combination.settings[key]}" for key, name in varied.items())
+                curves[" ".join(values)] = combination.spreads[field]
+        if curves:
+            yield epidemic_chart(field, curves)
 
 
 def _pair(name: str, value: str) -> Element:

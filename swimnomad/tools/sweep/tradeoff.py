@@ -11,6 +11,7 @@ from xml.etree.ElementTree import Element
 from swimnomad.tools.batch.harm import SEVERITY
 from swimnomad.tools.batch.measures import (
     DETECTION,
+    EVENT_SPREAD,
     FAULTY_FLAPS,
     HEALTHY_FLAPS,
     LEADER_CHANGES,
@@ -32,6 +33,7 @@ AXES = (
     (DETECTION, "false_positives"),
     (LEADERLESS, LEADER_CHANGES),
     (DETECTION, TRAFFIC),
+    (EVENT_SPREAD, TRAFFIC),
     (TRAFFIC, HEALTHY_FLAPS),
     (TRAFFIC, FAULTY_FLAPS),
     (TRAFFIC, "false_positives"),
@@ -83,7 +85,7 @@ class _Axis:
 def tradeoff_chart(
     table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, str]
 ) -> Element | None:
-    """Return the chart, or None if there are fewer than two combinations or measures.
+    """Return the chart, or None if there are fewer than two choices or measures.
 
     Args:
         table: The results.
@@ -91,7 +93,10 @@ def tradeoff_chart(
         pages: URL of each combination's slowest run, by table index.
     """
     names = next((pair for pair in AXES if all(map(table.is_nonzero, pair))), None)
-    if names is None:
+    has_choice = any(
+        len(setting.values) > 1 and not setting.is_condition for setting in table.settings
+    )
+    if names is None or not has_choice:
         return None
     varied = {one.key: headings[one.key] for one in table.settings if len(one.values) > 1}
     points = list(_points(table, names, varied, pages))
@@ -105,7 +110,8 @@ def tradeoff_chart(
     if any(point.kind == HARMFUL for point in points):
         caption += " Red rings are worse in something that matters more than either axis."
     if missing := len(table.combinations) - len(points):
-        caption += f" Not shown, because the crash was not detected: {missing:,}."
+        why = "the event missed nodes" if EVENT_SPREAD in names else "the crash was not detected"
+        caption += f" Not shown, because {why}: {missing:,}."
     x, y = ((MEASURES[name].label, MEASURES[name].quantity) for name in names)
     return scatter_chart(points, x, y, caption)
 

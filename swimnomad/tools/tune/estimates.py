@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 from swimnomad.protocol.swim.broadcasts import retransmit_limit
 from swimnomad.protocol.swim.suspicion import remaining_suspicion
-from swimnomad.scenario.spec.cluster import LinkFields
+from swimnomad.scenario.spec.cluster import LinkFields, ScenarioCluster
 from swimnomad.tools.tune.distributions import late_probability, quantile, slowest_latency
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
@@ -38,6 +38,7 @@ class ClosedForms:
 
     def __init__(self, targets: Targets) -> None:
         self._members = targets.members
+        self._sizes = ScenarioCluster(product=targets.product).product_sizes
         self._fixed = targets.values
         self._latency = slowest_latency(targets.network)
         self._hop = quantile(self._latency, 0.9)
@@ -84,7 +85,8 @@ class ClosedForms:
         """Return the idle traffic per member, in bytes per second."""
         state = STATE_BYTES + STATE_BYTES_PER_MEMBER * self._members
         period = timings.push_pull_period(self._members)
-        return PROBE_BYTES / timings.probe_interval + 2 * state / period
+        probe = PROBE_BYTES + self._sizes.probe_bytes
+        return probe / timings.probe_interval + 2 * state * self._sizes.state_ratio / period
 
     def suspicion_rate(self, timings: Timings) -> float:
         """Return how many probes per second fail because of lost and late packets."""

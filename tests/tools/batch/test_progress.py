@@ -79,7 +79,7 @@ def test_batch_that_was_expected_to_be_quick_prints_no_intermediate_results(monk
 @pytest.mark.skipif(sys.platform == "win32", reason="sends SIGTERM")
 def test_piped_sweep_shows_an_estimate_and_a_first_result_and_reports_after_sigterm(tmp_path):
     words = "sweep kill-one --set cluster.nodes=1000,10 --seeds 1..5 --jobs 1 --cache-dir cache"
-    command = [sys.executable, "-m", "swimnomad", *words.split()]
+    command = [sys.executable, "-m", "swimnomad", *words.split(), "--set", "cluster.start=empty"]
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen(command, cwd=tmp_path, **pipes) as process:
         try:
@@ -91,7 +91,8 @@ def test_piped_sweep_shows_an_estimate_and_a_first_result_and_reports_after_sigt
             out, err = process.communicate(timeout=120)
         finally:
             process.kill()
-    assert lines[0].startswith("hint: --on model would save")
+    assert lines[0].startswith("For 1,000 nodes, the run multiplied")
+    assert lines[1].startswith("hint: --on model would save")
     assert lines[-2].startswith("estimate: 10 runs left, about ")
     assert lines[-1].startswith("nodes=10, 1 run: a crash was detected after ")
     assert (process.returncode, "interrupted with 9 runs left" in err) == (1, True)

@@ -226,6 +226,15 @@ def test_flap_of_a_faulty_node_is_less_harmful_than_one_of_a_healthy_node():
     assert [one.rank for one in table.combinations] == [1, 2]
 
 
+def test_only_a_combination_that_is_better_in_nothing_ranks_behind_a_trade_off():
+    costs = (3.0, 9000), (9.0, 1000), (9.0, 9000)
+    table = table_of(*(run(last=last, bytes=sent) for last, sent in costs))
+    assert [combination.rank for combination in table.combinations] == [1, 1, 3]
+    assert conclusion_of(table)[0] == (
+        "The choice is a trade-off: #1 for faster detection; #2 for less traffic."
+    )
+
+
 def test_shared_failure_leads_the_first_sentence():
     table = table_of(run(passed=False, last=3.0), run(passed=False, last=9.0))
     assert table.conclusion[0].startswith(
@@ -316,7 +325,11 @@ def test_all_outputs_agree_on_the_ranking_and_never_prefer_a_dead_cluster(rows):
 
     first = conclusion_of(table)[0]
     found = re.search(r"worst (?:is|are) (.*?), where .*; the \D*(#.*?), where", first)
-    assert bool(found) == (len(set(ranks.values())) > 1)
+    if "trade-off" in first:
+        assert not found
+        assert list(ranks.values()).count(1) > 1
+    else:
+        assert bool(found) == (len(set(ranks.values())) > 1)
     if found:
         worst, best = (
             [ranks[one] for one in re.findall(r"#(\d)", part)] for part in found.groups()

@@ -50,6 +50,7 @@ def test_table_is_independent_of_process_count(swimnomad: CommandLine) -> None:
         "detection_p99_s": 1,
         "messages_per_node_second": -1,
         "bytes_per_node_second": -1,
+        "convergence_s": 1,
     }
     assert (
         first["measures"]["detection_p50_s"]["low"] < first["measures"]["detection_p50_s"]["high"]
@@ -119,9 +120,9 @@ def test_one_table_has_the_columns_that_differ_and_fit(
     heading = next(line for line in wide.splitlines() if line.startswith("probe_interval "))
     assert "bytes" in heading
     assert "flaps" not in heading
-    assert "In every row: passed 1 of 1, failed members 1." in wide
+    assert "In every row: passed 1 of 1, failed members 1, failure to all 0.000 s." in wide
     assert "Too wide" not in wide
-    assert "Too wide for the terminal: bytes" in narrow
+    assert "Too wide for the terminal: messages, convergence" in narrow
 
 
 def test_sweep_metrics_match_the_run_command(swimnomad: CommandLine) -> None:

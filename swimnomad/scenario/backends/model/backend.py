@@ -24,7 +24,9 @@ from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.members import MessageSizes
 from swimnomad.sim.tcp_packets import tcp_settings
+from swimnomad.sim.traffic import ProductSizes
 
+_UNCHANGED = ProductSizes()
 SAMPLE_MAX = 200
 """Maximum sample size. The LZW dictionary is full at this size, so compression levels off."""
 
@@ -44,7 +46,12 @@ class ModelBackend:
             swim,
             seed,
             paths=paths_of(network, places),
-            sizes=message_sizes(len(places), is_compressed=swim.compression, compat=spec.compat),
+            sizes=message_sizes(
+                len(places),
+                is_compressed=swim.compression,
+                compat=spec.compat,
+                product=spec.product_sizes,
+            ),
             reconnect_interval=serf.reconnect_interval,
             tcp=tcp_settings(spec.settings) if spec.definition.packets == "tcp" else None,
         )
@@ -92,7 +99,11 @@ class ModelBackend:
 
 @lru_cache(maxsize=32)
 def message_sizes(
-    nodes: int, *, is_compressed: bool, compat: Literal["safe", "upstream"] = "safe"
+    nodes: int,
+    *,
+    is_compressed: bool,
+    compat: Literal["safe", "upstream"] = "safe",
+    product: ProductSizes = _UNCHANGED,
 ) -> MessageSizes:
     """Return message sizes for a cluster of `nodes` servers. Only push/pull is compressed."""
     count = min(nodes, SAMPLE_MAX)
@@ -114,5 +125,6 @@ def message_sizes(
         ),
         alive=len(encode(Alive(name, 1, own.ip, own.port, own.meta, own.versions))),
         accusation=len(encode(Suspect(name, 1, name))),
-        record=state / count,
+        record=product.state_ratio * state / count,
+        ack_payload=product.probe_bytes,
     )

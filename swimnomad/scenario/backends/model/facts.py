@@ -13,7 +13,7 @@ from swimnomad.scenario.backends.model.reports import ModelOutage, ReportBatch, 
 from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import CRASH, PAUSE, Fault, FaultKind
-from swimnomad.scenario.runtime.result import Detection, detection_of
+from swimnomad.scenario.runtime.result import Detection, Spread, detection_of, spread_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.sim.model.arrays import Mask, select
 from swimnomad.sim.model.claims import ViewChanges
@@ -99,6 +99,16 @@ class ModelFacts:
         kills = [one for one in self._outages if one.cause == "kill"]
         times = [its - one.time for one in kills for its in one.reports.of(one.subjects)]
         return detection_of(np.sort(np.concatenate(times)).tolist() if times else ())
+
+    def failure_spread(self) -> Spread | None:
+        """Return how fast the news of the first crash spread."""
+        kills = (outage for outage in self._outages if outage.cause == "kill")
+        times = next((times for kill in kills for times in kill.reports.of(kill.subjects)), None)
+        if times is None:
+            return None
+        members = self.cluster.members
+        peers = min(int(members.is_running.sum()), members.count - 1)
+        return spread_of(times.tolist(), max(peers, len(times)))
 
     def failed_members(self) -> int:
         """Return the number of members that at least one running node lists as failed."""

@@ -93,6 +93,7 @@ class ModelRun(Run[Backend]):
         return replace(
             super()._figures(),
             detection=facts.detection(),
+            failure_spread=facts.failure_spread(),
             false_positives=facts.false_positives,
             excused_reports=facts.excused_reports,
             close_calls=facts.close_calls.count,

@@ -522,13 +522,11 @@ class SimBackend(Backend):
         """Return the traffic that each node has sent."""
         if self._idle is not None:
             self._idle.count_traffic()
-        return {
-            name: Usage(
-                host.traffic.datagrams_sent + host.traffic.streams_opened,
-                host.traffic.datagram_bytes_sent + host.traffic.stream_bytes_sent,
-            )
-            for name, host in self.world.hosts.items()
-        }
+        usage = {}
+        for name, host in self.world.hosts.items():
+            added = self.cores.added_bytes(name, host.traffic)
+            usage[name] = Usage(host.traffic.sendings, host.traffic.bytes_sent + added, added)
+        return usage
 
     async def total_usage(self) -> Usage | None:
         """Return the total traffic sent by all nodes."""

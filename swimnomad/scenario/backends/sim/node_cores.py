@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections import Counter
 from collections.abc import Sequence
 from functools import partial
 
@@ -16,10 +17,13 @@ from swimnomad.protocol.gossip_settings import serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import profile_settings
+from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.settings import USUAL, TunedAgent
 from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of, server_settings
+from swimnomad.sim.cores import gossip_node
+from swimnomad.sim.traffic import ProductSizes, Traffic
 
 TWIN_MARK = "+twin"
 """Suffix of the host that runs a duplicate of a node. It is not valid in a node name."""
@@ -33,6 +37,18 @@ class NodeCores:
         self._settings: dict[str, NodeSettings] = {}
         self._keys: dict[str, Sequence[bytes]] = {}
         """Stored gossip keys by node, if they differ from the configured key."""
+        self._sizes = cluster.product_sizes
+        self._latest: dict[str, SwimNode] = {}
+        """The latest process on each host, if its acks are counted."""
+        self._earlier_acks: Counter[str] = Counter()
+
+    def added_bytes(self, host: str, traffic: Traffic) -> int:
+        """Return how many more bytes the product would have sent than a host has."""
+        if host not in self._latest:
+            return 0
+        acks = self._earlier_acks[host] + self._latest[host].pings_answered + traffic.skipped_acks
+        state_bytes = round(traffic.stream_bytes_sent * (self._sizes.state_ratio - 1))
+        return acks * self._sizes.probe_bytes + state_bytes
 
     def settings_of(self, host: str) -> NodeSettings:
         """Return the settings of the node on a host, which may be a duplicate."""
@@ -93,13 +109,18 @@ class NodeCores:
             is_client=spec.is_client,
         )
         keys = self._keys.get(name, (settings.key,))
-        return NomadCore(
+        core = NomadCore(
             config,
             rng,
             node_id=node_id_of(spec, rng),
             keyring=Keyring(keys, primary=keys[0]) if settings.key else None,
             keep_keys=partial(self._keep_keys, name),
         )
+        if self._sizes != ProductSizes():
+            if spec.name in self._latest:
+                self._earlier_acks[spec.name] += self._latest[spec.name].pings_answered
+            self._latest[spec.name] = gossip_node(core)
+        return core
 
     def _member_config(self, asked: SerfConfig, settings: NodeSettings) -> SerfConfig:
         """Return what an application has passed to `join`, with the scenario's changes."""

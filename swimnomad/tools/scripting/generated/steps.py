@@ -199,16 +199,18 @@ class StepMethods(Generic[T]):
     def partition(
         self, side: Targets, against: Targets = "*", *, one_way: bool = False,
         duration: Duration | None = None, every: Duration | None = None, times: int | None = None,
+        groups: str | Sequence[str] | Sequence[str | Sequence[str]] = (),
         **options: Unpack[StepOptions]
     ) -> T:
         """Partitions `side` from `against` (default: all other nodes).
 
         With `one_way=True`, only what `side` sends is dropped. Nodes on neither side keep their
-        links, which gives a partial partition.
+        links, which gives a partial partition. `groups` lists further sides, each cut off from all
+        others. In a file, a list of lists gives all sides at once.
         """
         return self._step(StepSpec("partition", {
             "side": side, "against": against, "one-way": one_way, "for": timed(duration),
-            "every": timed(every), "times": times
+            "every": timed(every), "times": times, "groups": groups
         }, options))
 
     def loss(
@@ -232,12 +234,17 @@ class StepMethods(Generic[T]):
         self, delay: Delay = "100ms", *, target: Targets = "*", peers: Targets = "*",
         direction: Literal["in", "out", "both"] = "both", duration: Duration | None = None,
         every: Duration | None = None, times: int | None = None,
-        transport: Literal["udp", "tcp", "both"] = "both", **options: Unpack[StepOptions]
+        transport: Literal["udp", "tcp", "both"] = "both", jitter: Duration = "0s",
+        **options: Unpack[StepOptions]
     ) -> T:
-        """Adds `delay` to each packet. `transport` is `udp`, `tcp` or `both` (the default)."""
+        """Adds `delay` to each packet. `transport` is `udp`, `tcp` or `both` (the default).
+
+        With `jitter`, a constant delay varies uniformly by up to that much in either direction.
+        """
         return self._step(StepSpec("latency", {
             "delay": timed(delay), "target": target, "peers": peers, "direction": direction,
-            "for": timed(duration), "every": timed(every), "times": times, "transport": transport
+            "for": timed(duration), "every": timed(every), "times": times, "transport": transport,
+            "jitter": timed(jitter)
         }, options))
 
     def duplicate(

@@ -1,0 +1,73 @@
+"""Forms that users write before they have read the manual."""
+
+import re
+
+import pytest
+
+from swimnomad.base.faults import Latency
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+
+
+@pytest.mark.parametrize(
+    ("text", "names"),
+    [
+        ("steps: [start: 3]", ("node-6", "node-7", "node-8")),
+        ("steps: [start: node-7, start: 2]", ("node-6", "node-8")),
+        ("cluster: {nodes: [s1, s2]}\nsteps: [start: 1]", ("s3",)),
+        ("steps: [start: '3']", ("3",)),
+        ("cluster: {nodes: [1, 2]}\nsteps: [start: 3]", ("3",)),
+    ],
+)
+def test_start_takes_a_number_of_nodes(text, names):
+    scenario = load_text(text)
+    assert scenario.steps[-1].args.target == names
+    assert load_text(to_yaml(scenario)) == scenario
+
+
+def test_two_lists_are_the_sides_of_a_partition():
+    assert load_text("steps: [partition: [[s1, s2], [s3, s4]]]") == load_text(
+        "steps: [partition: {side: [s1, s2], against: [s3, s4]}]"
+    )
+
+
+def test_three_groups_are_all_separated_and_heal_together():
+    scenario = load_text("""
+steps:
+  - {after: converged, partition: [[s1], [s2, s3], [s4, s5]], id: cut}
+  - {after: 60s, heal: cut}
+expect:
+  - {detected: , within: 60s, of: cut}
+  - {status: {of: [s1, s2, s3], as: failed, seen-by: s4}, at: 59s}
+  - {status: {of: s5, as: alive, seen-by: s4}, at: 59s}
+  - {converged: , within: bound}
+""")
+    assert run_scenario(scenario, 1, NO_JOURNAL).passed
+    assert load_text(to_yaml(scenario)) == scenario
+
+
+def test_jitter_varies_the_delay_in_both_directions():
+    (step,) = load_text("steps: [latency: {delay: 200ms, jitter: 50ms}]").steps
+    assert step.args.fault().latency == Latency("uniform", 0.15, 0.25)
+
+
+@pytest.mark.parametrize(
+    ("steps", "advice"),
+    [
+        ("add: 3", "write `start: 3`"),
+        ("join: 3", "write `start: 3`"),
+        ("start: 0", "expected 1 to 10000 new nodes"),
+        ("kill: {random: 2}", "write `kill: random 2`"),
+        ("kill: s3, start: s3", "use restart for a dead node"),
+        ("expect: {status: {s1: failed}}", "within: 20s, of: cut}`"),
+        ("http: {get: /v1/agent/members}", "use a Python script"),
+        ("latency: {delay: 1ms, jitter: 2ms}", "at least as long"),
+        ("partition: [[s1], [s2], [s2]]", "'node-2' is on two sides"),
+        ("partition: [[s1], [s2], [x]]", "unknown target 'x'"),
+    ],
+)
+def test_error_leads_to_the_working_form(steps, advice):
+    with pytest.raises(ConfigError, match=re.escape(advice)):
+        load_text(f"steps: [{steps}]")

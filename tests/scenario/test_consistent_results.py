@@ -1,0 +1,60 @@
+"""The checks and the summary of a result agree with each other, and with what happened."""
+
+import re
+
+import pytest
+from msgspec.structs import replace
+
+from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.scenario.files.shipped import find_scenario
+from swimnomad.scenario.results.executed import _product
+from swimnomad.scenario.results.terminal import report_lines
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.tools.sweep.grid import Grid, parse_setting
+
+
+def simulate(text):
+    return run_scenario(load_text(text), 1, NO_JOURNAL)
+
+
+def simulate_built_in(name, *settings):
+    grid = Grid(find_scenario(name), [parse_setting(setting) for setting in settings])
+    return run_scenario(grid.scenario(next(iter(grid))), 1, NO_JOURNAL)
+
+
+def test_late_check_says_how_late_it_was():
+    result = simulate_built_in("kill-one", "cluster.product=nomad", "expect[0].within=35s")
+    check = result.checks[0]
+    assert not check.passed
+    assert check.late_s == pytest.approx(result.detection.max_s - 35)
+    assert re.match(r"all 4 peers marked \S+ failed after 39.7 s, 4.\d+ s late", check.measured)
+
+
+@pytest.mark.needs("time")
+def test_brief_violation_names_the_observer_the_member_and_the_time():
+    result = simulate_built_in("rolling-restart", "cluster.nodes=30")
+    assert re.fullmatch(r"\S+ listed \S+ as failed at 47.2 s", result.checks[0].measured)
+    assert " 0 s" not in "\n".join(report_lines(result))
+
+
+def test_failed_set_up_is_reported_once():
+    lines = report_lines(simulate_built_in("kill-one", "steps[0].timeout=1ms"))
+    assert sum(line.startswith("FAIL  ") for line in lines) == 1
+    assert any(line.startswith("SKIP  detected, converged, agree") for line in lines)
+
+
+def test_partition_summary_speaks_of_both_sides():
+    result = simulate("steps: [{after: 5s, partition: {side: [node-1, node-2], for: 40s}}]")
+    assert "ach side marked the other's nodes failed" in " ".join(result.summary)
+
+
+def test_equal_checks_name_their_steps():
+    result = run_scenario(load_scenario(find_scenario("demo")), 1, NO_JOURNAL)
+    steps = re.findall(r'PASS  after "(\w+)", ', "\n".join(report_lines(result)))
+    assert steps == ["crash", "farewell", "return"]
+
+
+def test_our_real_agents_are_not_called_consul():
+    text = "cluster: {product: consul}\nduration: 1s"
+    on_live = replace(simulate(text), backend="live")
+    assert _product(load_text(text).cluster, on_live) == "swimnomad with Consul's settings on "

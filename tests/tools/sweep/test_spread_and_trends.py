@@ -1,0 +1,99 @@
+"""Spread and convergence over many runs, and sweeps that have no best combination."""
+
+import csv
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from swimnomad.scenario.runtime.result import spread_of
+from tests.cli.cli_support import CommandLine
+from tests.tools.report.page_reader import PageReader
+
+EVENT = """\
+cluster: {nodes: 30, profile: lan, start: converged}
+steps: [{after: 1s, event: {name: x, target: node-1}}]
+expect: [{event-delivered: x, within: 5s}]
+"""
+
+
+@pytest.fixture
+def swimnomad(capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    Path("event.yaml").write_text(EVENT)
+    Path("idle.yaml").write_text("cluster: {profile: lan, start: converged}\nduration: 30s")
+    command_line = CommandLine(capsys, monkeypatch)
+    return lambda command: " ".join(command_line(*command.split(), "--jobs", "1").out.split())
+
+
+def test_spread_that_misses_a_node_has_no_time_for_all():
+    spread = spread_of([12.0, 10.0, 11.0], 4)
+    assert (spread.half_s, spread.all_s, spread.times_s[14:16]) == (1.0, None, (2.0, None))
+
+
+def test_faster_and_cheaper_settings_are_a_trade_off(swimnomad):
+    setting = "--set cluster.overrides.gossip_interval=50ms,1s"
+    text = swimnomad(f"sweep event.yaml {setting} --seeds 1..3 --csv out.csv --report out")
+    assert text.startswith(
+        "The choice is a trade-off: gossip_interval=50ms for faster events; gossip_interval=1s for"
+        " less traffic."
+    )
+    assert not re.search("best|rank", text)
+    fast, slow = csv.DictReader(Path("out.csv").read_text().splitlines())
+    assert 5 * float(fast["event_spread_all_s"]) < float(slow["event_spread_all_s"])
+    assert list(fast).index("rank") + 1 == list(fast).index("convergence_s")
+    assert "failure_spread_all_s" not in fast
+    page = Path("out/index.html").read_text()
+    assert page.index('id="event_spread"') < page.index('class="tradeoff"')
+
+
+def test_many_seeds_report_the_spread(swimnomad):
+    text = swimnomad("run event.yaml --seeds 1..2")
+    assert "The event reached all nodes after" in text
+    assert re.search(r"event to half: 0\.\d+ s in the median run", text)
+
+
+def test_report_of_a_run_draws_the_spread_that_its_check_measured(swimnomad):
+    result = json.loads(swimnomad("run event.yaml --report out --json -"))
+    assert result["event_spread"]["all_s"] == result["checks"][0]["after_s"]
+    assert 'id="event_spread"' in Path("out/report.html").read_text()
+
+
+@pytest.mark.parametrize("on", ["sim", "model"])
+def test_failure_spreads_from_its_first_event(swimnomad, on):
+    result = json.loads(swimnomad(f"run kill-one -n 40 --on {on} --json -"))
+    spread, detection = result["failure_spread"], result["detection"]
+    assert spread["nodes"] == 39
+    assert spread["all_s"] - spread["half_s"] == pytest.approx(
+        detection["max_s"] - detection["p50_s"], abs=1e-5
+    )
+
+
+def test_sizes_give_a_trend_on_a_numeric_axis(swimnomad):
+    text = swimnomad("sweep idle.yaml --set cluster.nodes=10,2,4 --seeds 1..1 --report out")
+    assert text.startswith("From nodes=2 to nodes=10, the traffic per node grew from")
+    assert not re.search("best|chance|rank", text)
+    line = PageReader(Path("out/index.html").read_text()).named("polyline")[0]
+    two, four, ten = (float(point.split(",")[0]) for point in line["points"].split())
+    assert ten - four == pytest.approx(3 * (four - two))
+
+
+def test_constant_settings_go_above_the_table(swimnomad):
+    constants = "--set duration=9s --set cluster.overrides.gossip_nodes=2 --set network.mtu=1400"
+    text = swimnomad(f"sweep idle.yaml {constants} --set cluster.nodes=2,4 --seeds 1..1")
+    assert "With duration=9s, gossip_nodes=2, mtu=1400: nodes bytes" in text
+    assert "Too wide" not in text
+
+
+def test_application_without_member_lists_is_not_judged_by_convergence(swimnomad):
+    Path("no_members.py").write_text(
+        "import asyncio\nasync def good(name): await asyncio.sleep(100)\n"
+        "async def bad(name): assert False\n"
+    )
+    Path("app.yaml").write_text("cluster: {nodes: 2, app: 'no_members:good'}\nduration: 3s")
+    apps = "--set cluster.app=no_members:good,no_members:bad"
+    text = swimnomad(f"sweep app.yaml --allow-commands {apps} --seeds 1..1")
+    assert text.startswith("The worst is app=no_members:bad")
+    assert "converge" not in text

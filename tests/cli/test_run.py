@@ -242,6 +242,7 @@ def test_seeds_are_summarized_in_order(swimnomad: CommandLine, tmp_path: Path) -
     assert outcome.out.splitlines() == [
         "No harm was observed in 3 runs.",
         "passed: 3 of 3 seeds (43.9% to 100%)",
+        "convergence: 0.076 s in the median run",
         "Ranges in parentheses are 95% confidence intervals.",
         "",
         "seeds 3..5: passed",

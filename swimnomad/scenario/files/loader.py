@@ -25,7 +25,7 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files import validate_form
 from swimnomad.scenario.files.assumed_servers import with_assumed_servers
-from swimnomad.scenario.files.attaching import fitted, with_fault_targets
+from swimnomad.scenario.files.attaching import fitted, targets_in, with_fault_targets
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.datacenters import with_tested_pool
 from swimnomad.scenario.files.errors import Errors, read_each
@@ -245,6 +245,10 @@ def _load(
         reader.product = found.cluster.definition  # It changes the default of `loss`.
     parser = _Parser(reader, folder)
     scenario = parser.scenario(root, name)
+    if parser.start_counts.intersection(targets_in((scenario.steps, scenario.expect))):
+        # With `kill: 3`, the file's `start: 3` names a node, as in earlier versions.
+        parser = _Parser(reader, folder, numbers_are_names=True)
+        scenario = parser.scenario(root, name)
     if like is not None:
         scenario = like.adapted(scenario)
     if program:
@@ -279,10 +283,15 @@ class _Parser:
 
     Attributes:
         errors: The errors in the parts that `scenario` skipped.
+        start_counts: The values of `start` that were read as a number of nodes.
     """
 
-    def __init__(self, reader: Reader, folder: Path | None = None) -> None:
+    def __init__(
+        self, reader: Reader, folder: Path | None = None, *, numbers_are_names: bool = False
+    ) -> None:
         self._reader = reader
+        self._numbers_are_names = numbers_are_names
+        self.start_counts: set[str] = set()
         self._folder = folder
         self.errors = Errors()
         self.cluster = ScenarioCluster()
@@ -482,11 +491,12 @@ class _Parser:
         if any(size_problems(self.cluster, "model")):  # Its nodes must not be listed.
             return None
         names = list(self.cluster.node_places)
-        if not names or all(name.isdecimal() for name in names):
+        if self._numbers_are_names or all(name.isdecimal() for name in names):
             return None
         number = self._reader.read(node, int, key)
         if not 1 <= number <= NODES_MAX - len(self._started):
             self._reader.fail(node, key, f"expected 1 to {NODES_MAX} new nodes, got {number}")
+        self.start_counts.add(node.value)
         prefixes = {name.rstrip("0123456789") for name in names}
         prefix = prefixes.pop() if len(prefixes) == 1 else "node-"
         taken = {*names, *self._started}

@@ -27,6 +27,11 @@ def test_start_takes_a_number_of_nodes(text, names):
     assert load_text(to_yaml(scenario)) == scenario
 
 
+@pytest.mark.parametrize("rest", [", kill: 3]", "]\nexpect: [status: {of: 3, as: alive}]"])
+def test_started_number_is_a_name_if_the_file_refers_to_it(rest):
+    assert load_text(f"steps: [start: 3{rest}").steps[0].args.target == ("3",)
+
+
 def test_two_lists_are_the_sides_of_a_partition():
     assert load_text("steps: [partition: [[s1, s2], [s3, s4]]]") == load_text(
         "steps: [partition: {side: [s1, s2], against: [s3, s4]}]"

@@ -65,12 +65,12 @@ if TYPE_CHECKING:
     "--nodes",
     type=click.IntRange(1),
     metavar="N",
-    help="Number of nodes; short for --set cluster.nodes=N.",
+    help="Number of nodes, in place of cluster.nodes.",
 )
 @option(
     "--product",
     metavar="NAME",
-    help="Product whose settings apply, such as consul; short for --set cluster.product=NAME.",
+    help="Product whose settings apply, such as consul.",
 )
 @option(
     "--set",
@@ -180,10 +180,12 @@ def command(
     if like is not None and not capabilities(backend).is_simulated:
         raise click.UsageError("--like requires the sim or model backend")
     if nodes or product:
-        from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, Setting
+        from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, StrictSetting
 
         short = {NODES_KEY: nodes, PRODUCT_KEY: product}
-        settings += tuple(Setting(key, (str(value),)) for key, value in short.items() if value)
+        settings += tuple(
+            StrictSetting(key, (str(value),)) for key, value in short.items() if value
+        )
     for setting in settings:
         if len(setting.values) > 1:
             text = "expected one value; write a list as [a, b], or use sweep to try several"

@@ -67,6 +67,13 @@ class Setting(Value, frozen=True):
         return _CONDITION.fullmatch(self.key) is not None and self.numbers is not None
 
 
+class StrictSetting(Setting, frozen=True):
+    """A size or product that is refused if the scenario's `adapt` section excludes it.
+
+    With a plain `Setting`, the file then runs as it is written, as it did in version 0.6.0.
+    """
+
+
 def _number(text: str) -> float | None:
     if match := re.fullmatch(r"(\d{1,12}(?:\.\d+)?) ?(%?)", text):
         return float(match[1]) / (100 if match[2] else 1)
@@ -139,13 +146,15 @@ class Grid:
         root: yaml.Node = self._root
         changes = dict(zip((setting.key for setting in self.settings), values, strict=True))
         notes: list[str] = []
+        refusal = None
         if self._adaptation is not None and changes.keys() & {NODES_KEY, PRODUCT_KEY}:
             try:
                 root, notes = self._adapted(self._adaptation, changes)
             except UsageError as error:
-                raise UsageError(
-                    f"{self.path.stem} with {self.describe(values)}: {error}"
-                ) from None
+                refusal = UsageError(f"{self.path.stem} with {self.describe(values)}: {error}")
+                if any(isinstance(setting, StrictSetting) for setting in self.settings):
+                    raise refusal from None
+                notes = [f"The file was not adapted: {error}."]
         for key, value in (*self._fixed, *changes.items()):
             parts = _parts(key)
             if parts[0] == "network" and len(parts) > 1:
@@ -156,6 +165,8 @@ class Grid:
             scenario = self._load(root)
             return self.adapt(replace(scenario, notes=(*scenario.notes, *notes)))
         except ConfigError as error:
+            if refusal:
+                raise refusal from None
             own = f"{self.path}:{_MARK.line + 1}: "
             # Errors are sorted by line, and the others usually follow from an invalid value.
             first = str(error).partition("\n")[0]
@@ -174,7 +185,8 @@ class Grid:
         if changes.get(PRODUCT_KEY) in BY_NAME:
             file.set_product(changes[PRODUCT_KEY])
         if _is_size(changes.get(NODES_KEY, "")):
-            file.resize(int(changes.pop(NODES_KEY)))
+            file.resize(int(changes[NODES_KEY]))
+            del changes[NODES_KEY]
             # All sizes of a sweep start alike, or only some would count the traffic of joins.
             sizes = next(setting.values for setting in self.settings if setting.key == NODES_KEY)
             if not changes.keys() & {"cluster.start", "cluster.app", "cluster.program"}:

@@ -10,7 +10,7 @@ from swimnomad.scenario.files.shipped import find_scenario, library_folder, scen
 from swimnomad.scenario.files.with_app import with_app
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.spec.cluster import JOINS_SKIPPED
-from swimnomad.tools.sweep.grid import Grid, parse_setting
+from swimnomad.tools.sweep.grid import Grid, StrictSetting, parse_setting
 from tests.cli.cli_support import CommandLine
 
 NAMES = [name for name in scenario_names() if "/" not in name]
@@ -20,7 +20,8 @@ NEED = "this scenario needs|has no setting|is not a simulated setting|servers"
 
 
 def adapted(name, *settings):
-    grid = Grid(find_scenario(name), [parse_setting(setting) for setting in settings])
+    strict = [StrictSetting(one.key, one.values) for one in map(parse_setting, settings)]
+    grid = Grid(find_scenario(name), strict)
     return grid.scenario(next(iter(grid)))
 
 
@@ -107,6 +108,15 @@ def test_zones_and_groups_keep_their_proportions():
 def test_refusal_says_what_the_scenario_needs(name, variant, need):
     with pytest.raises(UsageError, match=f"this scenario needs {need}"):
         adapted(name, setting_of(variant))
+
+
+def test_set_still_runs_a_size_that_the_scenario_excludes():
+    grid = Grid(find_scenario("recorded-transitions"), [parse_setting("cluster.nodes=5,1")])
+    scenario = grid.scenario(["5"])
+    assert scenario.cluster.nodes == 5
+    assert "not adapted: this scenario needs exactly 3 nodes" in scenario.notes[-1]
+    with pytest.raises(UsageError, match="needs exactly 3 nodes"):
+        grid.scenario(["1"])
 
 
 def test_file_without_adapt_keeps_its_limits_and_joins(tmp_path):

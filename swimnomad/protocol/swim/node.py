@@ -505,7 +505,8 @@ class SwimNode:
                     or message.incarnation < entry.incarnation
                 ):
                     continue
-                if type(message) is Suspect and entry.suspicion and entry.suspicion.is_settled:
+                known = entry.suspicion if type(message) is Suspect else None
+                if known and (known.is_settled or message.accuser in known.counted):
                     continue
             else:
                 try:

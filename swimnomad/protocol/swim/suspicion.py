@@ -94,12 +94,12 @@ class Suspicion:
     """
 
     __slots__ = (
-        "_accusers",
         "_confirmations",
         "_longest",
         "_needed",
         "_shortest",
         "_started",
+        "counted",
         "deadline",
         "is_settled",
     )
@@ -114,7 +114,7 @@ class Suspicion:
         self._started = now
         self._confirmations = 0
         # A dict serves as an ordered set. It holds at most `_needed` + 1 names.
-        self._accusers: dict[str, None] = {} if accuser is None else {accuser: None}
+        self.counted: dict[str, None] = {} if accuser is None else {accuser: None}
         self.deadline = self.deadline_with(0)
         """The time at which the suspect will be declared dead. May be in the past."""
         self.is_settled = False
@@ -129,7 +129,7 @@ class Suspicion:
     @property
     def accusers(self) -> tuple[str, ...]:
         """The accusers that were counted, in order of arrival."""
-        return tuple(self._accusers)
+        return tuple(self.counted)
 
     @property
     def confirmations(self) -> int:
@@ -147,15 +147,15 @@ class Suspicion:
         Returns:
             Whether it was counted. If so, rebroadcast it and check `deadline` again.
         """
-        if accuser is None or accuser in self._accusers:
+        if accuser is None or accuser in self.counted:
             return False
-        if not self._accusers:
-            self._accusers[accuser] = None
+        if not self.counted:
+            self.counted[accuser] = None
             return True
         if self._confirmations >= self._needed:
             self.is_settled = True
             return False
-        self._accusers[accuser] = None
+        self.counted[accuser] = None
         self._confirmations += 1
         self.deadline = self.deadline_with(self._confirmations)
         return True

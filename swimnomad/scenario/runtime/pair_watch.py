@@ -123,6 +123,8 @@ class PairWatch:
 
         `known` caches the groups for other observers with the same initial member list.
         """
+        if len(subjects) == 1:  # As for each node of a mass failure, when the lists differ a lot.
+            return subjects, {}
         views = self._views.get(observer, _NO_VIEWS)
         first: Mapping[str, str] = _NO_VIEWS
         changed: Collection[str] = views

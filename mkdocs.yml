@@ -46,6 +46,7 @@ nav:
       - how-to/app.md
       - how-to/testing.md
       - how-to/simulated-api.md
+      - how-to/real-peers.md
       - how-to/agents.md
       - how-to/observe.md
       - how-to/containers.md

@@ -22,6 +22,7 @@ _EXPORTS = {
         "tools.scripting.simulation": "Simulation",
         "tools.scripting.session": "StepResult ExpectationFailed",
         "tools.scripting.driver": "MemberView",
+        "protocol.cluster_views": "OutsideMember OutsideReport",
         "tools.scripting.generated.options": "ClusterOptions",
         "tools.scripting.events": "EventRecord EventKind",
         "scenario.runtime.result": "Result CheckResult",
@@ -49,6 +50,8 @@ __all__ = [  # noqa: RUF022 - in the order of the reference
     "ClusterOptions",
     "StepResult",
     "MemberView",
+    "OutsideMember",
+    "OutsideReport",
     "EventRecord",
     "EventKind",
     "Result",
@@ -110,6 +113,7 @@ if TYPE_CHECKING:
         QueryResult,
     )
     from swimnomad.nomad.process.events_lost import EventsLost
+    from swimnomad.protocol.cluster_views import OutsideMember, OutsideReport
     from swimnomad.scenario.runtime.result import CheckResult, Result
     from swimnomad.tools.diagnose.diagnosis import Diagnosis, diagnose
     from swimnomad.tools.diagnose.findings import Finding

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"encoding/base64"
 	"flag"
 	"log"
 	"os"
@@ -18,6 +19,10 @@ func main() {
 	flag.StringVar(&config.Name, "name", config.Name, "member name")
 	flag.StringVar(&config.BindAddr, "bind", "127.0.0.1", "IP address to listen on")
 	seeds := flag.String("join", "", "comma-separated addresses of members to join")
+	flag.Func("key", "gossip key in Base64", func(text string) (err error) {
+		config.SecretKey, err = base64.StdEncoding.DecodeString(text)
+		return err
+	})
 	flag.Parse()
 
 	stop := make(chan os.Signal, 1)

@@ -116,5 +116,9 @@ class Stream(Value, frozen=True):
 
 Operation = int
 """A caller-chosen command ID, echoed in the event that reports the outcome."""
+OUTSIDE, OUTSIDE_HOST = "outside", "0.0.0.0"
+"""The name and the address with which link faults refer to all real peers of simulated nodes.
+
+They are one host, because the TCP connections of most programs all come from 127.0.0.1."""
 OPERATION_TIMEOUT = 120.0
 """Seconds after which a join or leave without a result counts as indeterminate."""

@@ -11,6 +11,7 @@ from contextlib import asynccontextmanager, nullcontext
 import trio
 
 from swimnomad.base.faults import LinkFault, partition_faults
+from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST
 from swimnomad.base.prose import abbreviated, listed, some_names
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.ledger import KilledNode
@@ -168,7 +169,8 @@ class Faults:
 
     def _hosts_of(self, names: Sequence[str]) -> dict[str, str]:
         """Return the addresses of these nodes. A stopped container's address may be unknown."""
-        return {name: self._nodes[name].host for name in names if self._nodes[name].host}
+        hosts = {OUTSIDE: OUTSIDE_HOST} | {name: node.host for name, node in self._nodes.items()}
+        return {name: hosts[name] for name in names if hosts[name]}
 
     async def _update_firewalls(self) -> None:
         nodes = self._members | self._clients if self._is_in_run else self._nodes

@@ -91,12 +91,14 @@ class Ledger:
     def __init__(self, directory: Path | None, processes: list[str]) -> None:
         self.processes = processes
         self._directory = directory
-        self._faults = InjectedFaults()
+        self._faults = None if directory else InjectedFaults()
+        """The contents while they are in memory: always, or during an edit."""
 
     def read(self) -> InjectedFaults:
         """Return the current contents, or raise `UsageError`."""
-        if self._directory is None:
+        if self._faults is not None:
             return self._faults
+        assert self._directory is not None
         path = self._directory / "faults.json"
         try:
             faults = msgspec.json.decode(path.read_bytes(), type=InjectedFaults)
@@ -108,13 +110,17 @@ class Ledger:
 
     @contextmanager
     def edit(self) -> Iterator[InjectedFaults]:
-        """Yield the contents, and store them afterwards or raise `OperationError`."""
-        if self._directory is None:
+        """Yield the contents, and store them after the outermost edit or raise `OperationError`."""
+        if self._faults is not None:
             yield self._faults
             return
+        assert self._directory is not None
         with state_lock(self._directory):
-            faults = self.read()
-            yield faults
+            self._faults = faults = self.read()
+            try:
+                yield faults
+            finally:
+                self._faults = None
             faults.processes = self.processes
             update_history(faults.history, faults.active(), time.time())
             try:

@@ -26,11 +26,13 @@ class Roster(Generic[Node_co]):
     Attributes:
         nodes: All nodes by name, including Nomad's clients.
         members: The nodes that gossip. A caller may remove those that do not take part.
+        has_strangers: Whether other members may share an IP address with one of these.
     """
 
     def __init__(self, nodes: Iterable[Node_co] = (), *, has_known_names: bool = False) -> None:
         self.nodes = {node.name: node for node in nodes}
         self.members = {name: node for name, node in self.nodes.items() if not node.is_client}
+        self.has_strangers = False
         self._has_known_names = has_known_names
         self.index_addresses()
 
@@ -73,6 +75,8 @@ class Roster(Generic[Node_co]):
 
     def node_of(self, entry: MemberEntry) -> str | None:
         """Return the member behind an entry of a member list, if there is one."""
+        if self.has_strangers:
+            return self._by_identifier.get(entry.name)
         by_address = self.node_named(entry.address)
         if by_address and entry.status == "alive" and not self._has_known_names:
             self._by_identifier[entry.name] = by_address  # Log messages have only the name.

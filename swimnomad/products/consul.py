@@ -177,6 +177,19 @@ _JOINING = Joining(
     },
 )
 
+_CLIENT_TAGS = {
+    "role": "node",
+    "dc": "dc1",
+    "id": "{id}",
+    "vsn": "2",
+    "vsn_min": "2",
+    "vsn_max": "3",
+    "build": "1.7.3:simulated",
+    "segment": "",
+    "acls": "0",
+}
+"""Source: consul v1.7.3, agent/consul/client_serf.go, setupSerf."""
+
 _LOGS = LogFormat(
     marks=r"agent\.(?:server|client)|Consul agent|[ /]consul(?:\[\d+\]:|\])"
     r"|\] consul(?:\.\w+)?: |^[^{]*:830[01]\b|agent: \([LW]AN\) ",
@@ -224,6 +237,7 @@ CONSUL = Product(
     join_retry=_JOIN_RETRY,
     layout=_LAYOUT,
     joining=_JOINING,
+    member_tags=_CLIENT_TAGS,
     serf=True,
     syntax=_syntax,
     launcher=_LAUNCHER,
@@ -258,6 +272,7 @@ CONSUL_WAN = Product(
     agent_settings={"encrypt": "encrypt", "advertise_addr": "advertise_addr_wan"},
     not_simulated=("retry_interval_wan", "retry_max_wan", "serf_wan_allowed_cidrs"),
     clients_gossip=False,
+    needs_more="all its members are servers, which must answer RPC",
     has_raft=True,
     join_retry=_JOIN_RETRY,
     joining=msgspec.structs.replace(

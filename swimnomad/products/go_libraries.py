@@ -87,6 +87,7 @@ MEMBERLIST = Product(
     agent_settings=_NODE_FIELDS,
     not_simulated=_MEMBERLIST_OTHERS,
     syntax=_memberlist,
+    member_tags={},
 )
 
 SERF_LIBRARY = Product(
@@ -102,4 +103,5 @@ SERF_LIBRARY = Product(
     ),
     serf=True,
     syntax=_serf,
+    member_tags={},
 )

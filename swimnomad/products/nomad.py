@@ -185,6 +185,7 @@ NOMAD = Product(
         zero_is_default=ZERO_IS_DEFAULT,
     ),
     joining=_JOINING,
+    needs_more="its leader would add them as voters and lose its quorum",
     serf=True,
     launcher=NOMAD_LAUNCHER,
     logs=_LOGS,

@@ -245,6 +245,11 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Where the settings are in the product's configuration; None if that cannot be read."""
     joining: Joining = Joining()
     """The gossip port, and where the configuration has the key, label and join addresses."""
+    member_tags: Mapping[str, str] | None = None
+    """The tags with which real members accept a simulated one; `{id}` is its node ID.
+
+    None if gossip alone does not make a member, for the reason in `needs_more`."""
+    needs_more: str = "its members exchange application data that is not simulated"
     logs: LogFormat | None = None
     """How to recognise the product's logs; None for a library."""
     hints: ProductHints = ProductHints()

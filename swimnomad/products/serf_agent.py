@@ -108,6 +108,7 @@ SERF_AGENT = Product(
             Fact.ADVERTISE: ("advertise", "-advertise"),
         },
     ),
+    member_tags={},
     serf=True,
     syntax=_syntax,
     launcher=_LAUNCHER,

@@ -71,6 +71,7 @@ SWIMNOMAD = Product(
     ),
     not_simulated=("gossip.scale", "gossip.compat", *NOMAD.not_simulated),
     joining=replace(NOMAD.joining, label_at=("gossip.label",)),
+    member_tags={},  # Its configuration provides them.
     serf=True,
     has_raft=True,
     shutdown=NOMAD.shutdown,

@@ -36,3 +36,34 @@ class RaftInfo(Value, frozen=True):
     def voters(self) -> list[str]:
         """The peers that count towards a quorum."""
         return [name for name in self.peers if name not in self.non_voters]
+
+
+class OutsideMember(Value, frozen=True):
+    """A real program that has joined a simulated cluster.
+
+    Attributes:
+        seen: The number of running simulated nodes that list it with each status.
+        failure_events: How often a simulated node has marked it failed.
+    """
+
+    name: str
+    address: str
+    seen: dict[str, int]
+    failure_events: int
+
+
+class OutsideReport(Value, frozen=True):
+    """The outside members of a simulated cluster, and whether the simulator kept up with them.
+
+    Attributes:
+        refusal: The latest reason for which a member or its pool was refused, if any.
+        probe_timeout_s: The probe timeout of the simulated nodes, which is assumed for all members.
+        longest_delay_s: The longest that a ping could have waited for the simulator.
+        lags: How often such a delay exceeded the probe timeout.
+    """
+
+    members: tuple[OutsideMember, ...]
+    refusal: str | None
+    probe_timeout_s: float
+    longest_delay_s: float
+    lags: int

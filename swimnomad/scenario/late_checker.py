@@ -92,7 +92,8 @@ class LateChecker(Checker):
     async def open(self, origin: float) -> None:
         self._timeline = self._facts.timeline
         self._timeline.is_kept = True
-        self._must_match_file = capabilities(self._backend.name).is_simulated
+        is_simulated = capabilities(self._backend.name).is_simulated
+        self._must_match_file = is_simulated and not self._facts.has_outside
         self._steps: dict[str, _Execution] = {}
         self._latest_step: TimedStep | None = None
         self._unexpired: list[_Execution] = []

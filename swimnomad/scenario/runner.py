@@ -184,6 +184,7 @@ class Run(Generic[B_co]):
         # With a label of its own, a test program is not expected in any member list.
         self.facts.labels.update({name: f"test {name}" for name in tests})
         self.facts.regions.update(names)
+        self.facts.has_outside = scenario.has_outside
         self.facts.places = scenario.cluster.all_places
         self.facts.clients.lives = dict.fromkeys(scenario.cluster.client_places, "running")
         self.facts.set_lives(0.0, dict.fromkeys(names, "running"))
@@ -518,4 +519,9 @@ class Run(Generic[B_co]):
             has_failed_step=bool(self.failed_steps),
             leaderless_causes=causes,
         )
-        return with_notes(summarize(run), *skipped_sentences(result))
+        result = with_notes(summarize(run), *skipped_sentences(result))
+        if self.scenario.has_outside and (report := self.backend.outside()):
+            from swimnomad.scenario.results.outside import with_outside
+
+            return with_outside(result, report)
+        return result

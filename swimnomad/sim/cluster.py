@@ -68,11 +68,16 @@ class NodeSpec(Value, frozen=True):
     advertise: str = ""
     serf: SerfConfig | None = None
     keys: tuple[bytes, ...] = ()
+    has_short_name: bool = False
+    """Whether its member name lacks the region."""
+    incarnation: int = 1
 
     @property
     def member_name(self) -> str:
         """The node's name in member lists."""
-        return self.serf.swim.name if self.serf else f"{self.name}.{self.region}"
+        if self.serf:
+            return self.serf.swim.name
+        return self.name if self.has_short_name else f"{self.name}.{self.region}"
 
 
 def node_names(sizes: Mapping[str, int]) -> dict[str, str]:
@@ -369,7 +374,7 @@ class SimCluster:
             self._node_ids[name] = core.serf.local_member.tags.get("id", "")
         self._cores[name] = core
         advertise = Address(spec.advertise, host.address.port) if spec.advertise else None
-        host.boot(core, advertise=advertise)
+        host.boot(core, spec.incarnation, advertise)
         if (snapshot := self._snapshots.get(name)) is not None:
             host.give(snapshot.rejoin())
         if servers is not None and stored is not None:

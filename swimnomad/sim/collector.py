@@ -50,6 +50,14 @@ def collected_rarely() -> Iterator[None]:
             gc.set_threshold(*before)
 
 
+def collect_in_short_pauses() -> None:
+    """Like `collected_rarely`, for the rest of a process that must respond in real time.
+
+    Full collections are as rare, but generation 1 stays small.
+    """
+    gc.set_threshold(NEW_OBJECTS, 2, 5 * OLDER_ROUNDS)
+
+
 def postpone_collections(set_up: Callable[[], Callable[[], None]]) -> bool:
     """Stop automatic collections until the outermost `collected_rarely` block ends.
 

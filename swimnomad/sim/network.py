@@ -22,7 +22,7 @@ from swimnomad.base.faults import (
     Transport,
     check_mtu,
 )
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import OUTSIDE_HOST, Address, Value
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.sim.packet_log import PacketLog
@@ -93,6 +93,22 @@ class Endpoint(Protocol):
         ...
 
 
+class Gateway(Protocol):
+    """The way to peers that are not simulated."""
+
+    def is_outside(self, address: Address) -> bool:
+        """Return whether an address is not the gossip port of a node, running or stopped."""
+        ...
+
+    def udp_peer(self, address: Address) -> Endpoint | None:
+        """Return the endpoint for a datagram to an outside address; None if there is no route."""
+        ...
+
+    def tcp_peer(self, address: Address) -> Endpoint | None:
+        """Like `udp_peer`, but return the `StreamHost` for one connection."""
+        ...
+
+
 class Network:
     """Delivers datagrams between endpoints, using its own random generator."""
 
@@ -103,6 +119,7 @@ class Network:
         "_journal",
         "_ways",
         "datagrams_lost",
+        "gateway",
         "log",
         "mtu_counts",
         "places",
@@ -123,6 +140,7 @@ class Network:
         """Log of the packets of gossip and of applications, or None if they are not recorded."""
         self.send_over_tcp: Callable[[Endpoint, Address, bytes], None] | None = None
         """Replaces UDP for all packets; see `tcp_packets.py`."""
+        self.gateway: Gateway | None = None
         self._journal = journal
         self._endpoints: dict[Address, Endpoint] = {}
         self._ways: dict[tuple[str, str, Transport], _Way] = {}
@@ -213,16 +231,24 @@ class Network:
         schedule.at(arrival, self._arrive, to, data, source, number)
 
     def _send_through_faults(self, sender: Endpoint, to: Address, data: bytes) -> None:
-        if sender.faults.holds(False, to.host):
+        remote = self._host_in_faults(to)
+        if sender.faults.holds(False, remote):
             self._hold(sender, self.send_datagram, sender, to, data)
             return
         now = self.schedule.now
-        deliveries = sender.faults.deliveries("udp", False, to.host, data, self.rng, now)
+        deliveries = sender.faults.deliveries("udp", False, remote, data, self.rng, now)
         if not deliveries:
             self._lose_on_the_way(sender, to, data, "out")
         way = self._way(sender, self._endpoints.get(to), "udp")
         for one in deliveries:
             self._transmit(sender, way, to, one.data, one.delay)
+
+    def _host_in_faults(self, address: Address) -> str:
+        is_outside = self.gateway is not None and self.gateway.is_outside(address)
+        return OUTSIDE_HOST if is_outside else address.host
+
+    def _outside_peer(self, address: Address) -> Endpoint | None:
+        return None if self.gateway is None else self.gateway.udp_peer(address)
 
     def _transmit(
         self, sender: Endpoint, way: _Way, to: Address, data: bytes, delay: float
@@ -266,7 +292,7 @@ class Network:
     def _arrive(self, to: Address, data: bytes, source: Address, number: int) -> None:
         """Deliver a datagram at its destination; `number` identifies it in the packet log."""
         # Look up the target on arrival, so that a process started in the meantime receives it.
-        target = self._endpoints.get(to)
+        target = self._endpoints.get(to) or self._outside_peer(to)
         if target is None:
             self.datagrams_lost += 1
             if self.log is not None:
@@ -275,13 +301,14 @@ class Network:
         if not (target.faults.has_effect and target.faults.applies("udp", True)):
             target.receive_datagram(data, source)
             return
-        if target.faults.holds(True, source.host):
+        remote = self._host_in_faults(source)
+        if target.faults.holds(True, remote):
             if self.log is not None:
                 self.log.correct(number, None)
             self._hold(target, self._arrive_late, to, data, source, number)
             return
         now = self.schedule.now
-        deliveries = target.faults.deliveries("udp", True, source.host, data, self.rng, now)
+        deliveries = target.faults.deliveries("udp", True, remote, data, self.rng, now)
         if not deliveries:
             self.lose(target.name, "in", source)
         if self.log is not None:
@@ -313,7 +340,7 @@ class Network:
 
     def _hand_over(self, to: Address, data: bytes, source: Address) -> None:
         """Deliver a datagram that the receiver's fault table delayed."""
-        target = self._endpoints.get(to)
+        target = self._endpoints.get(to) or self._outside_peer(to)
         if target is not None:
             target.receive_datagram(data, source)
 

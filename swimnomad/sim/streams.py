@@ -161,15 +161,20 @@ class StreamNetwork:
         host.streams.clear()
 
     def _listener(self, end: StreamEnd) -> StreamHost | None:
-        return self.network.endpoint_at(end.remote)  # type: ignore[return-value]  # all are hosts
+        listener, gateway = self.network.endpoint_at(end.remote), self.network.gateway
+        # Only gossip ports reach the outside: simulated Raft and RPC have no wire format.
+        if listener is None and gateway is not None and not gateway.is_outside(end.host.address):
+            listener = gateway.tcp_peer(end.remote)
+        return listener  # type: ignore[return-value]  # all are hosts
 
     def _send_syn(self, end: StreamEnd, attempt: int) -> None:
         if end.is_closed:
             return
         listener = self._listener(end)
         network = self.network
+        to = end.remote if listener is None else listener.address
         # The SYN-ACK has to get back, too.
-        is_blocked = network.blocks_stream(end.host, listener, end.remote) or (
+        is_blocked = network.blocks_stream(end.host, listener, to) or (
             listener is not None and network.blocks_stream(listener, end.host, end.host.address)
         )
         if is_blocked:
@@ -179,7 +184,7 @@ class StreamNetwork:
                     self._note(end, end.remote, data, None)
             self._send_syn_again(end, attempt)
             return
-        delay = network.stream_delay(end.host, listener, end.remote, timeout=SYN_TIMEOUT)
+        delay = network.stream_delay(end.host, listener, to, timeout=SYN_TIMEOUT)
         self._schedule.at(self._schedule.now + delay, self._syn_arrived, end, attempt)
 
     def _send_syn_again(self, end: StreamEnd, attempt: int) -> None:

@@ -114,6 +114,10 @@ class World:
             raise UsageError(f"a simulation can use at most {HOSTS_MAX} addresses")
         return Address(str(self.first_address + number - 1), GOSSIP_PORT)
 
+    def has_used(self, ip: IPv4Address) -> bool:
+        """Return whether `new_address` has returned this IP address."""
+        return self.first_address <= ip < self.first_address + self._addresses
+
     def rng_for(self, name: str) -> random.Random:
         """Return the random generator for a host's next core, different on every restart."""
         host = self.hosts.get(name)

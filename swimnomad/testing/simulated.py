@@ -19,6 +19,7 @@ from swimnomad.nomad.config.blocks import AclConfig, Ports
 from swimnomad.testing.base import ClusterBase, is_ready
 from swimnomad.tools.sim_api.agent import SimAgent
 from swimnomad.tools.sim_api.served import ServedCluster, scenario_of
+from swimnomad.tools.sim_gossip.options import PortOptions
 
 T = TypeVar("T")
 WAIT_TIME = 600.0
@@ -129,7 +130,7 @@ async def simulated_cluster(
     def configure(config: AgentConfig) -> AgentConfig:
         return replace(config, acl=AclConfig(enabled=acl is not None))
 
-    served = ServedCluster(scenario_of(spec, scale), spec.base, configure=configure)
+    served = ServedCluster(scenario_of(spec, scale), PortOptions(spec.base), configure=configure)
     places = plan_places(spec.base, len(served.names), Ports(0, 0, 0))
     served.api.bound = {name: place.http for name, place in zip(served.names, places, strict=True)}
     cluster = InProcessSimulation(served)

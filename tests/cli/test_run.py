@@ -73,6 +73,7 @@ FIELDS = [
     "has_membership",
     "event_spread",
     "failure_spread",
+    "outside",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from collections import Counter
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from swimnomad.base.platforms import require_unix
 from swimnomad.cli.agents import cluster_nodes
-from swimnomad.cli.agents.cluster_nodes import base_option, cluster_options, fault_lines
+from swimnomad.cli.agents.cluster_nodes import (
+    base_option,
+    cluster_options,
+    echo_faults,
+    fault_lines,
+)
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.common.options import (
     json_option,
@@ -28,7 +34,6 @@ if TYPE_CHECKING:
     from swimnomad.cli.common.client import Answers
     from swimnomad.clusters.attached_node import AttachedNode
     from swimnomad.clusters.cluster import RunningCluster
-    from swimnomad.live.cluster.control import SimulatedTime
     from swimnomad.live.cluster.local import LocalCluster, NodeStatus
     from swimnomad.live.cluster.spec import ClusterSpec
 
@@ -99,12 +104,34 @@ def _check_profile(name: str) -> str:
 )
 @option(
     "--profile",
-    default="local",
-    show_default=True,
     metavar="NAME",
     callback=_check_profile,
-    help="Gossip timing profile: lan, wan, local, nomad or paper.",
+    help="Timing profile: lan, wan, local, nomad or paper. [default: the product's, or local]",
 )
+@option(
+    "--product",
+    metavar="NAME",
+    help="With --on sim, simulate members of serf or memberlist, or clients of consul.",
+)
+@option(
+    "--join",
+    multiple=True,
+    metavar="IP[:PORT]",
+    help="With --on sim, a real member on loopback to join. Can be repeated.",
+)
+@option(
+    "--tag",
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="With --on sim, a tag for all nodes, such as Consul's dc. Can be repeated.",
+)
+@option(
+    "--key-file",
+    type=click.Path(path_type=Path, readable=False),
+    metavar="FILE",
+    help="With --on sim, a file with the gossip key. [default: the key in SWIMNOMAD_GOSSIP_KEY]",
+)
+@option("--label", metavar="LABEL", help="With --on sim, the cluster label.")
 @option(
     "--base",
     default="127.0.0.1",
@@ -135,7 +162,7 @@ def _check_profile(name: str) -> str:
 def up(
     *,
     on: str,
-    speed: float | None,
+    profile: str | None,
     nodes: int,
     clients: int,
     base: str,
@@ -149,30 +176,26 @@ def up(
     client node to be ready. Failed servers remain Raft peers until you remove them with
     `force-leave`.
 
-    With --on sim, the nodes serve the HTTP API on real ports, but their gossip and RPC stay inside
-    the simulator.
+    With --on sim, the nodes serve the HTTP API on port 4646, and real programs on this machine can
+    join them on port 4648. With --product, they only gossip, without a leader.
 
     Without --detach, the cluster runs until you press Ctrl-C. To start a second cluster, choose a
     free address range with --base, such as 127.0.1.1.
     """
     import trio
 
+    from swimnomad.cli.agents.cluster_simulated import SimulatorFlags
     from swimnomad.live.cluster.agent_addresses import plan_places
     from swimnomad.live.cluster.spec import ClusterSpec
     from swimnomad.protocol.raft.config import SERVERS_MAX
-    from swimnomad.tools.pacing import check_speed
 
     if (total := nodes + clients) > NODES_MAX[on]:
         text = f"--nodes and --clients must add up to at most {NODES_MAX[on]}, got {total}"
         raise click.UsageError(text + "; for more, add --on sim" * (total <= NODES_MAX["sim"]))
-    if on == "sim":
-        speed = 1.0 if speed is None else speed
-        check_speed(speed)
-        if given["serf_rpc"]:
-            raise click.UsageError("--serf-rpc requires --on live")
-    elif speed is not None:
-        raise click.UsageError("--speed requires --on sim")
-    if nodes > SERVERS_MAX:
+    flags = SimulatorFlags(**{name: given.pop(name) for name in SimulatorFlags.__struct_fields__})
+    if on == "live":
+        flags.check_unused()
+    if nodes > SERVERS_MAX and not flags.other_product:
         text = f"at most {SERVERS_MAX} servers can elect a leader, got {nodes}"
         if clients:
             raise click.UsageError(f"--clients needs a leader, but {text}")
@@ -186,9 +209,11 @@ def up(
         elects=True,
         open_acls=open_acls,
         awaits_leader=nodes <= SERVERS_MAX,
-        speed=speed,
+        profile=profile or "local",
         **given,
     )
+    if on == "sim":
+        spec = flags.apply(spec, profile)
     return trio.run(_up, spec, detach)
 
 
@@ -232,6 +257,7 @@ def status(
 
 def _process_status(cluster: RunningCluster) -> Answers:
     """Show the nodes of a place that knows their processes."""
+    from swimnomad.cli.agents.cluster_simulated import echo_lag, echo_simulator
     from swimnomad.cli.common.output import echo_line, echo_table
     from swimnomad.clusters.places.local import LocalPlace
     from swimnomad.live.cluster.registry import base_of
@@ -252,15 +278,18 @@ def _process_status(cluster: RunningCluster) -> Answers:
         common["datacenters"] = pools
     if raft_problem:
         common["raft_problem"] = raft_problem
-    clock = None
+    simulator = None
     if isinstance(cluster.place, LocalPlace):
         local = cluster.place.cluster
         nodes = run_interruptible(local.status)
         location = {"base": base_of(local), "directory": str(local.directory)}
         if isinstance(local, SimulatedCluster):
-            common["simulated_time"] = clock = local.update().time
+            simulator = local.update()
+            common |= {"simulated_time": simulator.time, "outside": simulator.outside}
         yield {**location, "nodes": [_node_json(node) for node in nodes], **common}
-        _echo_nodes(nodes, is_brief=clock is not None)
+        if simulator is not None:
+            echo_lag(simulator)
+        _echo_nodes(nodes, is_brief=simulator is not None)
     else:
         rows = [_container_json(node, seen) for node in cluster.roster.nodes.values()]
         yield {"project": cluster.place.target, "nodes": rows, **common}
@@ -279,22 +308,11 @@ def _process_status(cluster: RunningCluster) -> Answers:
             echo_line(f"Leader of {pool} ({', '.join(names)}): {leader}")
     elif any(node.is_server for node in members.values()):
         echo_line(f"Leader: {', '.join(leaders) or no_leader}")
-    for line in faults:
-        echo_line(f"Fault: {line}")
+    echo_faults("Fault", faults)
     if not faults:
         echo_line("Faults: none")
-    if clock is not None:
-        _echo_clock(clock)
-
-
-def _echo_clock(clock: SimulatedTime) -> None:
-    behind = f", {clock.behind_seconds:,.0f} s behind" if clock.behind_seconds >= 1 else ""
-    click.echo(f"Simulated time: {clock.seconds:,.0f} s at speed {clock.speed:g}{behind}")
-    if clock.is_behind:
-        click.echo(
-            f"The machine cannot keep up: the actual speed is {clock.actual_speed:.3g}. "
-            "Use fewer nodes or a lower --speed."
-        )
+    if simulator is not None:
+        echo_simulator(simulator)
 
 
 @command.command("down")
@@ -302,8 +320,8 @@ def _echo_clock(clock: SimulatedTime) -> None:
 def down(*, base: str | None) -> None:
     """Stop every agent in a cluster.
 
-    Agents stop without leaving, and are killed if they take more than 5 s. Logs and data are kept
-    until another cluster starts.
+    Agents stop without leaving, and are killed if they take more than 5 s. Simulated nodes first
+    leave the pool of their outside members. Logs and data are kept until another cluster starts.
     """
     import trio
 
@@ -315,8 +333,10 @@ def down(*, base: str | None) -> None:
 
 
 async def _up(spec: ClusterSpec, detach: bool) -> int:
+    from swimnomad.cli.agents.cluster_simulated import echo_ports, warn_of_lag
     from swimnomad.cli.common.interrupts import cancelled_by_signals
     from swimnomad.live.cluster import registry as clusters
+    from swimnomad.live.cluster.simulated import SimulatedCluster
 
     cluster: LocalCluster | None = None
     async with cancelled_by_signals() as interruption:
@@ -328,10 +348,14 @@ async def _up(spec: ClusterSpec, detach: bool) -> int:
         _echo_nodes(await cluster.status(), is_brief=spec.speed is not None)
         click.echo(f"{'Logs' if spec.speed else 'Logs and data'}: {cluster.directory / 'nodes'}")
         click.echo("Open an agent's HTTP address in a browser to see its view of the cluster")
+        if isinstance(cluster, SimulatedCluster):
+            echo_ports(cluster)
         if detach:
             click.echo(f"Run `swimnomad cluster down --base {spec.base}` to stop the cluster")
         else:
             click.echo("Press Ctrl-C to stop the cluster")
+            if isinstance(cluster, SimulatedCluster):
+                await warn_of_lag(cluster)
             await cluster.wait_until_forgotten()
     if not interruption.cancelled_caught:
         if not detach:

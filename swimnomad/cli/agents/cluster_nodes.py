@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Literal
 
 import click
 
 from swimnomad.base.prose import abbreviated
-from swimnomad.base.suggestions import did_you_mean
+from swimnomad.cli.agents.cluster_targets import known_names, partition_sides, select_nodes
 from swimnomad.cli.common.attaching import attach_options, attached
 from swimnomad.cli.common.options import option
 from swimnomad.errors import ClusterRefusal, OperationError, UsageError, error_text
@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 LINES = 20
 FOLLOW_INTERVAL = 0.1
+LISTED_MAX = 20
+"""Number of nodes or faults beyond which they do not get a line each."""
 
 base_option = option(
     "--base",
@@ -69,7 +71,7 @@ def start(*, names: Sequence[str], cluster: RunningCluster) -> None:
 
     Each agent keeps its name, address, data and flags. The command waits until they respond.
     """
-    chosen = _select(
+    chosen = select_nodes(
         cluster, names, running="already running", paused="paused; use `cluster resume`"
     )
     with _refusals():
@@ -84,12 +86,13 @@ def start(*, names: Sequence[str], cluster: RunningCluster) -> None:
 def kill(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Kill agents to simulate a crash (SIGKILL).
 
-    NAME is an agent, or `leader`. The other agents have to detect the failure. Use `cluster start`
-    to restart a killed agent.
+    NAME is an agent, `leader`, a glob, or a random pick such as "random 30%". The other agents have
+    to detect the failure. Use `cluster start` to restart a killed agent.
     """
-    chosen = _select(cluster, names, stopped="already stopped")
+    chosen = select_nodes(cluster, names, stopped="already stopped")
     cluster.faults.announce_sidecars(chosen)
-    _act(cluster, chosen, cluster.faults.kill, "Killed")
+    with cluster.faults.place.simultaneously():
+        _act(cluster, chosen, cluster.faults.kill, "Killed")
 
 
 @click.command("pause")
@@ -97,8 +100,9 @@ def kill(*, names: Sequence[str], cluster: RunningCluster) -> None:
 @cluster_options("change")
 def pause(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Pause agents so that they stop responding (SIGSTOP)."""
-    chosen = _select(cluster, names, stopped="stopped", paused="already paused")
-    _act(cluster, chosen, cluster.faults.pause, "Paused")
+    chosen = select_nodes(cluster, names, stopped="stopped", paused="already paused")
+    with cluster.faults.place.simultaneously():
+        _act(cluster, chosen, cluster.faults.pause, "Paused")
 
 
 @click.command("resume")
@@ -106,8 +110,9 @@ def pause(*, names: Sequence[str], cluster: RunningCluster) -> None:
 @cluster_options("change")
 def resume(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Resume paused agents (SIGCONT)."""
-    chosen = _select(cluster, names, stopped="stopped", running="not paused")
-    _act(cluster, chosen, cluster.faults.resume, "Resumed")
+    chosen = select_nodes(cluster, names, stopped="stopped", running="not paused")
+    with cluster.faults.place.simultaneously():
+        _act(cluster, chosen, cluster.faults.resume, "Resumed")
 
 
 @click.command("partition")
@@ -116,14 +121,10 @@ def resume(*, names: Sequence[str], cluster: RunningCluster) -> None:
 def partition(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Partition agents from all others, until `cluster heal`.
 
-    NAME is an agent, or `leader`. You can still reach the HTTP API of every agent.
+    NAME is as for `cluster kill`. On a simulated cluster, `outside` stands for all real programs
+    that have joined it. You can still reach the HTTP API of every agent.
     """
-    side = _select(cluster, names)
-    others = [name for name in cluster.roster.nodes if name not in side]
-    if cluster.selected and cluster.has_several_datacenters:
-        others = [name for name in others if cluster.roster.nodes[name].pool == cluster.selected]
-    if not others:
-        raise click.UsageError("there is no agent on the other side")
+    side, others = partition_sides(cluster, names)
 
     async def inject() -> None:
         await cluster.survey.examine()
@@ -154,8 +155,7 @@ def heal(*, cluster: RunningCluster) -> None:
         return faults
 
     faults = cluster.run(undo)
-    for line in faults:
-        echo_line(f"Undone: {line}")
+    echo_faults("Undone", faults)
     if not faults:
         click.echo("No faults to undo")
     for name, node in cluster.roster.nodes.items():
@@ -164,6 +164,14 @@ def heal(*, cluster: RunningCluster) -> None:
     cluster.comparison = cluster.run(functools.partial(compare_with_baseline, cluster.faults.place))
     if cluster.comparison and cluster.comparison.is_same:
         echo_line(f"Found {cluster.comparison.text}")
+
+
+def echo_faults(label: str, faults: Sequence[str]) -> None:
+    """Print a line for each fault, or one line for many."""
+    from swimnomad.cli.common.output import echo_line
+
+    for line in faults if len(faults) <= LISTED_MAX else [abbreviated(faults)]:
+        echo_line(f"{label}: {line}")
 
 
 async def fault_lines(cluster: RunningCluster) -> list[str]:
@@ -185,45 +193,16 @@ def _act(
     action: Callable[[str], Awaitable[None]],
     done: str,
 ) -> None:
-    for name in names:
-        cluster.run(functools.partial(action, name))
-        process = cluster.faults.place.describe_process(cluster.roster.nodes[name])
-        click.echo(f"{done} {name} ({process})")
+    async def act_on_each() -> None:
+        for name in names:
+            await action(name)
+            if len(names) <= LISTED_MAX:
+                process = cluster.faults.place.describe_process(cluster.roster.nodes[name])
+                click.echo(f"{done} {name} ({process})")
 
-
-def _select(cluster: RunningCluster, names: Sequence[str], **refusals: str) -> list[str]:
-    """Return the named nodes, with the leader of each region for `leader`.
-
-    Raises:
-        click.UsageError: The cluster has no such node.
-        ClusterRefusal: There is no leader, or a node is in one of the conditions in `refusals`.
-    """
-
-    async def find_leaders() -> list[str]:
-        await cluster.survey.examine()
-        if not cluster.selected and cluster.has_several_datacenters:
-            cluster.selected = cluster.largest_pool
-        leaders, members = await cluster.survey.leaders(), cluster.roster.members
-        return [name for name in leaders if cluster.selected in ("", members[name].pool)]
-
-    leaders = cluster.run(find_leaders) if "leader" in names else []
-    if "leader" in names and not leaders:
-        raise ClusterRefusal(
-            cluster.survey.raft_problem
-            or f"{cluster.selected or cluster.place.title} has no leader"
-        )
-    resolved: list[str] = []
-    for name in names:
-        resolved += leaders if name == "leader" else [name]
-    chosen = _known(resolved, cluster.roster.nodes)
-    nodes = [cluster.roster.nodes[name] for name in chosen]
-    for node in nodes:
-        if cluster.selected not in ("", node.pool):
-            raise ClusterRefusal(f"{node.name} is not in {cluster.selected}")
-    if refused := [node for node in nodes if node.condition in refusals]:
-        problems = (f"{node.name} is {refusals[node.condition]}" for node in refused)
-        raise ClusterRefusal(", ".join(problems))
-    return chosen
+    cluster.run(act_on_each)
+    if len(names) > LISTED_MAX:
+        click.echo(f"{done} {len(names):,} agents: {abbreviated(names)}")
 
 
 @click.command("logs")
@@ -248,7 +227,7 @@ def logs(*, names: Sequence[str], follow: bool, lines: int, base: str | None) ->
     from swimnomad.live.runtime.open_files import allow_open_files
 
     cluster = registry.find(base)
-    chosen = _known(names, cluster.nodes) or list(cluster.nodes)
+    chosen = known_names(names, cluster.nodes) or list(cluster.nodes)
     allow_open_files(len(chosen))
     width = max(map(len, chosen))
     with ExitStack() as stack, suppress(KeyboardInterrupt):  # Ctrl-C is the normal end of -f.
@@ -290,16 +269,6 @@ def _follow(cluster: LocalCluster, readers: dict[str, LogReader]) -> None:
     while cluster.is_remembered():
         time.sleep(FOLLOW_INTERVAL)
         _echo_logs(readers)
-
-
-def _known(names: Sequence[str], known: Collection[str]) -> list[str]:
-    """Return names without duplicates, or raise a usage error. `s3.global` means `s3`."""
-    chosen = list(dict.fromkeys(name.removesuffix(".global") for name in names))
-    for name in chosen:
-        if name not in known:
-            hint = did_you_mean(name, known) or f"; agents: {abbreviated(list(known), 20)}"
-            raise click.UsageError(f"unknown agent {name!r}{hint}")
-    return chosen
 
 
 @contextmanager

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import trio
@@ -23,13 +23,17 @@ from swimnomad.clusters.places.place import (
 from swimnomad.errors import ClusterRefusal, OperationError, UsageError
 from swimnomad.live.cluster import registry
 from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS
+from swimnomad.live.cluster.control import read_spec
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.simulated import SimulatedCluster
 from swimnomad.live.cluster.state import Role
 from swimnomad.nomad.config.blocks import Ports
+from swimnomad.products.catalog import product_named
 from swimnomad.products.configuration.command_line import read_settings
 from swimnomad.products.program import OWN_AGENT, Program
-from swimnomad.protocol.raft.config import SERVERS_MAX
+from swimnomad.protocol.cluster_views import OutsideReport
+from swimnomad.protocol.gossip_keys import decode_key
+from swimnomad.protocol.wire.keyring import Keyring
 
 REGISTRATION_TIME = 5.0
 """Seconds to wait for the servers to mark a restarted client as ready."""
@@ -159,8 +163,28 @@ class SimulatedPlace(LocalPlace):
     def __init__(self, cluster: SimulatedCluster) -> None:
         super().__init__(cluster)
         self.title = f"the simulated cluster at {registry.base_of(cluster)}"
+        self._spec = spec = read_spec(cluster.directory)
+        keys = [decode_key(spec.key)] if spec.key else []
         for node in self.roster.members.values():
-            node.is_server = len(self.roster.members) <= SERVERS_MAX
+            node.is_server, node.label = spec.awaits_leader, cluster.nodes[node.name].label
+            node.keyring = Keyring(keys, next(iter(keys), None))
+            if spec.product:
+                node.member = node.name
+        self.roster.has_strangers = True
+        self.roster.index_addresses()
+        if spec.product:
+            title = product_named(spec.product).title
+            self.notes.append(
+                f"The nodes gossip as {title} does, but have swimnomad's API and logs."
+            )
+
+    @contextmanager
+    def simultaneously(self) -> Iterator[None]:
+        with self.cluster.batched(), self.ledger.edit():
+            yield
+
+    def outside(self) -> OutsideReport | None:
+        return self.cluster.update().outside
 
     async def refresh(self) -> None:
         for name, condition in self.cluster.update().conditions.items():
@@ -172,10 +196,8 @@ class SimulatedPlace(LocalPlace):
         await super().save_logs(directory, is_whole=is_whole)
 
     async def limits(self) -> FaultLimits:
-        limits = FaultLimits(flood="simulated nodes have no real gossip port")
-        if "--allow-faults" not in next(iter(self.cluster.nodes.values())).command:
-            limits.links = "it was started with --no-allow-faults"
-        return limits
+        why = "" if self._spec.allow_faults else "it was started with --no-allow-faults"
+        return FaultLimits(links=why)
 
     async def check_real_time(self) -> None:
         clock = self.cluster.update().time

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
@@ -22,6 +23,7 @@ from swimnomad.clusters.roster import Roster
 from swimnomad.clusters.state.reader import StateReader
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.program import Program
+from swimnomad.protocol.cluster_views import OutsideReport
 
 Use = Literal["run", "change", "read"]
 """How a command uses a cluster. During a `run`, any `change` is refused."""
@@ -102,6 +104,10 @@ class Place(ABC):
         """Start passing a node's log lines from a Unix time on to its `note_line`."""
         return
 
+    def outside(self) -> OutsideReport | None:
+        """Return the real members of a simulated cluster; None unless its gossip ports are open."""
+        return None
+
     def generated_names(self) -> dict[str, str]:
         """Map opaque host names, such as container IDs, to node names."""
         return {}
@@ -139,6 +145,10 @@ class ControlledPlace(Place):
     """A place that can take faults. Only `Faults` changes it, and so keeps the ledger complete."""
 
     ledger: Ledger
+
+    def simultaneously(self) -> AbstractContextManager[None]:
+        """Return a context whose kills, pauses and resumes may take effect together, at its end."""
+        return nullcontext()
 
     @abstractmethod
     async def limits(self) -> FaultLimits:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
-from typing import Literal
+from typing import Literal, TypeVar
 
 import msgspec
 
@@ -13,11 +13,15 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Address, Redacted, Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.local import Condition
+from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.live.runtime.whole_file import write_whole
+from swimnomad.protocol.cluster_views import OutsideReport
 
 TOKEN_HEADER = "x-control-token"
 REPLY_TIME = 30.0
 _PORT_FILE = "nodes/control.json"
+_SPEC_FILE = "nodes/spec.json"
+T = TypeVar("T")
 
 
 class ReadStatus(Value, frozen=True, tag=True):
@@ -30,11 +34,17 @@ class ReadFaults(Value, frozen=True, tag=True):
     """Return the faults that were set through each node's own API."""
 
 
-class SignalNode(Value, frozen=True, tag=True):
+class SignalNode(Value, frozen=True):
     """Change the state of a node's process."""
 
     action: Literal["kill", "pause", "resume", "start"]
     node: str
+
+
+class SignalNodes(Value, frozen=True, tag=True):
+    """Send signals in order, until one is refused."""
+
+    signals: list[SignalNode]
 
 
 class LinkRule(Value, frozen=True):
@@ -51,7 +61,7 @@ class SetLinks(Value, frozen=True, tag=True):
     rules: list[LinkRule]
 
 
-Command = ReadStatus | ReadFaults | SignalNode | SetLinks
+Command = ReadStatus | ReadFaults | SignalNodes | SetLinks
 
 
 class SimulatedTime(Value, frozen=True, kw_only=True):
@@ -74,6 +84,8 @@ class SimulatorStatus(Value, frozen=True):
     conditions: dict[str, Condition]
     alive_seen: dict[str, int]
     time: SimulatedTime
+    outside: OutsideReport | None = None
+    """None if the gossip ports are closed."""
 
 
 class ControlPort(Redacted, frozen=True):
@@ -114,9 +126,24 @@ def read_control_port(directory: Path) -> ControlPort | None:
     Raises:
         UsageError: If the file is unreadable or invalid.
     """
-    path = directory / _PORT_FILE
+    return _read(directory / _PORT_FILE, ControlPort)
+
+
+def write_spec(directory: Path, spec: ClusterSpec) -> None:
+    """Store what the process simulates. Only the owner can read it, since it has the gossip key."""
+    write_whole(directory / _SPEC_FILE, msgspec.json.encode(spec), 0o600)
+
+
+def read_spec(directory: Path) -> ClusterSpec:
+    """Return the stored specification, or raise `UsageError`."""
+    if (spec := _read(directory / _SPEC_FILE, ClusterSpec)) is None:
+        raise UsageError(f"{directory / _SPEC_FILE} is missing; run `swimnomad cluster down`")
+    return spec
+
+
+def _read(path: Path, kind: type[T]) -> T | None:
     try:
-        return msgspec.json.decode(path.read_bytes(), type=ControlPort)
+        return msgspec.json.decode(path.read_bytes(), type=kind)
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError) as error:

@@ -83,9 +83,11 @@ class LocalCluster:
         nodes: Agent records by name; treat as read-only.
         owner: The process that started the cluster, which tells it from earlier ones.
         version: The version of its state file.
+        stop_time: Seconds that a process may take to stop in `down`.
     """
 
     version = STATE_VERSION
+    stop_time = STOP_TIME
 
     def __init__(
         self,
@@ -250,7 +252,7 @@ class LocalCluster:
         with trio.CancelScope(shield=True):
             async with trio.open_nursery() as nursery:
                 for process in self._processes.values():
-                    nursery.start_soon(process.end, STOP_TIME)
+                    nursery.start_soon(process.end, self.stop_time)
         left = [name for name, process in self._processes.items() if process.is_running]
         if left:
             raise OperationError(f"could not stop {', '.join(left)}", may_have_happened=True)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 
 import msgspec
@@ -35,7 +36,9 @@ class SimulatedCluster(LocalCluster):
     """
 
     version = SIMULATED_VERSION
+    stop_time = 30.0  # The nodes leave first.
     _conditions: Mapping[str, Condition] = {}
+    _batch: list[control.SignalNode] | None = None
 
     @property
     def _process(self) -> OwnProcess | None:
@@ -57,8 +60,8 @@ class SimulatedCluster(LocalCluster):
 
     @trio.lowlevel.enable_ki_protection  # Ctrl-C must not leave a started process unrecorded
     def _spawn_simulator(self, spec: ClusterSpec) -> OwnProcess:
-        arguments = [str(self.directory.absolute()), msgspec.json.encode(spec).decode()]
-        command = [*module_command("swimnomad.tools.sim_api"), *arguments]
+        control.write_spec(self.directory, spec)
+        command = [*module_command("swimnomad.tools.sim_api"), str(self.directory.absolute())]
         name, record = next(iter(self.nodes.items()))
         with state_lock(self.directory):
             process = self._processes[name] = OwnProcess.spawn(command, self._output)
@@ -135,9 +138,23 @@ class SimulatedCluster(LocalCluster):
     def resume(self, name: str) -> None:
         self._signal(control.SignalNode("resume", name))
 
-    def _signal(self, command: control.SignalNode) -> None:
+    @contextmanager
+    def batched(self) -> Iterator[None]:
+        """Send the block's signals in one request at its end, unless it raises."""
+        batch: list[control.SignalNode] = []
+        self._batch = batch
+        try:
+            yield
+        finally:
+            self._batch = None
+        self._signal(*batch)
+
+    def _signal(self, *signals: control.SignalNode) -> None:
+        if self._batch is not None:
+            self._batch += signals
+            return
         self._conditions = {}
-        self._send(command)
+        self._send(control.SignalNodes(list(signals)))
 
     async def _has_stopped(self, name: str) -> bool:
         return self.update().conditions[name] == "stopped"

@@ -36,6 +36,10 @@ class ClusterSpec(Value, frozen=True):
         open_acls: With `elects`, enable ACLs without enforcing them, so that `write` steps work.
         awaits_leader: With `elects`, the cluster is ready only once every server has a leader.
         speed: Simulated seconds per real second, or None for real agents.
+        product: The product whose members simulated nodes imitate; empty for swimnomad's servers.
+        join: The real members that simulated nodes join, as `IP` or `IP:PORT`.
+        tags: Further tags of simulated nodes.
+        key: The gossip key of simulated nodes in Base64, if any.
     """
 
     count: int = 5
@@ -54,6 +58,10 @@ class ClusterSpec(Value, frozen=True):
     open_acls: bool = False
     awaits_leader: bool = False
     speed: float | None = None
+    product: str = ""
+    join: tuple[str, ...] = ()
+    tags: tuple[tuple[str, str], ...] = ()
+    key: str = ""
 
 
 def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:

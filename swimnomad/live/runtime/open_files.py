@@ -25,10 +25,10 @@ def lift_file_limit() -> None:
             return
 
 
-def allow_open_files(nodes: int) -> None:
-    """Lift the limit, and raise `UsageError` unless it allows one file for each node."""
+def allow_open_files(nodes: int, further: int = 0) -> None:
+    """Lift the limit. Raise `UsageError` unless it allows a file per node, plus `further`."""
     lift_file_limit()
-    limit, needed = resource.getrlimit(resource.RLIMIT_NOFILE)[0], nodes + SPARE_FILES
+    limit, needed = resource.getrlimit(resource.RLIMIT_NOFILE)[0], nodes + further + SPARE_FILES
     if limit != resource.RLIM_INFINITY and limit < needed:
         raise UsageError(
             f"{nodes:,} nodes need {needed:,} open files, but the hard limit is {limit:,}; "

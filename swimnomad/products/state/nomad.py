@@ -207,8 +207,8 @@ def _own_view(agent: _Self) -> NodeView:
         ),
         leaves_on_sigterm=config.leave_on_term,
     )
-    if stats.raft is None:  # A simulated node that only gossips.
-        return view
+    if stats.raft is None:  # A simulated node that only gossips, perhaps in no region.
+        return replace(view, pool=member.pool)
     return replace(
         view,
         settings={"raft_multiplier": server.raft_multiplier or 1},

@@ -187,7 +187,9 @@ class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def only_gossips(self) -> bool:
-        """Whether it announces itself as a server but has no Raft, as a simulated node can."""
+        """Whether it is neither a server with Raft nor a client, as a simulated node can be."""
+        if self.gossip_port and not self.pool:  # A client would have a region or a datacenter.
+            return self.raft is None
         if self.raft is not None or not self.id:
             return False
         return any(member.id == self.id and member.raft_address for member in self.members or ())

@@ -20,6 +20,7 @@ class SerfDelegate:
         "_table",
         "_write_state",
         "has_broadcasts",
+        "is_silent",
         "refuse_alive",
         "refuse_merge",
     )
@@ -39,14 +40,17 @@ class SerfDelegate:
         self.refuse_alive = admission.refuse_alive
         self.refuse_merge = admission.refuse_merge
         self._coordinates = coordinates
+        self.is_silent = False
+        """Whether broadcasts and state are withheld. Broadcasts still count as sent."""
 
     def broadcasts(self, overhead: int, limit: int, now: float) -> list[bytes]:
         """Return intents, queries and user events for a packet, in that order of priority."""
-        return self._queues.fetch(overhead, limit, len(self._table))
+        messages = self._queues.fetch(overhead, limit, len(self._table))
+        return [] if self.is_silent else messages
 
     def local_state(self, is_join: bool) -> bytes:
         """Return the encoded clocks, member statuses and recent events for a push/pull."""
-        return self._write_state()
+        return b"" if self.is_silent else self._write_state()
 
     def ack_payload(self) -> bytes:
         """Return the encoded local coordinate, or empty bytes if coordinates are disabled."""

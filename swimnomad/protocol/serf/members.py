@@ -78,6 +78,14 @@ class SerfMemberTable:
         """Number of members that left."""
         return len(self._left)
 
+    @property
+    def alive_count(self) -> int:
+        """Number of alive members. With a roster, only its changes need to be read."""
+        members = self._members
+        changed = members.changed_keys() if isinstance(members, Overlay) else members
+        records = filter(None, map(self.get, changed))
+        return len(members) - sum(member.status is not _ALIVE for member in records)
+
     def status_ltimes(self) -> dict[str, int]:
         """Return the Lamport time of each member's last status change."""
         return {name: member.status_ltime for name, member in self._members.items()}

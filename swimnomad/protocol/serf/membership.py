@@ -56,6 +56,8 @@ class IntentDecision(NamedTuple):
     """Whether to erase the member: immediately, or after a delay if it is still leaving."""
 
 
+LTIMES_PER_INCARNATION: Final = 1000
+"""The Lamport time that a roster allows for the intents of each earlier incarnation of a member."""
 JOINED_AT = 1
 """Lamport time of every join in a pool that starts converged."""
 
@@ -71,7 +73,7 @@ def members_of(roster: Roster) -> Mapping[str, Member]:
             tags=tags_of_meta(node.meta),
             status=_ALIVE,
             versions=node.versions,
-            status_ltime=JOINED_AT,
+            status_ltime=JOINED_AT + (node.incarnation - 1) * LTIMES_PER_INCARNATION,
         )
         for node in roster.nodes
     }
@@ -113,8 +115,9 @@ class SerfMembership:
 
     def converge(self, roster: Roster) -> None:
         """Initialize the table as if all members of `roster` had already joined."""
-        self._clock.witness(JOINED_AT)
-        self.table.fill(members_of(roster))
+        members = members_of(roster)
+        self._clock.witness(members[self._name].status_ltime)
+        self.table.fill(members)
 
     # -- events from the gossip layer
 

@@ -188,14 +188,10 @@ class SerfNode:
             context.clocks, context.table, context.membership.ghosts, self._events.buffer
         )
         admission = AdmissionControl(member_filter, validate_names=config.validate_node_names)
-        self.swim = SwimNode(
-            _gossip_config(config),
-            rng,
-            delegate=SerfDelegate(
-                context.table, context.queues, writer.write, admission, context.coordinates
-            ),
-            keyring=keyring,
+        delegate = SerfDelegate(
+            context.table, context.queues, writer.write, admission, context.coordinates
         )
+        self.swim = self._make_swim(config, rng, delegate)
         self._sent_queries = SentQueries(
             context, self.swim, rng, lambda query, now: self._received_queries.receive(query, now)
         )
@@ -224,6 +220,11 @@ class SerfNode:
             QueryResponse: self._sent_queries.on_response,
             Relay: self._on_relay,
         }
+
+    def _make_swim(
+        self, config: SerfConfig, rng: random.Random, delegate: SerfDelegate
+    ) -> SwimNode:
+        return SwimNode(_gossip_config(config), rng, delegate=delegate, keyring=self._keyring)
 
     # -- for observers
 
@@ -327,7 +328,7 @@ class SerfNode:
         """
         context = self._context
         if context.lifecycle is _SHUTDOWN:
-            self._refuse(incoming)
+            self._refuse(incoming, "this node is shut down")
         elif type(incoming) in _NETWORK_INPUTS or (
             type(incoming) is TimerFired and not isinstance(incoming.timer, SerfTimer)
         ):  # By far the most common inputs.
@@ -434,10 +435,9 @@ class SerfNode:
         self._sent_queries.give_up()
         context.cancel_all_timers()
 
-    def _refuse(self, incoming: SerfInput) -> None:
-        """Fail a command received after shutdown. Ignore other inputs."""
+    def _refuse(self, incoming: SerfInput, error: str) -> None:
+        """Fail a command with this error. Ignore other inputs."""
         emit = self._context.emit
-        error = "this node is shut down"
         match incoming:
             case Join():
                 self.joins.refuse(incoming, error)

@@ -151,6 +151,11 @@ class Exchanger:
         self._membership = membership
         self._streams = streams
         self.has_waited = False
+        self.is_trusted: Callable[[Address], bool] | None = None
+        """If set, a join with any other peer checks that peer's pool before it sends our state.
+
+        memberlist sends its state first, so a pool that it refuses still learns all its members.
+        """
         self._roster = _NO_ROSTER
 
     # --- schedule ---------------------------------------------------------------------------------
@@ -208,21 +213,54 @@ class Exchanger:
             self._context.measure("memberlist.pushPullNode", started)
             on_done(problem)
 
+        def send_state() -> None:
+            state = self.local_state(is_join)
+            self._request(
+                to, state, lambda remote: finish(self._merge(remote, is_join, to)), finish
+            )
+
+        def check_pool(remote: PushPull) -> None:
+            if problem := self._find_problem(remote, True):
+                finish(problem)
+            else:
+                send_state()
+
+        if is_join and self._needs_check(to):
+            self._request(to, PushPull(False, ()), check_pool, finish)
+        else:
+            send_state()
+
+    def _request(
+        self,
+        to: Address,
+        state: PushPull,
+        on_state: Callable[[PushPull], None],
+        on_error: Callable[[str], None],
+    ) -> None:
         def on_reply(reply: StreamMessage) -> str:
             if isinstance(reply, PushPull):
-                finish(self._merge(reply, is_join, to))
+                on_state(reply)
             elif isinstance(reply, ErrorReply):
-                finish(f"remote error: {reply.text}")
+                on_error(f"remote error: {reply.text}")
             else:
-                finish("the answer to a push/pull is none")
+                on_error("the answer to a push/pull is none")
             return ""
 
-        self._streams.open(to, self.local_state(is_join), on_reply, finish)
+        self._streams.open(to, state, on_reply, on_error)
 
-    def answer(self, remote: PushPull, peer: Address, reply: Callable[[PushPull], None]) -> None:
+    def _needs_check(self, peer: Address) -> bool:
+        return self.is_trusted is not None and not self.is_trusted(peer)
+
+    def answer(
+        self, remote: PushPull, peer: Address, reply: Callable[[StreamMessage], None]
+    ) -> None:
         """Answer a peer's push/pull with the local state, then merge the peer's state."""
-        reply(self.local_state(remote.is_join))
-        problem = self._merge(remote, remote.is_join, peer)
+        needs_check = remote.is_join and self._needs_check(peer)
+        if needs_check and (problem := self._find_problem(remote, True)):
+            reply(ErrorReply(problem))
+        else:
+            reply(self.local_state(remote.is_join))
+            problem = self._merge(remote, remote.is_join, peer)
         if problem:
             self._context.emit(ExchangeFailed(peer, problem))
 

@@ -82,7 +82,8 @@ def fitted(
             f"The cluster kept its own settings, so the file's {listed(ignored)} did not apply.",
         )
     attached = replace(attached, notes=notes)
-    return replace(renamed(scenario, aliases), cluster=cluster, attached=attached), problems
+    scenario = replace(renamed(scenario, aliases), has_outside=attached.has_outside)
+    return replace(scenario, cluster=cluster, attached=attached), problems
 
 
 def numbered_names(members: Sequence[str], clients: Sequence[str]) -> dict[str, str]:

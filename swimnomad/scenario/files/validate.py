@@ -17,6 +17,7 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 
 from swimnomad.base.faults import Latency
+from swimnomad.base.names import OUTSIDE
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.expect.failures import DetectedCheck
@@ -59,7 +60,7 @@ from swimnomad.scenario.spec.units import is_duration
 from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.scenario.steps.boots import BootStep, RestartStep, StartStep
-from swimnomad.scenario.steps.links import PartitionStep
+from swimnomad.scenario.steps.links import NetworkFault, PartitionStep
 from swimnomad.scenario.steps.loops import (
     BATCH_ID,
     EACH,
@@ -331,6 +332,8 @@ class _Validator(Survey):
         """Check that each target matches an initial node, or one that an earlier step starts."""
         has_clients = isinstance(args, StepKind) and args.HITS_CLIENTS
         names = {**self.names, **self.clients} if has_clients else self.names
+        if self.scenario.has_outside and isinstance(args, NetworkFault):
+            names = {**names, OUTSIDE: ""}
         for field in TARGET_FIELDS:
             value = getattr(args, field, None)
             if value is None:

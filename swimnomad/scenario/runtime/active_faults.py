@@ -17,7 +17,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.base.names import Value
+from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST, Value
 from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.backend import Backend
@@ -162,12 +162,12 @@ class LastingFaults:
             self._is_installing = False
 
     async def _install(self) -> None:
-        lives, installed = self.facts.processes, self._installed
-        all_nodes, host_of = tuple(lives), self.backend.host_of
+        lives, installed = self.facts.link_ends, self._installed
+        all_nodes = tuple(lives)
         wanted = {
             (node, f"{rule_name}.{suffix}"): fault
             for rule_name, rule in (*self._standing.items(), *self._rules.items())
-            for (node, suffix), fault in rule.faults(host_of, all_nodes).items()
+            for (node, suffix), fault in rule.faults(self._host_of, all_nodes).items()
             if lives[node] == "running"
         }
         failures: list[OperationError] = []
@@ -187,6 +187,10 @@ class LastingFaults:
                     failures.append(error)
         if failures:
             raise failures[0]
+
+    def _host_of(self, name: str) -> str:
+        is_outside = name == OUTSIDE and self.facts.has_outside
+        return OUTSIDE_HOST if is_outside else self.backend.host_of(name)
 
     async def node_runs(self, node: str) -> None:
         """Install the active link faults on a node that has started or resumed."""
@@ -251,7 +255,7 @@ class LastingFaults:
         still_cut = self.cut_off()
         await self.install()
         names = {name: None for rule in healed for name in rule.targets + rule.peers}
-        lives = self.facts.processes
+        lives = self.facts.link_ends
         free = [name for name in names if name not in still_cut]
         for name in free:
             self.facts.outages.end(name, "partition")

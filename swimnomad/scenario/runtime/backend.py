@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast, runtime_checkabl
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
-from swimnomad.protocol.cluster_views import RaftInfo
+from swimnomad.protocol.cluster_views import OutsideReport, RaftInfo
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
@@ -131,6 +131,10 @@ class Backend(Protocol):
     async def collect_warnings(self) -> None:
         """Add the nodes' new warnings to the facts. Called for each result."""
         return
+
+    def outside(self) -> OutsideReport | None:
+        """Return the real members of a simulated cluster; None unless its gossip ports are open."""
+        return None
 
     def busy_seconds(self) -> float | None:
         """Return how long the machine's CPUs were saturated; None in virtual time."""

@@ -29,7 +29,7 @@ from contextlib import contextmanager
 from itertools import count
 from typing import TypeVar
 
-from swimnomad.base.names import Value
+from swimnomad.base.names import OUTSIDE, Value
 from swimnomad.base.overlay import Overlay
 from swimnomad.protocol.cluster_events import (
     ErrorOccurred,
@@ -155,6 +155,7 @@ class Facts:
         """Sentences on what the application asked for, and that was not simulated."""
         self.has_app = False
         """Whether the nodes run the user's own code in the simulator."""
+        self.has_outside = False
         self.has_membership = True
         """Whether any node has had a member list. The user's own code need not have one."""
         self.has_app_timings = False
@@ -181,6 +182,11 @@ class Facts:
     def processes(self) -> Mapping[str, Life]:
         """The process of each member and of each Nomad client."""
         return {**self.lives, **self.clients.lives} if self.clients.lives else self.lives
+
+    @property
+    def link_ends(self) -> Mapping[str, Life]:
+        """The `processes`, and the outside of a simulated cluster with real gossip ports."""
+        return {**self.processes, OUTSIDE: "running"} if self.has_outside else self.processes
 
     @property
     def running(self) -> list[str]:

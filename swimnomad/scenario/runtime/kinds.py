@@ -13,7 +13,7 @@ from typing import ClassVar, Literal, NamedTuple, Self, TypeVar
 
 import msgspec
 
-from swimnomad.base.names import Value
+from swimnomad.base.names import OUTSIDE, Value
 from swimnomad.base.prose import some_names
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.runtime.check_context import Judgement, Scene, target_text
@@ -411,6 +411,8 @@ class Scenario(Setup, frozen=True):
     """What `--like` has read and assumed. Scenario files cannot set this either."""
     drill: bool = False
     """Whether each kill, pause and partition waits for a healthy cluster, and is measured."""
+    has_outside: bool = False
+    """Whether real programs can join its simulated nodes. Scenario files cannot set this."""
 
     @property
     def waits_for_effects(self) -> bool:
@@ -452,4 +454,6 @@ class Survey:
     def matching(self, targets: Sequence[str]) -> set[str]:
         """Return the known nodes that match these names, globs, zones and regions."""
         names = {**self.names, **self.clients}
+        if self.scenario.has_outside:
+            names[OUTSIDE] = ""
         return {name for one in targets for name in matching(one, names, self.places)}

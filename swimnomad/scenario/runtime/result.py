@@ -9,6 +9,7 @@ from collections.abc import Sequence
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.scenario.runtime.close_calls import CloseCall
 from swimnomad.scenario.runtime.flaps import Flap
 
@@ -233,6 +234,7 @@ class Result(Value, frozen=True):
         has_membership: False if the nodes ran the user's code, and had no member lists.
         event_spread: The first user event, from when it was sent; null without one.
         failure_spread: The first crash, from its first failure event; null without one.
+        outside: The real members of a simulated cluster; null unless its gossip ports are open.
     """
 
     scenario: str
@@ -289,6 +291,7 @@ class Result(Value, frozen=True):
     has_membership: bool = True
     event_spread: Spread | None = None
     failure_spread: Spread | None = None
+    outside: OutsideReport | None = None
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

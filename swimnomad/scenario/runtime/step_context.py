@@ -10,6 +10,7 @@ from typing import Self, TypeVar
 
 import msgspec
 
+from swimnomad.base.names import OUTSIDE
 from swimnomad.errors import UsageError
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.runtime.active_faults import LastingFaults, StepIdentity
@@ -103,6 +104,15 @@ class StepContext:
     def draw(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
         """Resolve targets, limiting globs and random picks to the eligible nodes."""
         return resolve(targets, list(self.facts.processes), eligible, self.rng, self.facts.places)
+
+    def draw_ends(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
+        """Like `draw`, among `Facts.link_ends`. Only its name and `*` select the outside."""
+        if not self.facts.has_outside:
+            return self.draw(targets, eligible)
+        nodes = [name for name in eligible if name != OUTSIDE]
+        drawn = self.draw([target for target in targets if target != OUTSIDE], nodes)
+        has_outside = OUTSIDE in targets or ("*" in targets and OUTSIDE in eligible)
+        return [*drawn, OUTSIDE] if has_outside else drawn
 
     def seeds(self, name: str) -> list[str]:
         """Return the nodes that a booting node joins: the first few running in its cluster."""

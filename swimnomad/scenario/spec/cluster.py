@@ -524,3 +524,5 @@ class AttachedCluster(Value, frozen=True):
     """The selected region, within which `leader` and `random` pick nodes."""
     client_regions: tuple[str, ...] = ()
     """The regions that have one of `clients`."""
+    has_outside: bool = False
+    """Whether it is simulated, and real programs can join it."""

@@ -79,10 +79,10 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
             taken |= nodes
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        free = list(run.facts.processes)
+        free = list(run.facts.link_ends)
         sides: list[tuple[str, ...]] = []
         for targets in (self.side, self.against, *self.groups):
-            sides.append(tuple(run.draw(targets, free)))
+            sides.append(tuple(run.draw_ends(targets, free)))
             free = [name for name in free if name not in sides[-1]]
         run.facts.cut_off(run.backend.now, sides[0], sides[1], place, sides[2:])
         way: Literal["out", "both"] = "out" if self.one_way else "both"
@@ -148,9 +148,9 @@ class LinkStep(NetworkFault, frozen=True):
             yield "delays"
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        all_nodes = tuple(run.facts.processes)
-        targets = tuple(run.draw(self.target, all_nodes))
-        peers = tuple(run.draw(self.peers, all_nodes))
+        all_nodes = tuple(run.facts.link_ends)
+        targets = tuple(run.draw_ends(self.target, all_nodes))
+        peers = tuple(run.draw_ends(self.peers, all_nodes))
         rule = LinkRule(
             self.fault(),
             targets,
@@ -344,9 +344,9 @@ class StallStep(NetworkFault, frozen=True, tag="stall"):
             yield "delays"
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        all_nodes = tuple(run.facts.processes)
-        targets = run.draw(self.target, all_nodes)
-        peers = None if self.peers == ALL_NODES else run.draw(self.peers, all_nodes)
+        all_nodes = tuple(run.facts.link_ends)
+        targets = run.draw_ends(self.target, all_nodes)
+        peers = None if self.peers == ALL_NODES else run.draw_ends(self.peers, all_nodes)
         for_all = self.target == ALL_NODES
         rule = stall_rule(targets, self.packets, peers=peers, for_all=for_all)
         await run.lasting.add(run.step, rule, self.lasting)

@@ -124,10 +124,14 @@ async def ask_agent(agents: AgentsBackend, name: str, life: str, record: RecordV
     if life != "running":  # a paused agent would not respond
         return NodeDetails(name, life, log=log)
     gossip = await agents.gossip(name)
+    report = agents.outside()
+    outside = {member.name for member in report.members} if report else set()
     table: list[TableRow] = []
     suspicions: list[RunningSuspicion] = []
     for node in gossip["Nodes"]:
         member, status = agents.short_name(node["Name"]), STATUSES[NodeState[node["State"].upper()]]
+        if node["Name"] in outside:
+            member += " (outside)"
         table.append(TableRow(member, status, node["Incarnation"], changes.get(member)))
         if suspicion := node.get("Suspicion"):
             left = round(max(suspicion["Left"], 0.0), 3)

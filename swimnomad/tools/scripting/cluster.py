@@ -19,6 +19,7 @@ from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.protocol.cluster_events import Life
+from swimnomad.protocol.cluster_views import OutsideMember
 from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.programs import without_programs
@@ -47,6 +48,7 @@ from swimnomad.tools.scripting.opening import (
     backend_of,
     function_keys,
     parse_setup,
+    serve_cluster,
     start_cluster,
 )
 from swimnomad.tools.scripting.playback import Playback
@@ -67,6 +69,7 @@ KEYWORDS = (
     *ClusterOptions.__annotations__,
 )
 _ATTACH_KEYWORDS = ("key_file", "datacenter", "keep_faults", "allow_remote_engine")
+_PORT_KEYWORDS = ("listen", "join", "tags")
 FRAME_HEIGHT = 760
 """Height of the report in a notebook, in pixels."""
 
@@ -86,6 +89,10 @@ class Cluster(StepMethods[StepResult]):
         datacenter: With `attach`, the Consul datacenter or Nomad region, if there are several.
         keep_faults: With `attach`, whether to leave the faults in place at the end.
         allow_remote_engine: With `attach`, whether the Docker engine may be on another machine.
+        listen: On `sim`, the first of the loopback addresses at which the nodes open real ports, so
+            that programs can join them on port 4648. They then run in real time.
+        join: With `listen`, the real members to join, as `IP` or `IP:PORT`.
+        tags: With `listen`, tags for all nodes, such as Consul's `dc`.
 
     Raises:
         ConfigError: If an argument is invalid, or the backend cannot do what it asks for. So do
@@ -103,6 +110,9 @@ class Cluster(StepMethods[StepResult]):
         datacenter: str = "",
         keep_faults: bool = False,
         allow_remote_engine: bool = False,
+        listen: str | None = None,
+        join: str | Sequence[str] = (),
+        tags: Mapping[str, str] | None = None,
         seed: int = 1,
         name: str = "cluster",
         network: Mapping[str, object] | str | os.PathLike[str] | None = None,
@@ -111,10 +121,16 @@ class Cluster(StepMethods[StepResult]):
         members: Callable[[str], Iterable[object]] | str | None = None,
         **cluster: Unpack[ClusterOptions],
     ) -> None:
-        reject_unknown("Cluster", cluster, ["on", "attach", *_ATTACH_KEYWORDS, *KEYWORDS])
+        reject_unknown(
+            "Cluster", cluster, ["on", "attach", *_ATTACH_KEYWORDS, *_PORT_KEYWORDS, *KEYWORDS]
+        )
         has_attach_options = any((key_file, datacenter, keep_faults, allow_remote_engine))
         backend = backend_of(on, attach, has_attach_options=has_attach_options)
-        if skip_idle and backend != "sim":
+        if listen is None and (join or tags):
+            raise ConfigError('join and tags require `listen`, such as listen="127.0.0.1"')
+        if listen is not None and backend != "sim":
+            raise ConfigError("listen: requires simulated nodes; real agents always have ports")
+        if skip_idle and (backend != "sim" or listen):
             raise ConfigError("skip_idle: not supported on real agents")
         if attach is None and not app:
             cluster.setdefault("start", "ready")
@@ -126,7 +142,9 @@ class Cluster(StepMethods[StepResult]):
         with files_read() as self._inputs:
             top = {"name": name, "network": network, "skip-idle": skip_idle}
             setup = parse_setup(top, section, backend)
-        if attach is None:
+        if listen is not None:
+            self._driver = serve_cluster(setup, self._seed, listen, join, tags or {})
+        elif attach is None:
             self._driver = start_cluster(setup, self._seed, backend, app, members)
         else:
             self._driver = attach_to_cluster(
@@ -293,7 +311,7 @@ class Cluster(StepMethods[StepResult]):
                 self._session.finish_app()
         finally:
             self.close()
-        if raised is None and self._driver.on != "sim":  # Time has passed since the last call.
+        if raised is None and self._driver.is_real_time:  # Time has passed since the last call.
             self._session.raise_failures()
 
     def members(self, node: str) -> list[MemberView]:
@@ -305,6 +323,10 @@ class Cluster(StepMethods[StepResult]):
             UsageError: If the node does not exist or its process has ended.
         """
         return self._driver.members(self._node_named(node, self.nodes))
+
+    def outside_members(self) -> dict[str, OutsideMember]:
+        """Return the real programs that have joined the simulated nodes, by member name."""
+        return {member.name: member for member in self._driver.read(Playback.outside_members)}
 
     def events(self, *kinds: EventKind) -> list[EventRecord]:
         """Return the events so far in chronological order, or only those of some kinds.
@@ -346,6 +368,8 @@ class Cluster(StepMethods[StepResult]):
         on, scenario = self._driver.on, self._session.updated_script().finished()
         if scenario.attached:
             comment, scenario = f"{comment} --attach TARGET", without_programs(scenario)
+        elif scenario.has_outside:
+            comment += " --attach local, after `swimnomad cluster up --on sim`"
         elif on != "sim":
             comment += f" --on {on}"
         comment += " --allow-commands" if cluster.runs_own_code else ""

@@ -51,12 +51,14 @@ class Driver(ABC):
         on: The name of the backend.
         app: The user's code, if simulated nodes run any.
         has_sent_requests: Whether the script has used `http`.
+        is_real_time: Whether time also passes between the calls.
     """
 
     script: Script
     on: str
     app: Application | None = None
     has_sent_requests = False
+    is_real_time = False
 
     @property
     @abstractmethod

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,11 +12,11 @@ from msgspec.structs import replace
 
 from swimnomad.base.platforms import require_unix
 from swimnomad.base.suggestions import choices
-from swimnomad.errors import ConfigError
+from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
-from swimnomad.tools.scripting.arguments import given, parse, validate
+from swimnomad.tools.scripting.arguments import given, parse, scalar_text, validate
 from swimnomad.tools.scripting.driver import Driver
 from swimnomad.tools.scripting.sim_driver import SimDriver
 
@@ -82,6 +82,26 @@ def start_cluster(
     from swimnomad.tools.scripting.worker import Start
 
     return RealDriver(Start(setup, seed, on))
+
+
+def serve_cluster(
+    setup: Scenario, seed: int, listen: str, join: str | Sequence[str], tags: Mapping[str, str]
+) -> Driver:
+    """Like `start_cluster`, for simulated nodes with real ports."""
+    require_unix("a simulated cluster with real ports")
+    from swimnomad.tools.scripting.real_driver import RealDriver
+    from swimnomad.tools.scripting.worker import Start
+    from swimnomad.tools.sim_gossip.options import PortOptions
+
+    addresses = (join,) if isinstance(join, str) else tuple(join)
+    ports = PortOptions(str(listen), addresses, {key: scalar_text(tags[key]) for key in tags})
+    setup = replace(with_role_names(setup), has_outside=True)
+    validate(setup, "sim")
+    try:
+        ports.check(setup.cluster)
+    except UsageError as error:
+        raise ConfigError(str(error)) from None
+    return RealDriver(Start(setup, seed, "sim", ports=ports))
 
 
 def attach_to_cluster(

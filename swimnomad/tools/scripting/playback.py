@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from swimnomad.protocol.cluster_events import Life, RunEvent
+from swimnomad.protocol.cluster_views import OutsideMember
 from swimnomad.scenario.run import RunOptions, with_context
 from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.app_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
@@ -82,6 +83,11 @@ class Playback:
     def lives(self) -> dict[str, Life]:
         """Return the state of each member's process."""
         return dict(self.run.facts.lives)
+
+    def outside_members(self) -> list[OutsideMember]:
+        """Return the real programs that have joined simulated nodes."""
+        report = self.run.backend.outside()
+        return list(report.members) if report else []
 
     def failures(self) -> list[CheckResult]:
         """Return the steps and checks that have failed, without the application's errors."""

@@ -1,4 +1,4 @@
-"""Runs a script's cluster on real agents, through the process of `worker.py`."""
+"""Runs a script's cluster in real time, through the process of `worker.py`."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from swimnomad.tools.scripting.attached import fitted_call
 from swimnomad.tools.scripting.driver import Call, Driver, MemberView, P, T
 from swimnomad.tools.scripting.http import TRANSPORT_OPTIONS
 from swimnomad.tools.scripting.playback import Playback
-from swimnomad.tools.scripting.real_playback import RealPlayback
+from swimnomad.tools.scripting.real_playback import RealTimePlayback
 from swimnomad.tools.scripting.script import Script
 
 Reply: TypeAlias = "outcome.Outcome[object] | worker.Ended"
@@ -98,7 +98,9 @@ class _Worker:
 
 
 class RealDriver(Driver):
-    """Implements `Driver` on agents that it starts, or on an attached cluster."""
+    """Implements `Driver` on new agents, an attached cluster, or simulated nodes with ports."""
+
+    is_real_time = True
 
     def __init__(self, start: worker.Start) -> None:
         began = perf_counter()
@@ -144,7 +146,7 @@ class RealDriver(Driver):
                 )
             check_requirements(alone)
         nodes: tuple[str, ...] | None
-        nodes = self._worker.call(RealPlayback.do, step, len(self.script.steps) + 1)
+        nodes = self._worker.call(RealTimePlayback.do, step, len(self.script.steps) + 1)
         return nodes
 
     def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
@@ -155,7 +157,7 @@ class RealDriver(Driver):
             raise UsageError(f"{name} cannot start this late on real agents: {error}") from None
 
     def members(self, node: str) -> list[MemberView]:
-        return list(self._worker.call(RealPlayback.members, node))
+        return list(self._worker.call(RealTimePlayback.members, node))
 
     def http(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
@@ -163,13 +165,13 @@ class RealDriver(Driver):
         own = {name: options.pop(name) for name in TRANSPORT_OPTIONS if name in options}
         if not isinstance(own.get("verify", True), bool | str):
             raise UsageError("verify: on real agents, expected a boolean or the path of a CA file")
-        number, address = self._worker.call(RealPlayback.open_http, node, port, own)
+        number, address = self._worker.call(RealTimePlayback.open_http, node, port, own)
         url = f"{'https' if 'verify' in own else 'http'}://{address}"
         transport = _Transport(self._worker, number)
         return httpx.Client(base_url=url, transport=transport, trust_env=False, **options)
 
     def logs(self) -> dict[str, str]:
-        return dict(self._worker.call(RealPlayback.logs))
+        return dict(self._worker.call(RealTimePlayback.logs))
 
     def result(self) -> Result:
         ended = self._worker.ended
@@ -204,7 +206,7 @@ class _Transport(httpx.BaseTransport):
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         request.read()
-        reply = self._child.call(RealPlayback.send, self._number, request, request.extensions)
+        reply = self._child.call(RealTimePlayback.send, self._number, request, request.extensions)
         number, status, headers = reply
         return httpx.Response(status, headers=headers, stream=_Body(self._child, number))
 
@@ -214,9 +216,9 @@ class _Body(httpx.SyncByteStream):
         self._child, self._number = child, number
 
     def __iter__(self) -> Iterator[bytes]:
-        while chunk := self._child.call(RealPlayback.read_chunk, self._number):
+        while chunk := self._child.call(RealTimePlayback.read_chunk, self._number):
             yield chunk
 
     def close(self) -> None:
         if self._child.ended is None:
-            self._child.call(RealPlayback.close_response, self._number)
+            self._child.call(RealTimePlayback.close_response, self._number)

@@ -1,9 +1,10 @@
-"""The calls of a script that work differently on real agents. They run in `worker.py`."""
+"""The calls of a script that work differently in real time. They run in `worker.py`."""
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -21,9 +22,10 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.products.state.hashicorp import MEMBERS
-from swimnomad.scenario.backends.agents.backend import AgentsBackend
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.checker import POLL
-from swimnomad.scenario.run import RunOptions
+from swimnomad.scenario.programs import as_configured
+from swimnomad.scenario.run import RunOptions, real_run
 from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
 from swimnomad.scenario.step_log import StepFailed
@@ -35,10 +37,8 @@ from swimnomad.tools.scripting.playback import Playback
 T = TypeVar("T")
 
 
-class RealPlayback(Playback):
+class RealTimePlayback(Playback, ABC):
     """A playback whose time passes by itself."""
-
-    run: Run[AgentsBackend]
 
     def __init__(self, scenario: Scenario, options: RunOptions) -> None:
         super().__init__(scenario, options)
@@ -89,37 +89,25 @@ class RealPlayback(Playback):
             last = max(index for index, line in enumerate(self._lines) if type(line) is kind)
             del self._lines[last]
 
+    @abstractmethod
+    def built(self) -> AbstractAsyncContextManager[None]:
+        """Provide `run` during the block, and stop its cluster afterwards."""
+
+    @abstractmethod
+    async def open(self) -> None:
+        """Wait until the cluster is ready. The script can interrupt this."""
+
+    @abstractmethod
     async def members(self, name: str) -> list[MemberView]:
         """Ask a node for its member list."""
-        facts, roster = self.run.facts, self.run.backend.fleet.roster
-        if facts.lives[name] != "running":
-            raise UsageError(f"{name} has no member list, because it is not running")
-        try:
-            entries = await self.while_polling(roster.nodes[name].members)
-        except NoAnswer as error:
-            raise OperationError(f"{name}: {error}", may_have_happened=False) from None
-        tags = await self.while_polling(partial(_tags_of_members, roster.nodes[name]))
-        events = (
-            event for event in self.events() if event["kind"] == "member" and event["node"] == name
-        )
-        observed = {event["member"]: event["status"] for event in events}
-        views = []
-        for entry in entries:
-            member, status = roster.node_of(entry) or entry.name, entry.status
-            if status == "gone":  # The list does not say why, so go by what the step did.
-                status = "left" if facts.lives.get(member) == "left" else "failed"
-            suspected = status == "alive" and observed.get(member) == "suspect"
-            member_tags = tags.get(entry.name, {})
-            views.append(MemberView(member, entry.address, status, suspected, member_tags))
-        order = {node: rank for rank, node in enumerate(facts.lives)}
-        return sorted(views, key=lambda view: order.get(view.name, len(order)))
 
+    @abstractmethod
     async def logs(self) -> dict[str, str]:
         """Return what each node has logged during the run."""
-        with TemporaryDirectory(prefix="swimnomad-") as directory:
-            await self.run.backend.fleet.save_logs(Path(directory))
-            paths = sorted(await trio.Path(directory).iterdir())
-            return {path.stem: await path.read_text(errors="replace") for path in paths}
+
+    @abstractmethod
+    def _http_address(self, name: str, port: int | None) -> Address:
+        """Return the address of a node's port, or of its API. Raise `UsageError` if it has none."""
 
     # --- HTTP: only this process has a route to containers and hosts ------------------------------
 
@@ -127,17 +115,14 @@ class RealPlayback(Playback):
         self, name: str, port: int | None, options: dict[str, Any]
     ) -> tuple[int, str]:
         """Create a transport with these options. Return its number, and the node's address."""
-        node = self.run.backend.fleet.roster.nodes[name]
-        template = (node.program.launcher or node.program).members.url
-        if not (port := port or httpx.URL(node.url_of(template, {})).port):
-            raise UsageError(f"the HTTP port of {name} is not known; pass `port`")
+        address = self._http_address(name, port)
         # A connection that is kept would outlive the restart of its node.
         options = {"limits": httpx.Limits(max_keepalive_connections=0), **options}
         try:
             self._transports.append(httpx.AsyncHTTPTransport(trust_env=False, **options))
         except (OSError, ImportError) as error:
             raise UsageError(f"http: {error}") from None
-        return len(self._transports) - 1, str(Address(node.host, port))
+        return len(self._transports) - 1, str(address)
 
     async def send(
         self, transport: int, request: httpx.Request, extensions: dict[str, Any]
@@ -167,6 +152,67 @@ class RealPlayback(Playback):
         """Close the responses that the script has left open."""
         for number in list(self._responses):
             await self.close_response(number)
+
+
+class RealPlayback(RealTimePlayback):
+    """A playback on real agents."""
+
+    run: Run[AgentsBackend]
+
+    def __init__(
+        self, scenario: Scenario, seed: int, options: RunOptions, agents: MakeBackend
+    ) -> None:
+        super().__init__(scenario, options)
+        self._seed, self._agents = seed, agents
+
+    @asynccontextmanager
+    async def built(self) -> AsyncIterator[None]:
+        scenario = as_configured(self.scenario)
+        async with real_run(scenario, self._seed, self.options, self._agents) as self.run:
+            try:
+                yield
+            finally:
+                await self.run.close()
+
+    async def open(self) -> None:
+        await self.run.open()
+
+    async def members(self, name: str) -> list[MemberView]:
+        facts, roster = self.run.facts, self.run.backend.fleet.roster
+        if facts.lives[name] != "running":
+            raise UsageError(f"{name} has no member list, because it is not running")
+        try:
+            entries = await self.while_polling(roster.nodes[name].members)
+        except NoAnswer as error:
+            raise OperationError(f"{name}: {error}", may_have_happened=False) from None
+        tags = await self.while_polling(partial(_tags_of_members, roster.nodes[name]))
+        events = (
+            event for event in self.events() if event["kind"] == "member" and event["node"] == name
+        )
+        observed = {event["member"]: event["status"] for event in events}
+        views = []
+        for entry in entries:
+            member, status = roster.node_of(entry) or entry.name, entry.status
+            if status == "gone":  # The list does not say why, so go by what the step did.
+                status = "left" if facts.lives.get(member) == "left" else "failed"
+            suspected = status == "alive" and observed.get(member) == "suspect"
+            member_tags = tags.get(entry.name, {})
+            views.append(MemberView(member, entry.address, status, suspected, member_tags))
+        order = {node: rank for rank, node in enumerate(facts.lives)}
+        return sorted(views, key=lambda view: order.get(view.name, len(order)))
+
+    async def logs(self) -> dict[str, str]:
+        with TemporaryDirectory(prefix="swimnomad-") as directory:
+            await self.run.backend.fleet.save_logs(Path(directory))
+            paths = sorted(await trio.Path(directory).iterdir())
+            return {path.stem: await path.read_text(errors="replace") for path in paths}
+
+    def _http_address(self, name: str, port: int | None) -> Address:
+        node = self.run.backend.fleet.roster.nodes[name]
+        template = (node.program.launcher or node.program).members.url
+        if not (port := port or httpx.URL(node.url_of(template, {})).port):
+            raise UsageError(f"the HTTP port of {name} is not known; pass `port`")
+        return Address(node.host, port)
 
 
 async def _tags_of_members(node: ProgramNode) -> dict[str, dict[str, str]]:

@@ -39,7 +39,7 @@ from swimnomad.tools.scripting.arguments import (
 from swimnomad.tools.scripting.driver import Call, Driver, MemberView, P, T
 from swimnomad.tools.scripting.playback import Playback
 from swimnomad.tools.scripting.script import PLACES, Script
-from swimnomad.tools.scripting.sim_playback import SimPlayback
+from swimnomad.tools.scripting.sim_playback import SimPlayback, member_list
 
 if TYPE_CHECKING:
     import httpx
@@ -132,7 +132,7 @@ class SimDriver(Driver):
         return result
 
     def members(self, node: str) -> list[MemberView]:
-        return self._current().members(node)
+        return member_list(self.current_run(), node)
 
     def http(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]

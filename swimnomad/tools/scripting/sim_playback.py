@@ -33,42 +33,6 @@ class SimPlayback(Playback):
         self._messages: list[AppMessagesCaptured] = []
         self.run = simulated_run(self.scenario, seed, self.options)
 
-    def members(self, node: str) -> list[MemberView]:
-        """Return a node's member list."""
-        lives, cluster = self.run.facts.lives, self.run.backend.cluster
-        if node in cluster.app_lists:
-            statuses = {**cluster.app_lists[node], node: "alive"}
-            return [
-                MemberView(
-                    name=name,
-                    address=cluster.host(name).address.host,
-                    status="alive" if statuses[name] == "suspect" else statuses[name],
-                    suspected=statuses[name] == "suspect",
-                    tags={},
-                )
-                for name in lives
-                if name in statuses
-            ]
-        core = cluster.core(node)
-        if core is None or lives[node] not in ("running", "paused"):
-            raise UsageError(f"{node} has no member list, because it is not running")
-        names = {cluster.specs[name].member_name: name for name in lives}
-        listed = core.serf.members
-        views = []
-        for name in {**names, **listed}:
-            if member := listed.get(name):
-                entry = core.serf.swim.table.get(name)
-                views.append(
-                    MemberView(
-                        name=names.get(name, name),
-                        address=str(address_at(member.ip, member.port)),
-                        status=member.status.text,
-                        suspected=entry is not None and entry.suspicion is not None,
-                        tags=dict(member.tags),
-                    )
-                )
-        return views
-
     def report_lines(self) -> list[RecordLine]:
         """Return the record's lines, and those for the application's messages."""
         watch = self.run.backend.watch
@@ -113,3 +77,40 @@ class SimPlayback(Playback):
             self._decided_at = event.time
             if not event.result.passed:
                 self._failed_at = max(self._failed_at, event.time)
+
+
+def member_list(run: Run[SimBackend], node: str) -> list[MemberView]:
+    """Return a simulated node's member list."""
+    lives, cluster = run.facts.lives, run.backend.cluster
+    if node in cluster.app_lists:
+        statuses = {**cluster.app_lists[node], node: "alive"}
+        return [
+            MemberView(
+                name=name,
+                address=cluster.host(name).address.host,
+                status="alive" if statuses[name] == "suspect" else statuses[name],
+                suspected=statuses[name] == "suspect",
+                tags={},
+            )
+            for name in lives
+            if name in statuses
+        ]
+    core = cluster.core(node)
+    if core is None or lives[node] not in ("running", "paused"):
+        raise UsageError(f"{node} has no member list, because it is not running")
+    names = {cluster.specs[name].member_name: name for name in lives}
+    listed = core.serf.members
+    views = []
+    for name in {**names, **listed}:
+        if member := listed.get(name):
+            entry = core.serf.swim.table.get(name)
+            views.append(
+                MemberView(
+                    name=names.get(name, name),
+                    address=str(address_at(member.ip, member.port)),
+                    status=member.status.text,
+                    suspected=entry is not None and entry.suspicion is not None,
+                    tags=dict(member.tags),
+                )
+            )
+    return views

@@ -1,4 +1,4 @@
-"""The child process that runs a script's real agents, with a socket as its standard input.
+"""The child process that runs a script's real-time cluster, with a socket as its standard input.
 
 A thread would not do. This process observes the agents even while the script holds the GIL, can be
 the sandbox of `hosts`, and still cleans up if the script is killed.
@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 import os
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import AsyncExitStack, ExitStack, suppress
 from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 from typing import Any
@@ -24,19 +24,20 @@ from swimnomad.clusters.places.place import AttachOptions
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.backend import MakeBackend
-from swimnomad.scenario.programs import as_configured
-from swimnomad.scenario.run import RunOptions, real_agents, real_run, with_context
+from swimnomad.scenario.run import RunOptions, real_agents, with_context
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.tools.scripting.attached import fitted_setup
 from swimnomad.tools.scripting.playback import Playback
-from swimnomad.tools.scripting.real_playback import RealPlayback
+from swimnomad.tools.scripting.real_playback import RealPlayback, RealTimePlayback
+from swimnomad.tools.sim_gossip.options import PortOptions
 
 RESULT_TIME = 10.0
 """Seconds to wait for the agents' last figures, before the clean-up."""
 QUERIES = (
     Playback.now,
     Playback.lives,
+    Playback.outside_members,
     Playback.failures,
     Playback.app_errors,
     Playback.lines,
@@ -44,7 +45,7 @@ QUERIES = (
 )
 """What a script can still ask after this process has ended."""
 Request = tuple[Callable[..., Any], tuple[object, ...], dict[str, object]]
-"""A method of `RealPlayback` with its arguments. None in its place ends the run."""
+"""A method of `RealTimePlayback` with its arguments. None in its place ends the run."""
 
 
 class Start(Value, frozen=True):
@@ -58,6 +59,8 @@ class Start(Value, frozen=True):
     """The dotted keys that the script has set, such as `cluster.profile`."""
     agents: MakeBackend | None = None
     """On `hosts`, the backend that the script's process has prepared."""
+    ports: PortOptions | None = None
+    """On `sim`, the real ports."""
 
 
 @dataclass
@@ -86,7 +89,7 @@ def main() -> None:
 
 
 def _run(start: Start, script: Connection, ended: Ended) -> None:
-    setup, options = start.setup, RunOptions(on=start.on)
+    setup, options = start.setup, RunOptions(on=start.on, is_endless=True)
     with ExitStack() as stack:
         if start.attach is not None:
             from swimnomad.scenario.backends.attach import describe
@@ -94,10 +97,16 @@ def _run(start: Start, script: Connection, ended: Ended) -> None:
             running = stack.enter_context(describe.attach(start.attach, "run"))
             setup = fitted_setup(setup, describe.describe(running), start.keys)
             options = replace(options, running=running)
-        playback = RealPlayback(setup, options)
-        agents = start.agents or stack.enter_context(real_agents(setup, playback.options))
+        playback: RealTimePlayback
+        if start.ports is not None:
+            from swimnomad.tools.scripting.served_playback import ServedPlayback
+
+            playback = ServedPlayback(setup, start.seed, start.ports)
+        else:
+            agents = start.agents or stack.enter_context(real_agents(setup, options))
+            playback = RealPlayback(setup, start.seed, options, agents)
         try:
-            trio.run(_play, playback, start.seed, agents, script, ended)
+            trio.run(_play, playback, script, ended)
         finally:
             if ended.result is not None:
                 # `with_context` adds a check only if the clean-up has left a difference.
@@ -106,9 +115,7 @@ def _run(start: Start, script: Connection, ended: Ended) -> None:
                 ended.damage = next(iter(ended.result.checks[known:]), None)
 
 
-async def _play(
-    playback: RealPlayback, seed: int, agents: MakeBackend, script: Connection, ended: Ended
-) -> None:
+async def _play(playback: RealTimePlayback, script: Connection, ended: Ended) -> None:
     sender, requests = trio.open_memory_channel[Request](1)
 
     async def receive(scope: trio.CancelScope) -> None:
@@ -119,28 +126,19 @@ async def _play(
                 await trio.lowlevel.wait_readable(script)
         scope.cancel()
 
-    async with real_run(as_configured(playback.scenario), seed, playback.options, agents) as run:
-        playback.run = run
-        is_open = False
-        try:
-            async with plain_nursery() as nursery:
-                nursery.start_soon(receive, nursery.cancel_scope)
-                await run.open()
-                is_open = True
-                script.send(outcome.Value(playback.scenario))
-                while True:
-                    request = await playback.while_polling(requests.receive)
-                    script.send(await _answer(playback, request))
-        finally:
-            try:
-                if is_open:
-                    await _keep_answers(playback, ended)
-            finally:
-                await run.close()
-                await playback.close_http()
+    # The clean-up is outside the scope that the end of the script cancels.
+    async with playback.built(), AsyncExitStack() as cleanup, plain_nursery() as nursery:
+        nursery.start_soon(receive, nursery.cancel_scope)
+        await playback.open()
+        cleanup.push_async_callback(playback.close_http)
+        cleanup.push_async_callback(_keep_answers, playback, ended)
+        script.send(outcome.Value(playback.scenario))
+        while True:
+            request = await playback.while_polling(requests.receive)
+            script.send(await _answer(playback, request))
 
 
-async def _keep_answers(playback: RealPlayback, ended: Ended) -> None:
+async def _keep_answers(playback: RealTimePlayback, ended: Ended) -> None:
     """Store what the script can still ask for when the agents are gone."""
     ended.result = playback.run.summary()  # In case the agents do not reply.
     with trio.move_on_after(RESULT_TIME), suppress(OperationError):
@@ -148,10 +146,10 @@ async def _keep_answers(playback: RealPlayback, ended: Ended) -> None:
     ended.answers = {query: query(playback) for query in QUERIES}
 
 
-async def _answer(playback: RealPlayback, request: Request) -> outcome.Outcome[object]:
+async def _answer(playback: RealTimePlayback, request: Request) -> outcome.Outcome[object]:
     method, args, kwargs = request
     try:
-        answer = method(playback, *args, **kwargs)
+        answer = getattr(playback, method.__name__)(*args, **kwargs)  # It may be overridden.
         return outcome.Value(await answer if inspect.isawaitable(answer) else answer)
     except (SwimnomadError, httpx.HTTPError) as error:
         return outcome.Error(error)

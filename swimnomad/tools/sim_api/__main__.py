@@ -15,7 +15,7 @@ from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.base.names import Address
+from swimnomad.base.names import OUTSIDE, Address
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.cluster.control import (
     TOKEN_HEADER,
@@ -24,9 +24,10 @@ from swimnomad.live.cluster.control import (
     ReadFaults,
     ReadStatus,
     SetLinks,
-    SignalNode,
+    SignalNodes,
     SimulatedTime,
     SimulatorStatus,
+    read_spec,
     write_control_port,
 )
 from swimnomad.live.cluster.spec import ClusterSpec
@@ -34,11 +35,11 @@ from swimnomad.live.http.serve import serve
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, GossipConfig
-from swimnomad.protocol.serf.events import Status
-from swimnomad.sim.collector import collected_rarely
+from swimnomad.sim.collector import collect_in_short_pauses
 from swimnomad.tools.sim_api.log_files import LogFiles
 from swimnomad.tools.sim_api.served import ServedCluster, scenario_of
 from swimnomad.tools.sim_api.services import HostFaults
+from swimnomad.tools.sim_gossip.options import PortOptions
 
 
 class Control:
@@ -60,22 +61,24 @@ class Control:
         if secrets.compare_digest(given.encode(), self.token.encode()):
             try:
                 command = msgspec.json.decode(await request.body(), type=Command)
-                response = Response(msgspec.json.encode(self._execute(command)))
+                response = Response(msgspec.json.encode(await self._execute(command)))
             except (SwimnomadError, msgspec.DecodeError) as error:
                 response = Response(str(error), 400)
         await response(scope, receive, send)
 
-    def _execute(self, command: Command) -> object:
+    async def _execute(self, command: Command) -> object:
         cluster = self._cluster
         match command:
             case ReadStatus():
-                self._logs.flush()  # The caller may read them next.
+                await self._logs.flush()  # The caller may read them next.
                 return self._status(command)
             case ReadFaults():
                 hosts = map(cluster.backend.host, cluster.names)
                 return {host.name: self._api_faults(host.name) for host in hosts if host.is_running}
-            case SignalNode(action, name):
-                getattr(cluster, action)(name)
+            case SignalNodes(signals):
+                for one in signals:
+                    getattr(cluster, one.action)(one.node)
+                    await trio.lowlevel.checkpoint()  # Real peers are waiting for replies.
             case SetLinks():
                 self._set_links(command)
         return None
@@ -84,9 +87,9 @@ class Control:
         cluster, pacer = self._cluster, self._cluster.pacer
         conditions = {name: cluster.condition(name) for name in cluster.names}
         alive_seen = {
-            name: sum(member.status is Status.ALIVE for member in members.values())
+            name: core.serf.table.alive_count
             for name in (cluster.names if command.counts_members else ())
-            if conditions[name] == "running" and (members := cluster.backend.cluster.members(name))
+            if conditions[name] == "running" and (core := cluster.backend.cluster.core(name))
         }
         clock = SimulatedTime(
             seconds=round(cluster.backend.now, 3),
@@ -95,10 +98,12 @@ class Control:
             is_behind=pacer.is_behind,
             behind_seconds=round(pacer.dropped * cluster.speed, 3),
         )
-        return SimulatorStatus(conditions, alive_seen, clock)
+        return SimulatorStatus(conditions, alive_seen, clock, cluster.backend.outside())
 
     def _faults_of(self, name: str) -> HostFaults:
-        return HostFaults(self._cluster.backend.world, self._cluster.backend.host(name))
+        backend = self._cluster.backend
+        table = backend.outside_faults if name == OUTSIDE else backend.host(name).faults
+        return HostFaults(backend.world, name, table)
 
     def _api_faults(self, node: str) -> dict[str, LinkFault]:
         faults = self._faults_of(node).list_faults()
@@ -120,26 +125,29 @@ def _configure(spec: ClusterSpec, config: AgentConfig) -> AgentConfig:
     return msgspec.structs.replace(config, acl=acl, gossip=gossip)
 
 
-async def _serve(directory: Path, spec: ClusterSpec) -> None:
+async def _serve(directory: Path) -> None:
+    spec = read_spec(directory)
     assert spec.speed is not None
-    cluster = ServedCluster(scenario_of(spec), spec.base, spec.speed, partial(_configure, spec))
+    ports = PortOptions(spec.base, spec.join, dict(spec.tags))
+    cluster = ServedCluster(scenario_of(spec), ports, spec.speed, partial(_configure, spec))
     logs = LogFiles(directory)
     cluster.on_boot = logs.follow
     control = Control(cluster, logs)
     async with cluster.running(), plain_nursery() as nursery:
         nursery.start_soon(logs.keep_flushing)
+        await cluster.join()
         listen = partial(serve, control, Address(spec.base, 0), shutdown_trigger=trio.sleep_forever)
         address: Address = await nursery.start(listen)
         with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
             write_control_port(directory, ControlPort(address, control.token))
             await anext(signals)
-        logs.flush()
+        await logs.flush()
         nursery.cancel_scope.cancel()
 
 
 if __name__ == "__main__":
     try:
-        with collected_rarely():
-            trio.run(_serve, Path(sys.argv[1]), msgspec.json.decode(sys.argv[2], type=ClusterSpec))
+        collect_in_short_pauses()
+        trio.run(_serve, Path(sys.argv[1]))
     except SwimnomadError as failure:
         sys.exit(str(failure))

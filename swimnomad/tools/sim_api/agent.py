@@ -20,13 +20,15 @@ from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.client.node import OtherCallSucceeded
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import Hosts
+from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.gossip.gossip_view import CHANGES, LeaderHeard, SuspicionOver
 from swimnomad.nomad.interfaces.identifiers import uuid_of
 from swimnomad.nomad.jobs.scheduler import JobScheduler
 from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.protocol.raft.effects import Event as RaftEvent
 from swimnomad.protocol.raft.events import LeaderChanged
-from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.effects import Core, Event
 from swimnomad.protocol.swim.remarks import Remark, SuspicionEnded
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.runner import Run
@@ -38,7 +40,7 @@ from swimnomad.sim.servers.sessions import Sessions
 from swimnomad.sim.servers.waits import SimConsensus
 from swimnomad.tools.sim_api import facades
 from swimnomad.tools.sim_api.rpc import ClientLink, ClientLinks, SimRemote
-from swimnomad.tools.sim_api.services import HostFaults, SimServices
+from swimnomad.tools.sim_api.services import ApiFaults, SimServices
 from swimnomad.tools.sim_api.tasks import SimTasks, Task
 
 METRICS_INTERVAL = 1.0
@@ -57,6 +59,12 @@ class Agents(Protocol):
     def http_address(self, name: str) -> Address: ...
 
 
+def _nomad_core(core: Core, region: str) -> NomadCore:
+    if isinstance(core, SerfNode):  # A member of another product, which knows no servers.
+        return NomadCore.around(core, region, allow_any_serf=True)
+    return nomad_core_of(core)
+
+
 class SimAgent:
     """The agent in the current process of a host. Each part is built when it is first used.
 
@@ -72,7 +80,7 @@ class SimAgent:
         self._agents, self._host, self.name = agents, host, host.name
         self._backend = backend = agents.run.backend
         self.client = host.core if isinstance(host.core, SimClient) else None
-        self.core = None if self.client else nomad_core_of(host.core)
+        self.core = None if self.client else _nomad_core(host.core, host.region)
         self.server = backend.cluster.server(host.name)
         self.log = AgentLog(wall_time=self._wall_time)
         self.on_exit: list[Callable[[], None]] = []
@@ -123,7 +131,7 @@ class SimAgent:
         """The interface that the HTTP API calls."""
         config, services, client = self.config, self._services, self.client
         if config.gossip.allow_faults:
-            services.faults = HostFaults(self._backend.world, self._host)
+            services.faults = ApiFaults(self._backend.world, self.name, self._host.faults)
         if not (client or self.server):
             return facades.GossipFacade(config, self.core, services)
         services.remote = self._remote

@@ -9,7 +9,6 @@ from functools import partial
 from starlette.types import Scope
 
 from swimnomad.base.names import Address
-from swimnomad.errors import UsageError
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import Ports
 from swimnomad.protocol.swim.effects import Event
@@ -42,9 +41,6 @@ class SimApi:
 
     Attributes:
         bound: The real address of each node's HTTP API, if it has one.
-
-    Raises:
-        UsageError: If the nodes have no Agent API.
     """
 
     def __init__(
@@ -52,8 +48,6 @@ class SimApi:
         run: Run[SimBackend],
         configure: Callable[[AgentConfig], AgentConfig] = lambda config: config,
     ) -> None:
-        if problem := api_problem(run.scenario.cluster):
-            raise UsageError(problem)
         self.run, self.configure = run, configure
         self.bound: dict[str, Address] = {}
         self._agents: dict[str, SimAgent] = {}

@@ -13,6 +13,7 @@ from swimnomad.errors import error_text
 from swimnomad.live.cluster.control import node_log_path
 from swimnomad.live.logs.log import Level, LogLine, encoded
 from swimnomad.protocol.serf.events import MemberJoined
+from swimnomad.tools.pacing import SLICE, time_budget
 from swimnomad.tools.sim_api.agent import SimAgent
 
 logger = logging.getLogger(__name__)
@@ -38,16 +39,22 @@ class LogFiles:
     async def keep_flushing(self) -> None:
         """Write new lines until cancelled."""
         while True:
-            self.flush()
+            await self.flush()
             await trio.sleep(FLUSH_INTERVAL)
 
-    def flush(self) -> None:
+    async def flush(self) -> None:
         """Write the new lines. If the disk is full, they are lost and the cluster continues."""
-        batch, self._lines = self._lines, defaultdict(list)
+        is_spent = time_budget(SLICE)
+        for node in list(self._lines):
+            self._write(node, self._lines.pop(node, []))
+            if is_spent():
+                await trio.lowlevel.checkpoint()
+                is_spent = time_budget(SLICE)
+
+    def _write(self, node: str, lines: list[LogLine]) -> None:
         try:
-            for node, lines in batch.items():
-                with node_log_path(self._directory, node).open("ab") as file:
-                    file.writelines(encoded(line, as_json=False) for line in lines)
+            with node_log_path(self._directory, node).open("ab") as file:
+                file.writelines(encoded(line, as_json=False) for line in lines)
         except OSError as error:
             if not self._has_failed:
                 logger.error("cannot write the logs of the nodes: %s", error_text(error))

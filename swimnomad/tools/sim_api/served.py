@@ -1,11 +1,12 @@
-"""A simulated cluster that follows a real clock, and whose nodes have real HTTP ports."""
+"""A simulated cluster that follows a real clock, and whose nodes have real ports."""
 
 from __future__ import annotations
 
 import math
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, closing
+from contextlib import AsyncExitStack, asynccontextmanager, closing
+from functools import partial
 from ipaddress import IPv4Address
 from typing import cast
 
@@ -19,9 +20,11 @@ from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.live.runtime.open_files import allow_open_files
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.products.product import Profile
+from swimnomad.protocol.cluster_events import ignore
+from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.files.capacity import RESERVE_BYTES, estimate, free_bytes
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.run import RunOptions, simulated_run
+from swimnomad.scenario.run import RunOptions, build_run
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
@@ -37,6 +40,10 @@ from swimnomad.tools.pacing import (
 from swimnomad.tools.sim_api.agent import SimAgent
 from swimnomad.tools.sim_api.api import SimApi
 from swimnomad.tools.sim_api.listeners import Listeners
+from swimnomad.tools.sim_gossip.backend import ServedBackend
+from swimnomad.tools.sim_gossip.connections import CONNECTIONS_MAX
+from swimnomad.tools.sim_gossip.gateway import GossipGateway
+from swimnomad.tools.sim_gossip.options import PortOptions
 
 TICK_MIN, TICK_MAX = 0.001, 0.04
 """Real seconds between two advances: short after a request, whose response may be due soon."""
@@ -48,16 +55,19 @@ CLOCK_SLACK = 0.5
 """Seconds by which those clocks may lag before they are set forward."""
 CLIENT_BYTES = 60_000
 """The memory of a client, with its records on five servers."""
+UNOBSERVED = RunOptions(is_endless=True)
 
 
 class ServedCluster:
     """The nodes of a scenario at consecutive loopback addresses. Use it inside `running`.
 
     Args:
-        scenario: A valid scenario without steps.
-        base: The address of the first node.
+        scenario: A valid scenario without steps. With `has_outside`, the gossip ports open too.
+        ports: Where the nodes listen, and what they join.
         speed: Simulated seconds per real second.
         configure: See `SimApi`.
+        seed: Random seed.
+        options: Those of the run. Without an observer, it records nothing.
 
     Attributes:
         names: The servers, and then the clients.
@@ -67,19 +77,26 @@ class ServedCluster:
     def __init__(
         self,
         scenario: Scenario,
-        base: str,
+        ports: PortOptions,
         speed: float = 1.0,
         configure: Callable[[AgentConfig], AgentConfig] = lambda config: config,
+        *,
+        seed: int = 1,
+        options: RunOptions = UNOBSERVED,
     ) -> None:
         check_speed(speed)
+        ports.check(scenario.cluster)
+        self._join = ports.join_addresses(scenario.cluster)
         self.speed, self.pacer = speed, RealTimePacer()
         self.names = list(scenario.cluster.all_places)
         self.on_boot: Callable[[SimAgent], None] = lambda _: None
-        self._run = simulated_run(scenario, 1, RunOptions(has_journal=False, is_endless=True))
-        self.backend = self._run.backend
+        self.run = build_run(
+            scenario, seed, options, partial(ServedBackend, seed=seed, tags=ports.tags)
+        )
+        self.backend = self.run.backend
         self._world = world = self.backend.world
-        world.first_address, world.epoch = IPv4Address(base), time.time() - START_SECONDS
-        self.api = SimApi(self._run, configure)
+        world.first_address, world.epoch = IPv4Address(ports.base), time.time() - START_SECONDS
+        self.api = SimApi(self.run, configure)
         world.boot_observers.append(self._on_boot)
         self._listeners: Listeners
         self._requested = TRIO.signal()
@@ -89,22 +106,41 @@ class ServedCluster:
     async def running(self) -> AsyncIterator[None]:
         """Start the nodes, wait until they are ready, and serve them during the block.
 
+        Afterwards, they leave the pool of their outside members.
+
         Raises:
             UsageError: If there are too many nodes for this machine, or a port is in use.
         """
-        allow_open_files(len(self.names))
-        with closing(Listeners(self.api, self._on_request)) as self._listeners:
-            self.backend.complete(self._run.open())
-            self.backend.stop_recording()
+        backend, scenario = self.backend, self.run.scenario
+        gossip_files = 2 * sum(scenario.cluster.sizes.values()) + CONNECTIONS_MAX
+        allow_open_files(len(self.names), gossip_files if scenario.has_outside else 0)
+        async with AsyncExitStack() as stack:
+            self._listeners = stack.enter_context(closing(Listeners(self.api, self._on_request)))
+            backend.complete(self.run.open())
+            if self.run.facts.observer is ignore:
+                backend.stop_recording()
             self._world.run_for(SETTLE_SECONDS)
+            if scenario.has_outside:
+                backend.gateway = GossipGateway(
+                    self._world, backend.admission, backend.outside_faults
+                )
+                stack.push_async_callback(backend.gateway.leave_and_close)
             for name in self.names:
                 self._listen(name)
             self._advanced_at = trio.current_time()
             async with plain_nursery() as nursery:
+                backend.nursery = nursery
                 nursery.start_soon(self._listeners.serve)
                 nursery.start_soon(self._keep_pace)
+                if backend.gateway:
+                    nursery.start_soon(self._wake_on_gossip, backend.gateway)
                 yield
                 nursery.cancel_scope.cancel()
+
+    async def join(self) -> None:
+        """Join the real members in the port options, if any, or raise `OperationError`."""
+        if self._join:
+            await self.backend.join_outside(self._join)
 
     # --- processes --------------------------------------------------------------------------------
 
@@ -116,7 +152,7 @@ class ServedCluster:
     def kill(self, name: str) -> None:
         """Kill a node. As the other actions, it raises `UsageError` in the wrong state."""
         self._check_not_stopped(name)
-        run_to_end(self.backend.kill(name))
+        run_to_end(SimBackend.kill(self.backend, name))  # The override would yield to trio.
 
     def pause(self, name: str) -> None:
         self._check_not_stopped(name)
@@ -131,15 +167,10 @@ class ServedCluster:
         if (condition := self.condition(name)) != "stopped":
             raise UsageError(f"node {name} is {condition}: it must be stopped first")
         join = [other for other in self._world.hosts if other != name][:JOIN_TARGETS_MAX]
-        settings = self._run.scenario.cluster.node_settings(name)
+        settings = self.run.scenario.cluster.node_settings(name)
         run_to_end(
             self.backend.restart(name, settings, same_data=True, new_address=False, join=join)
         )
-        try:
-            self._listen(name)
-        except UsageError:
-            self.kill(name)
-            raise
 
     def _check_not_stopped(self, name: str) -> None:
         if self.condition(name) == "stopped":
@@ -150,10 +181,21 @@ class ServedCluster:
         if agent.server and agent.core:  # Doing that for thousands of other nodes would be slow.
             agent.core.serf.swim.count_kinds()
         self.on_boot(agent)
+        if self.backend.nursery is None:  # The ports open together, once the cluster is ready.
+            return
+        try:
+            self._listen(host.name)
+        except UsageError:
+            self.kill(host.name)
+            raise
 
     def _listen(self, name: str) -> None:
+        agent = self.api[name]
+        if self.backend.gateway and agent.core:
+            self.api.bound.pop(name, None)  # It may have restarted at a new address.
+            self.backend.gateway.bridge.open(self.backend.host(name))
         self._listeners.open(name)
-        if (agent := self.api[name]).server:
+        if agent.server:
             agent.poll_metrics(math.inf)
 
     # --- time -------------------------------------------------------------------------------------
@@ -175,6 +217,12 @@ class ServedCluster:
             if await self._requested.wait(now + tick):
                 await trio.sleep(TICK_MIN)
 
+    async def _wake_on_gossip(self, gateway: GossipGateway) -> None:
+        while True:
+            await trio.lowlevel.wait_readable(gateway.bridge.selector.fileno())
+            self._on_request()
+            await self.backend.waiters.park()
+
     def _on_request(self) -> None:
         self._requested_at = trio.current_time()
         if self.pacer.backlog <= TICK_MIN:  # Otherwise each request would wait for a whole slice.
@@ -187,11 +235,16 @@ class ServedCluster:
         if self.speed == 1 and time.time() - world.epoch - world.now > CLOCK_SLACK:
             world.epoch = time.time() - world.now - min(elapsed + self.pacer.backlog, BACKLOG_MAX)
         self.pacer.catch_up(elapsed, self.speed, lambda due: self._advance_to(world.now + due))
+        if self.backend.gateway:
+            self.backend.gateway.poll()
+        self.backend.waiters.unpark_all()
 
     def _advance_to(self, end: float) -> float:
         """Advance for at most one slice of real time, and return the simulated seconds."""
         world, is_spent = self._world, time_budget(SLICE)
         start = world.now
+        if self.backend.gateway:  # After a longer leap, a real peer's reply would look late.
+            end = min(end, start + 2 * TICK_MAX)
         world.run_while(lambda: not is_spent(), end)
         return world.now - start
 
@@ -207,11 +260,16 @@ def scenario_of(spec: ClusterSpec, scale: float = 1.0) -> Scenario:
         clients=tuple(f"c{number + 1}" for number in range(spec.clients)) or 0,
         profile=cast(Profile, spec.profile),
         scale=scale,
+        product=spec.product,
+        overrides={"encrypt": spec.key} if spec.key else {},
+        labels={spec.labels[0]: ("*",)} if spec.labels else {},
         raft=spec.awaits_leader,
         raft_protocol="3" if spec.awaits_leader and spec.raft_protocol == 3 else None,
         start="ready",
     )
-    scenario = Scenario("cluster", "", cluster, NetworkSpec(), steps=(), expect=())
+    scenario = Scenario(
+        "cluster", "", cluster, NetworkSpec(), steps=(), expect=(), has_outside=spec.speed == 1
+    )
     needed = estimate(scenario).memory_bytes + spec.clients * CLIENT_BYTES
     if needed > (free := free_bytes() - RESERVE_BYTES):
         raise UsageError(

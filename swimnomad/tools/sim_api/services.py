@@ -10,8 +10,9 @@ from contextlib import AbstractContextManager
 from functools import partial
 from typing import NoReturn, TypeVar
 
-from swimnomad.base.faults import LinkFault
-from swimnomad.base.names import Operation
+from swimnomad.base.faults import FaultTable, LinkFault
+from swimnomad.base.names import OUTSIDE_HOST, Operation
+from swimnomad.errors import UsageError
 from swimnomad.live.logs.log import LogSubscription, level_of
 from swimnomad.live.runtime.hub import EventHub
 from swimnomad.nomad.interfaces.failures import coded
@@ -37,20 +38,33 @@ def _refuse(missing: str) -> NoReturn:
 class HostFaults:
     """The `FaultPort` of a simulated host."""
 
-    def __init__(self, world: World, host: Host) -> None:
-        self._world, self._host = world, host
+    def __init__(self, world: World, host: str, table: FaultTable) -> None:
+        self._world, self._host, self._table = world, host, table
 
     def list_faults(self) -> dict[str, LinkFault]:
-        return self._host.faults.list_faults()
+        return self._table.list_faults()
 
     def set_fault(self, name: str, fault: LinkFault) -> None:
-        self._host.faults.set_fault(name, fault)
-        self._world.network.release(self._host.name)
+        self._table.set_fault(name, fault)
+        self._world.network.release(self._host)
 
     def clear_faults(self, name: str | None = None) -> int:
-        count = self._host.faults.clear_faults(name)
-        self._world.network.release(self._host.name)
+        count = self._table.clear_faults(name)
+        self._world.network.release(self._host)
         return count
+
+
+class ApiFaults(HostFaults):
+    """Refuses a fault that names one outside peer, since it would match no traffic."""
+
+    def set_fault(self, name: str, fault: LinkFault) -> None:
+        fault.validate()
+        hosts = fault.hosts if self._world.network.gateway else ()
+        for ip in map(ipaddress.ip_address, hosts):
+            if ip.version == 4 and ip.is_loopback and not self._world.has_used(ip):
+                text = f"hosts: {ip} is not simulated; {OUTSIDE_HOST} stands for all outside peers"
+                raise UsageError(text)
+        super().set_fault(name, fault)
 
 
 class SimServices:

@@ -78,7 +78,7 @@ def test_control_port_needs_the_token_and_a_dead_simulator_is_reported(cluster_a
         status = cluster_status()
         directory = Path(status["directory"])
         assert (directory / "nodes/control.json").stat().st_mode & 0o077 == 0
-        kill = {"type": "SignalNode", "action": "kill", "node": "s1"}
+        kill = {"type": "SignalNodes", "signals": [{"action": "kill", "node": "s1"}]}
         url = f"http://{read_control_port(directory).address}"
         assert httpx.post(url, json=kill, trust_env=False).status_code == 403
         assert "already up" in run("cluster", "up", "--base", "127.63.8.1", status=1)
@@ -93,6 +93,6 @@ def test_soft_file_limit_is_raised_and_hard_limit_is_reported(cluster_at):
         return subprocess.run(command, capture_output=True, text=True, timeout=300)
 
     (line,) = up("-n").stderr.splitlines()
-    assert line.endswith("use fewer nodes, or raise it as root with `ulimit -Hn 505`")
+    assert line.endswith("use fewer nodes, or raise it as root with `ulimit -Hn 643`")
     assert up("-Sn").returncode == 0
     assert run("cluster", "down") == "Stopped 305 agents"

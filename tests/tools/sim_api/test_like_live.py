@@ -6,7 +6,6 @@ import json
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 
 import httpx
 import pytest
@@ -201,7 +200,9 @@ def patient(config):
 
 @pytest.fixture
 def sides(monkeypatch):
-    cluster = partial(served.ScenarioCluster, overrides=HEARTBEATS)
+    def cluster(make=served.ScenarioCluster, **keys):
+        return make(**keys | {"overrides": HEARTBEATS})
+
     monkeypatch.setattr(served, "ScenarioCluster", cluster)  # The fixture has no `config` on sim.
     options = {"clients": 1, "raft_protocol": 3, "acl": {}, "profile": "lan"}
     with (

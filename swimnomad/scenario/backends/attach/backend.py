@@ -35,6 +35,7 @@ from swimnomad.protocol.cluster_events import (
     StepDone,
     fan_out,
 )
+from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
@@ -163,6 +164,9 @@ class AttachedBackend(AgentsBackend):
         """The prefix of everything that this run writes."""
         self._fence = ""
         """The first token that this run has created."""
+
+    def outside(self) -> OutsideReport | None:
+        return self._faults.place.outside()
 
     def _on_progress(self, show: OnProgress, status: str) -> None:
         show(status)

@@ -114,6 +114,7 @@ async def _describe(running: RunningCluster) -> AttachedCluster:
         tuple(clients),
         running.selected,
         tuple(sorted({running.roster.nodes[name].pool for name in clients})),
+        has_outside=running.place.outside() is not None,
     )
 
 

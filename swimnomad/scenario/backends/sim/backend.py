@@ -29,7 +29,7 @@ from swimnomad.protocol.serf.inputs import (
 )
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import JoinFinished
-from swimnomad.protocol.swim.inputs import Join, Leave
+from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.junk_sender import JunkSender
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
@@ -134,7 +134,7 @@ class SimBackend(Backend):
             await self.client_nodes.start_all(self._run_until)
 
     async def _open_pool(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
-        self._spec, self.cores = cluster, NodeCores(cluster)
+        self._spec, self.cores = cluster, self._make_cores(cluster)
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self.cluster.join_retry = cluster.definition.join_retry
@@ -159,9 +159,8 @@ class SimBackend(Backend):
         self.world.network.default_link = default_link(network)
         for way, link in links_of(network, cluster.all_places):
             self.world.set_link(way.source, way.target, link, way.transport)
-        self._names.update(
-            {f"{name}.{region}": name for name, region in cluster.node_regions.items()}
-        )
+        for name, region in cluster.node_regions.items():
+            self._names[self.cores.member_name(name, region)] = name
         if cluster.start != "empty" and not cluster.runs_commands:
             for name, region in cluster.node_regions.items():
                 self.cluster.start(self.cores.initial_spec(name, region))
@@ -182,6 +181,9 @@ class SimBackend(Backend):
             await self._run_until(self.world.now + BOOT_SPACING)
             if cluster.runs_commands:  # As on hosts, the next node finds this one ready.
                 await self._run_until(self.now + START_UP_MAX, partial(self.cluster.is_busy, name))
+
+    def _make_cores(self, cluster: ScenarioCluster) -> NodeCores:
+        return NodeCores(cluster)
 
     def _make_watch(self) -> SimWatch:
         # Only runs with an observer need these modules.
@@ -321,7 +323,9 @@ class SimBackend(Backend):
             self.cluster.look_ahead(name, join)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
-        targets = self.cluster.join_targets(to)
+        await self._join(names, self.cluster.join_targets(to))
+
+    async def _join(self, names: Sequence[str], targets: tuple[JoinTarget, ...]) -> None:
         outcomes = await self._finish(names, lambda operation: Join(operation, targets), "join")
         for name, outcome in zip(names, outcomes, strict=True):
             if isinstance(outcome, JoinFinished) and not outcome.joined:

@@ -58,6 +58,10 @@ class NodeCores:
         """Return the program of a node, which may not have started yet."""
         return (self._settings.get(name) or self._cluster.node_settings(name)).program
 
+    def member_name(self, name: str, region: str) -> str:
+        """Return a node's name in member lists."""
+        return f"{name}.{region}"
+
     def initial_spec(self, name: str, region: str) -> NodeSpec:
         """Configure one of the cluster's initial nodes, and return its spec."""
         settings = self._cluster.node_settings(name)
@@ -93,7 +97,22 @@ class NodeCores:
             own = spec.keys or tuple(filter(None, [settings.key]))
             keyring = Keyring(own, own[0]) if own else None
             return SerfNode(self._member_config(spec.serf, settings), rng, keyring=keyring)
-        config = TunedAgent(
+        core = NomadCore(
+            self._agent_config(spec),
+            rng,
+            node_id=node_id_of(spec, rng),
+            keyring=self._keyring(name),
+            keep_keys=partial(self._keep_keys, name),
+        )
+        if self._sizes != ProductSizes():
+            if spec.name in self._latest:
+                self._earlier_acks[spec.name] += self._latest[spec.name].pings_answered
+            self._latest[spec.name] = gossip_node(core)
+        return core
+
+    def _agent_config(self, spec: NodeSpec) -> TunedAgent:
+        name, settings = spec.name.removesuffix(TWIN_MARK), self.settings_of(spec.name)
+        return TunedAgent(
             name=name,
             region=spec.region,
             bind_addr=spec.address or AgentConfig().bind_addr,
@@ -108,19 +127,11 @@ class NodeCores:
             overrides=settings.gossip,
             is_client=spec.is_client,
         )
-        keys = self._keys.get(name, (settings.key,))
-        core = NomadCore(
-            config,
-            rng,
-            node_id=node_id_of(spec, rng),
-            keyring=Keyring(keys, primary=keys[0]) if settings.key else None,
-            keep_keys=partial(self._keep_keys, name),
-        )
-        if self._sizes != ProductSizes():
-            if spec.name in self._latest:
-                self._earlier_acks[spec.name] += self._latest[spec.name].pings_answered
-            self._latest[spec.name] = gossip_node(core)
-        return core
+
+    def _keyring(self, name: str) -> Keyring | None:
+        configured = self._settings[name].key
+        keys = self._keys.get(name, (configured,))
+        return Keyring(keys, primary=keys[0]) if configured else None
 
     def _member_config(self, asked: SerfConfig, settings: NodeSettings) -> SerfConfig:
         """Return what an application has passed to `join`, with the scenario's changes."""

@@ -1,0 +1,67 @@
+"""The gossip cores of served nodes, which look to a real peer like members of its product."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Mapping
+from functools import partial
+
+from msgspec.structs import replace
+
+from swimnomad.base.names import Address
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.products.program import OWN_AGENT
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.serf.plain import PlainNode
+from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of
+from swimnomad.sim.world import GOSSIP_PORT
+from swimnomad.tools.sim_gossip.admission import Admission
+
+
+class ServedCores(NodeCores):
+    """Builds nodes with their product's names and tags, plus `tags`, behind `admission`."""
+
+    def __init__(
+        self, cluster: ScenarioCluster, tags: Mapping[str, str], admission: Admission
+    ) -> None:
+        super().__init__(cluster)
+        self._product, self._tags, self._admission = cluster.definition, tags, admission
+        self._is_nomad = self._product is OWN_AGENT.definition
+        # A real peer may remember that an earlier cluster with the same names has left. At a lower
+        # incarnation, every node would have to refute that, which takes a large cluster minutes.
+        self._incarnation = 1 if self._is_nomad else int(time.time())
+
+    def member_name(self, name: str, region: str) -> str:
+        return super().member_name(name, region) if self._is_nomad else name
+
+    def configure(self, name: str, settings: NodeSettings, region: str, expect: int) -> NodeSpec:
+        spec = super().configure(name, settings, region, expect)
+        return replace(spec, has_short_name=not self._is_nomad, incarnation=self._incarnation)
+
+    def make(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
+        name, node_id = spec.name.removesuffix(TWIN_MARK), node_id_of(spec, rng)
+        config, member = (
+            self._agent_config(spec).serf_config(node_id),
+            self.member_name(name, spec.region),
+        )
+        if self._is_nomad:
+            self._admission.regions.add(spec.region)
+            tags = config.tags
+        else:
+            templates = self._product.member_tags or {}
+            tags = {key: value.format(id=node_id) for key, value in templates.items()}
+        self._admission.add_node(member, Address(spec.advertise or spec.address, GOSSIP_PORT))
+        # Every peer accepts uncompressed messages, and compression would double the CPU time.
+        swim = replace(config.swim, name=member, compression=False)
+        serf = (SerfNode if self._product.serf else PlainNode)(
+            replace(config, swim=swim, tags={**tags, **self._tags}),
+            rng,
+            member_filter=self._admission,
+            keyring=self._keyring(name),
+            keep_keys=partial(self._keep_keys, name),
+        )
+        serf.swim.exchanger.is_trusted = self._admission.is_simulated
+        return NomadCore.around(serf, spec.region, allow_any_serf=False) if self._is_nomad else serf

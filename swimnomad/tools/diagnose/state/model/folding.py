@@ -47,7 +47,7 @@ class _Folding:
         """The addresses that the records have for nodes which are now elsewhere."""
 
     def cluster(self, product: Product, objects: NamespaceFacts | None) -> Cluster:
-        if self._answered and all(view.only_gossips for view in self._answered):
+        if product.has_raft and {view.only_gossips for view in self._answered} == {True}:
             product = msgspec.structs.replace(product, has_raft=False)
         members = self._members()
         # A server of this pool may have been given the name of another.

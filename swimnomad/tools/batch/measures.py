@@ -58,6 +58,7 @@ class Measure:
         read: Extracts the value from a result.
         unended: The measure that says whether the value is only a lower bound, if it can be.
         is_shown: Whether it appears in tables and charts, and not only in files.
+        is_always_written: Whether files have its column even if no run has a value.
     """
 
     title: str
@@ -66,6 +67,7 @@ class Measure:
     read: Callable[[Result], float | None]
     unended: str = ""
     is_shown: bool = True
+    is_always_written: bool = False
 
     def value(self, result: Result) -> float:
         """Return the value in a run, or `NEVER` if it has none."""
@@ -202,7 +204,8 @@ MEASURES: Mapping[str, Measure] = {
         "not converged",
         Quantity.FRACTION,
         "runs that ended with a wrong member list",
-        lambda result: _of_membership(result.convergence_s is None, result),
+        lambda result: result.convergence_s is None if result.has_membership else None,
+        is_always_written=True,
     ),
     LOST_QUORUM: Measure(
         "lost quorum",

@@ -206,11 +206,14 @@ class Outcomes:
 
     @property
     def measured(self) -> list[str]:
-        """The names of the measures that have a value in at least one run."""
+        """The names of the measures that have a value in some run, or are always written."""
         import numpy as np
 
-        numbers = (self._numbers[:, :, _column(name)] for name in MEASURES)
-        return [name for name, its in zip(MEASURES, numbers, strict=True) if np.isfinite(its).any()]
+        return [
+            name
+            for name, measure in MEASURES.items()
+            if measure.is_always_written or np.isfinite(self._numbers[:, :, _column(name)]).any()
+        ]
 
     def table(self) -> SweepTable:
         """Summarize the runs recorded so far."""

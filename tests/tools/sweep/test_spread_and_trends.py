@@ -97,3 +97,15 @@ def test_application_without_member_lists_is_not_judged_by_convergence(swimnomad
     text = swimnomad(f"sweep app.yaml --allow-commands {apps} --seeds 1..1")
     assert text.startswith("The worst is app=no_members:bad")
     assert "converge" not in text
+
+
+@pytest.mark.parametrize("rows", ["", "--each-run"])
+def test_not_converged_stays_in_files_without_member_lists(swimnomad, rows):
+    Path("sleeper.py").write_text("import asyncio\nasync def main(name): await asyncio.sleep(9)")
+    Path("app.yaml").write_text("cluster: {app: 'sleeper:main'}\nduration: 1s")
+    outputs = f"--json out.json --csv out.csv {rows}"
+    swimnomad(f"sweep app.yaml --allow-commands --set cluster.nodes=2 --seeds 1..1 {outputs}")
+    (row,) = csv.DictReader(Path("out.csv").read_text().splitlines())
+    (combination,) = json.loads(Path("out.json").read_text())["combinations"]
+    assert row["not_converged"] == ""
+    assert combination["measures"]["not_converged"]["value"] is None

@@ -16,6 +16,8 @@ from swimnomad.scenario.runtime.flaps import Flap
 NOT_REACHED = "the run ended before its step ran"
 NOT_SET_UP = "the run ended before its first step"
 """The `measured` texts of the checks that a failed step has prevented."""
+SPREAD_FIELDS = ("event_spread", "failure_spread")
+"""The fields of a result that hold a `Spread`."""
 SPREAD_STEPS = 20
 """Number of points on the curve of a `Spread`."""
 

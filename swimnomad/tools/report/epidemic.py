@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from xml.etree.ElementTree import Element
+from contextlib import suppress
+from xml.etree.ElementTree import Element, tostring
 
+import msgspec
+
+from swimnomad.scenario.runtime.result import Spread
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.report.distributions import nice_step
 from swimnomad.tools.report.markup import tag
@@ -24,6 +28,20 @@ LEFT, RIGHT, TOP, FLOOR = 48, 495, 10, 148
 TICKS_MAX = 6
 SHORTEST_AXIS = 0.001
 """Length of the time axis in seconds if all nodes knew at once."""
+SPREAD_SECONDS_MAX = 1e9
+"""Limit on the times of a curve, since a record may come from anywhere."""
+
+
+def spread_section(result: Mapping[str, object]) -> str:
+    """Return the HTML of a run's epidemic charts; empty if its result has no valid curve."""
+    charts = []
+    for field in TITLES:
+        with suppress(msgspec.ValidationError):
+            curve = msgspec.convert(result.get(field), Spread).times_s
+            if all(0 <= (time or 0) <= SPREAD_SECONDS_MAX for time in curve):
+                charts.append(epidemic_chart(field, {"": curve}))
+    section = tag("section", tag("h2", "Spread"), *charts, id="spread")
+    return tostring(section, "unicode", method="html") if charts else ""
 
 
 def epidemic_chart(field: str, curves: Mapping[str, Curve]) -> Element:

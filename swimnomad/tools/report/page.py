@@ -13,10 +13,8 @@ import hashlib
 import html
 import json
 import re
-from contextlib import suppress
 from functools import cache
 from pathlib import Path
-from xml.etree.ElementTree import tostring
 
 import msgspec
 
@@ -24,9 +22,6 @@ from swimnomad.base.texts import printable
 from swimnomad.base.web import COMMON_STYLE, FOLDER
 from swimnomad.scenario.flap_text import FAULT_NOUNS
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
-from swimnomad.scenario.runtime.result import Spread
-from swimnomad.tools.report.epidemic import TITLES, epidemic_chart
-from swimnomad.tools.report.markup import tag
 from swimnomad.tools.report.reader import read_record, read_record_bytes
 from swimnomad.tools.report.record import (
     Ending,
@@ -40,8 +35,6 @@ from swimnomad.tools.report.record import (
 
 PACKED_MAX = 2_900_000
 """Maximum size of the embedded record in characters; above it, packets are omitted."""
-SPREAD_SECONDS_MAX = 1e9
-"""Limit on the times of a curve, since a record may come from anywhere."""
 
 _QUICK, _SMALLEST = 4, 9
 """Gzip levels. The first is five times faster and produces 20% more bytes."""
@@ -91,20 +84,10 @@ def _page_unchecked(record: Path) -> str | None:
     return _fill_template(decode_header(data.partition(b"\n")[0]), ending, packed)
 
 
-def _epidemics(ending: Ending | None) -> str:
-    """Return the section with the run's epidemic charts; empty if its result has no valid curve."""
-    result = (ending.result if ending else None) or {}
-    charts = []
-    for field in TITLES:
-        with suppress(msgspec.ValidationError):
-            curve = msgspec.convert(result.get(field), Spread).times_s
-            if all(0 <= (time or 0) <= SPREAD_SECONDS_MAX for time in curve):
-                charts.append(epidemic_chart(field, {"": curve}))
-    section = tag("section", tag("h2", "Spread"), *charts, id="spread")
-    return tostring(section, "unicode", method="html") if charts else ""
-
-
 def _fill_template(header: Header, ending: Ending | None, packed: str, left_out: str = "") -> str:
+    # Every script imports this module, but few write a page.
+    from swimnomad.tools.report.epidemic import spread_section
+
     script, style = _script("main.js"), page_style()
     log_lines = {kind: text.log_line for kind, text in WARNING_TEXTS.items()}
     parts = {
@@ -112,7 +95,7 @@ def _fill_template(header: Header, ending: Ending | None, packed: str, left_out:
         # Text in a record comes from the network, so allow only the page's own script.
         "policy": "default-src 'none'; img-src data:; base-uri 'none'; form-action 'none'; "
         f"script-src '{_digest(script)}'; style-src '{_digest(style)}'",
-        "epidemics": _epidemics(ending),
+        "epidemics": spread_section(ending.result) if ending and ending.result else "",
         "style": style,
         "script": script,
         "left-out": left_out,

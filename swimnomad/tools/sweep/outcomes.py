@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.scenario.runtime.result import SPREAD_STEPS, Result, SkippedTime
+from swimnomad.scenario.runtime.result import SPREAD_FIELDS, SPREAD_STEPS, Result, SkippedTime
 from swimnomad.tools.batch.harm import Standing, rank
 from swimnomad.tools.batch.measures import (
     APPENDED,
@@ -32,7 +32,6 @@ from swimnomad.tools.batch.measures import (
 from swimnomad.tools.batch.runs_summary import describe_skipping
 from swimnomad.tools.batch.sample import FAILED, Sample, failed_checks
 from swimnomad.tools.batch.statistics import Estimate, is_changed, nearest_rank, wilson_interval
-from swimnomad.tools.report.epidemic import TITLES
 from swimnomad.tools.sweep.conclusion import Variant, conclusion
 from swimnomad.tools.sweep.grid import Grid, Setting
 
@@ -193,7 +192,7 @@ class Outcomes:
         self._failed_checks[combination].update(dict.fromkeys(failed_checks(result)))
         self._numbers[combination, result.seed - self.seeds[0]] = numbers
         self.scenario_name = result.scenario
-        for field in TITLES:
+        for field in SPREAD_FIELDS:
             if spread := getattr(result, field):
                 times = self._curves[combination].setdefault(field, array("d"))
                 times.extend(NEVER if time is None else time for time in spread.times_s)

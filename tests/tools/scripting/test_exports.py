@@ -32,6 +32,13 @@ def test_importing_the_package_is_lazy():
     assert others == {"swimnomad"}
 
 
+def test_a_script_does_not_import_the_charts():
+    loaded = python("-c", "from swimnomad import Simulation; import sys; print(*sys.modules)")
+    modules = set(loaded.stdout.split())
+    assert "swimnomad.tools.scripting" in modules
+    assert modules.isdisjoint({"swimnomad.tools.report.epidemic", "xml"})
+
+
 def test_static_and_runtime_exports_match():
     tree = ast.parse(Path(swimnomad.__file__).read_text())
     (block,) = (node for node in tree.body if isinstance(node, ast.If))

@@ -30,6 +30,7 @@ from swimnomad.cli.simulate.run_options import (
     seeds_option,
     skip_idle_option,
 )
+from swimnomad.cli.simulate.run_outputs import RunOutputs
 from swimnomad.cli.simulate.runs import Runs
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
@@ -227,12 +228,9 @@ def command(
         Runs,
         files,
         backend,
-        json_path,
-        journal,
-        report,
+        RunOutputs(json_path, journal, report, has_journals=not no_journal),
         narrate=narrate,
         cluster=cluster,
-        has_journals=not no_journal,
         verbose=verbose,
         logs=logs,
         programs=programs,

@@ -55,6 +55,7 @@ from swimnomad.scenario.spec.cluster import (
 )
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import NODES_MAX, Duration, Settings
+from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.units import parse_duration
 from swimnomad.scenario.spec.validate_cluster import size_problems
 from swimnomad.scenario.steps import STEPS
@@ -245,8 +246,7 @@ def _load(
         reader.product = found.cluster.definition  # It changes the default of `loss`.
     parser = _Parser(reader, folder)
     scenario = parser.scenario(root, name)
-    if parser.start_counts.intersection(targets_in((scenario.steps, scenario.expect))):
-        # With `kill: 3`, the file's `start: 3` names a node, as in earlier versions.
+    if parser.has_misread_names(scenario):
         parser = _Parser(reader, folder, numbers_are_names=True)
         scenario = parser.scenario(root, name)
     if like is not None:
@@ -283,7 +283,6 @@ class _Parser:
 
     Attributes:
         errors: The errors in the parts that `scenario` skipped.
-        start_counts: The values of `start` that were read as a number of nodes.
     """
 
     def __init__(
@@ -291,7 +290,8 @@ class _Parser:
     ) -> None:
         self._reader = reader
         self._numbers_are_names = numbers_are_names
-        self.start_counts: set[str] = set()
+        self._start_counts: set[str] = set()
+        """The values of `start` that were read as a number of nodes."""
         self._folder = folder
         self.errors = Errors()
         self.cluster = ScenarioCluster()
@@ -475,10 +475,22 @@ class _Parser:
         if isinstance(args, StartStep):
             self._started += args.target
 
+    def has_misread_names(self, scenario: Scenario) -> bool:
+        """Return whether the file works only if `start: 3` names a node, as in version 0.6.0."""
+        if not self._start_counts:
+            return False
+        if len(set(self._started)) < len(self._started):
+            return True  # A later step starts a name that was generated for a count.
+        names = [*self.cluster.node_places, *self._started]
+        return any(
+            matching(target, self._start_counts) and not matching(target, names)
+            for target in targets_in((scenario.steps, scenario.expect))
+        )
+
     def _short_form(self, kind: type, node: yaml.Node, key: str) -> Any:  # noqa: ANN401 - a `kind`
         """Parse `start: 3` or `partition: [[a, b], [c]]`; return None for any other form."""
         if kind is StartStep and isinstance(node, yaml.ScalarNode):
-            is_number = node.value.isdecimal() and not node.style
+            is_number = re.fullmatch(r"[1-9][0-9]{0,8}", node.value) and not node.style
             return self._numbered_start(node, key) if is_number else None
         items = node.value if isinstance(node, yaml.SequenceNode) else ()
         if kind is PartitionStep and any(isinstance(item, yaml.SequenceNode) for item in items):
@@ -487,16 +499,16 @@ class _Parser:
         return None
 
     def _numbered_start(self, node: yaml.Node, key: str) -> StartStep | None:
-        """Return the start of a number of nodes, or None if the cluster's names are numbers."""
+        """Return the start of a number of nodes, or None if the number can only be a name."""
         if any(size_problems(self.cluster, "model")):  # Its nodes must not be listed.
             return None
         names = list(self.cluster.node_places)
         if self._numbers_are_names or all(name.isdecimal() for name in names):
             return None
-        number = self._reader.read(node, int, key)
-        if not 1 <= number <= NODES_MAX - len(self._started):
-            self._reader.fail(node, key, f"expected 1 to {NODES_MAX} new nodes, got {number}")
-        self.start_counts.add(node.value)
+        number = int(node.value)
+        if len(names) + len(self._started) + number > NODES_MAX:
+            return None
+        self._start_counts.add(node.value)
         prefixes = {name.rstrip("0123456789") for name in names}
         prefix = prefixes.pop() if len(prefixes) == 1 else "node-"
         taken = {*names, *self._started}

@@ -32,6 +32,14 @@ def test_started_number_is_a_name_if_the_file_refers_to_it(rest):
     assert load_text(f"steps: [start: 3{rest}").steps[0].args.target == ("3",)
 
 
+@pytest.mark.parametrize(
+    ("name", "rest"),
+    [("0", ""), ("007", ""), ("20240101", ""), ("1", ", start: node-6"), ("11", ", kill: '1*'")],
+)
+def test_started_number_is_a_name_if_it_cannot_be_a_count(name, rest):
+    assert load_text(f"steps: [start: {name}{rest}]").steps[0].args.target == (name,)
+
+
 def test_two_lists_are_the_sides_of_a_partition():
     assert load_text("steps: [partition: [[s1, s2], [s3, s4]]]") == load_text(
         "steps: [partition: {side: [s1, s2], against: [s3, s4]}]"
@@ -63,7 +71,6 @@ def test_jitter_varies_the_delay_in_both_directions():
     [
         ("add: 3", "write `start: 3`"),
         ("join: 3", "write `start: 3`"),
-        ("start: 0", "expected 1 to 10000 new nodes"),
         ("kill: {random: 2}", "write `kill: random 2`"),
         ("kill: s3, start: s3", "use restart for a dead node"),
         ("expect: {status: {s1: failed}}", "within: 20s, of: cut}`"),

@@ -23,6 +23,8 @@ LOG_RATIO = 20
 """Ratio of the highest to the lowest value from which an axis is logarithmic."""
 INSET = 24
 """Pixels between each end of a numeric axis and its outermost value."""
+SERIES_GAP = 5
+"""Pixels by which lines are shifted against each other, so that their intervals do not overlap."""
 HEAT_MAX = 62
 """Colour intensity of the highest cell in percent, low enough to keep its text readable."""
 WIDTH, HEIGHT = 460, 250
@@ -146,18 +148,18 @@ def curves(picture: Picture) -> Element:
     top = _top(picture)
     step = nice_step(top, TICKS_MAX)
     ceiling = math.ceil(top / step - 1e-9) * step
-    positions, is_logarithmic = _positions(along)
-    heading = picture.headings[along.key] + (" (log scale)" if is_logarithmic else "")
+    positions = _positions(along)
+    heading = picture.headings[along.key] + (" (log scale)" if _is_logarithmic(along) else "")
 
     def height(value: float) -> float:
         return FLOOR - min(value / ceiling, 1.0) * (FLOOR - TOP)
 
-    parts = [*_levels(picture, step, ceiling), *_names(positions)]
+    parts = [*_y_axis(picture, step, ceiling), *_x_labels(positions)]
     middle = (LEFT + WIDTH - RIGHT) / 2
     parts.append(tag("text", heading, class_="tick", x=middle, y=HEIGHT - 10))
     for number, one in enumerate(series):
         places = [
-            (x + 5 * (number - (len(series) - 1) / 2), values)
+            (x + SERIES_GAP * (number - (len(series) - 1) / 2), values)
             for x, value in positions
             if (values := (value, one) if others else (value,)) in picture.combinations
         ]
@@ -178,6 +180,9 @@ def _curve(
     points, marks = [], []
     for x, values in places:
         found = picture.combinations[values].measures[picture.name]
+        if math.isinf(found.value):  # A point at the top of the axis would read as a measurement.
+            marks.append(tag("text", "never", class_="tick", x=x, y=TOP - 2))
+            continue
         y = height(found.value)
         points.append(f"{x:.1f},{y:.1f}")
         low = found.value if found.low is None else found.low
@@ -204,7 +209,7 @@ def _top(picture: Picture) -> float:
     return min(max(known, default=highest), 2 * highest) or max(known, default=0.0) or 1.0
 
 
-def _levels(picture: Picture, step: float, ceiling: float) -> Iterator[Element]:
+def _y_axis(picture: Picture, step: float, ceiling: float) -> Iterator[Element]:
     quantity = MEASURES[picture.name].quantity
     for number in range(round(ceiling / step) + 1):
         y = FLOOR - number * step / ceiling * (FLOOR - TOP)
@@ -213,23 +218,26 @@ def _levels(picture: Picture, step: float, ceiling: float) -> Iterator[Element]:
         yield tag("text", text, class_="tick name", x=LEFT - 6, y=y + 4)
 
 
-def _positions(setting: Setting) -> tuple[list[tuple[float, str]], bool]:
-    """Return each value after its x-coordinate, in order, and whether the scale is logarithmic."""
+def _is_logarithmic(setting: Setting) -> bool:
+    numbers = setting.numbers
+    return numbers is not None and 0 < min(numbers) * LOG_RATIO <= max(numbers)
+
+
+def _positions(setting: Setting) -> list[tuple[float, str]]:
+    """Return the x-coordinate and the label of each value, from left to right."""
     numbers, width = setting.numbers, WIDTH - LEFT - RIGHT
     if numbers is None or min(numbers) == max(numbers):
         gap = width / len(setting.values)
-        return [
-            (LEFT + gap * (index + 0.5), value) for index, value in enumerate(setting.values)
-        ], False
-    if is_logarithmic := 0 < min(numbers) * LOG_RATIO <= max(numbers):
+        return [(LEFT + gap * (index + 0.5), value) for index, value in enumerate(setting.values)]
+    if _is_logarithmic(setting):
         numbers = [math.log(number) for number in numbers]
     lowest = min(numbers)
     scale = (width - 2 * INSET) / (max(numbers) - lowest)
     pixels = (LEFT + INSET + (number - lowest) * scale for number in numbers)
-    return sorted(zip(pixels, setting.values, strict=True)), is_logarithmic
+    return sorted(zip(pixels, setting.values, strict=True))
 
 
-def _names(positions: Sequence[tuple[float, str]]) -> Iterator[Element]:
+def _x_labels(positions: Sequence[tuple[float, str]]) -> Iterator[Element]:
     """Yield the x-axis labels, skipping some if they would overlap."""
     taken_until = -math.inf
     for x, value in positions:

@@ -47,6 +47,8 @@ LINE = 15
 LABELS_MAX = 24
 LABEL_LENGTH_MAX = 30
 POINTS_MAX = 2_000
+OPTIMAL = "optimal"
+"""The kind of a point of rank 1."""
 HARMFUL = "harmful"
 """The kind of a point that is worse in something that matters more than the axes."""
 
@@ -107,6 +109,9 @@ def tradeoff_chart(
         " better. Filled points have rank 1, and the line joins the points that trade one axis for"
         " the other."
     )
+    front = _pareto_front([point for point in points if point.kind != HARMFUL])
+    if any(point.kind == OPTIMAL and point not in front for point in points):
+        caption += " A filled point off the line is nearly as good, or has another advantage."
     if any(point.kind == HARMFUL for point in points):
         caption += " Red rings are worse in something that matters more than either axis."
     if missing := len(table.combinations) - len(points):
@@ -165,7 +170,7 @@ def _kind(one: Combination, axes: tuple[str, str]) -> str:
     worst_axis = min(SEVERITY[name] for name in axes if name in SEVERITY)
     if one.has_broken or (one.worse_in and SEVERITY[one.worse_in] < worst_axis):
         return HARMFUL
-    return "optimal" if one.rank == 1 else ""
+    return OPTIMAL if one.rank == 1 else ""
 
 
 def _pareto_front(points: Sequence[Point]) -> list[Point]:

@@ -109,3 +109,12 @@ def test_not_converged_stays_in_files_without_member_lists(swimnomad, rows):
     (combination,) = json.loads(Path("out.json").read_text())["combinations"]
     assert row["not_converged"] == ""
     assert combination["measures"]["not_converged"]["value"] is None
+
+
+def test_crash_that_was_never_detected_is_not_drawn_as_a_time(swimnomad):
+    Path("crash.yaml").write_text("cluster: {start: converged}\nsteps: [kill: node-1]")
+    swimnomad("sweep crash.yaml --set steps[0].kill.for=1s,30s --seeds 1..1 --report out")
+    page = Path("out/index.html").read_text()
+    chart = page.partition('id="detection_p99_s"')[2].partition("</section>")[0]
+    assert chart.count("<circle") == 1
+    assert ">never</text>" in chart

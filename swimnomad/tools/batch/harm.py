@@ -61,12 +61,13 @@ class Harm:
         scores = {place: self.score(samples[place]) for place in places}
         tiers: list[list[int]] = []
         for place in sorted(places, key=scores.__getitem__):
-            if not tiers or scores[place] - self.margin > scores[tiers[-1][0]] * (
-                1 + self.tolerance
-            ):
+            if not tiers or self._exceeds(scores[place], scores[tiers[-1][0]]):
                 tiers.append([])
             tiers[-1].append(place)
         return [sorted(tier) for tier in tiers]
+
+    def _exceeds(self, score: float, best: float) -> bool:
+        return score - self.margin > best * (1 + self.tolerance)
 
 
 def runs_text(count: int, sample: Sample) -> str:

@@ -100,8 +100,8 @@ class _Conclusion:
     def _costs(self, places: Sequence[int]) -> Iterator[str]:
         """Yield the combinations that are best in every cost, or else the trade-off."""
         tiers = cost_tiers(self._samples, places)
+        standings = cost_standings(tiers)
         if winners := [place for place in places if not any(tiers[place])]:
-            standings = cost_standings(tiers)
             last = max(places, key=lambda place: standings[place].rank)
             if name := standings[last].worse_in:
                 losers = [place for place in places if tiers[place] == tiers[last]]
@@ -111,6 +111,8 @@ class _Conclusion:
         if repeats_detection(self._pooled(places)) and len(ranges[COSTS[0]]) > 1:
             del ranges[HARMS[SEVERITY[CONVERGENCE]]]
         ranges = {cost: groups for cost, groups in ranges.items() if len(groups) > 1}
+        for groups in ranges.values():  # Do not recommend one that another beats outright.
+            groups[0] = [place for place in groups[0] if standings[place].rank == 1]
         leaders = [
             f"{self._name(groups[0])} for {BENEFITS[cost.name]}" for cost, groups in ranges.items()
         ]

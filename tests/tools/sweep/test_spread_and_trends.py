@@ -8,6 +8,9 @@ from pathlib import Path
 import pytest
 
 from swimnomad.scenario.runtime.result import spread_of
+from swimnomad.tools.batch.measures import DETECTION, TRAFFIC
+from swimnomad.tools.batch.sample import Sample
+from swimnomad.tools.sweep.conclusion import Variant, conclusion
 from tests.cli.cli_support import CommandLine
 from tests.tools.report.page_reader import PageReader
 
@@ -47,6 +50,15 @@ def test_faster_and_cheaper_settings_are_a_trade_off(swimnomad):
     assert "failure_spread_all_s" not in fast
     page = Path("out/index.html").read_text()
     assert page.index('id="event_spread"') < page.index('class="tradeoff"')
+
+
+def test_trade_off_omits_a_setting_that_is_as_cheap_as_a_faster_one():
+    def sample(detection, traffic):
+        return Sample([1], lambda name: [{DETECTION: detection, TRAFFIC: traffic}.get(name, 0)])
+
+    variants = [Variant(name, (), (name,)) for name in "abc"]
+    sentences = conclusion([sample(6, 700), sample(8, 300), sample(18, 300)], variants)
+    assert sentences[0].endswith("a for faster detection; b for less traffic.")
 
 
 def test_many_seeds_report_the_spread(swimnomad):

@@ -21,6 +21,11 @@ def test_idle_traffic_is_within_a_tenth_of_the_real_product(product, on, skips):
     assert result.bytes / 6 / 120 == pytest.approx(REAL_BYTES_PER_SECOND[product], rel=0.1)
 
 
+def test_idle_traffic_matches_real_consul_at_a_size_that_was_not_calibrated():
+    scenario = load_text("cluster: {nodes: 14, product: consul, start: converged}\nduration: 2m")
+    assert run_scenario(scenario, 1, NO_JOURNAL).bytes / 14 / 120 == pytest.approx(322, rel=0.1)
+
+
 def test_acks_from_before_a_restart_still_count():
     text = "cluster: {product: consul, start: converged}\nduration: 60s\n"
     plain, restarted = (

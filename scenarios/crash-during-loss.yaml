@@ -13,7 +13,7 @@
 #
 # Topic: bad networks. Backends: sim.
 description: Twelve nodes lose UDP packets in bursts, and one of them crashes.
-adapt: {waits: gossip}
+adapt: {}
 cluster:
   nodes: 12
   profile: lan

@@ -10,7 +10,7 @@
 #
 # Topic: rollouts. Backends: sim.
 description: Gossip encryption is turned on in three rolling restarts.
-adapt: {}
+adapt: {rollouts: batches}
 cluster: {product: consul, nodes: 10, start: converged}
 steps:
   - rolling:

@@ -20,7 +20,9 @@
 #
 # Topic: bad networks. Backends: all.
 description: Scattered delays are harmless; the same delays in a row get a live node marked failed.
-adapt: {}
+adapt:
+  max-nodes: 20
+  because: each link follows the trace at its own speed, and many are rarely late together
 cluster:
   nodes: 5
   profile: local

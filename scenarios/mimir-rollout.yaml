@@ -13,7 +13,7 @@
 #
 # Topic: rollouts. Backends: sim.
 description: Sixty Mimir pods are replaced in a rollout; none is marked failed.
-adapt: {}
+adapt: {rollouts: batches}
 cluster: {nodes: 60, product: mimir, start: converged}
 steps:
   - at: 5s

@@ -9,7 +9,7 @@
 #
 # Topic: crashes and restarts. Backends: all.
 description: Thirty nodes leave and restart in turn.
-adapt: {}
+adapt: {rollouts: sample}
 cluster: {nodes: 30, profile: lan}
 steps:
   - after: converged

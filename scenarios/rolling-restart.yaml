@@ -14,7 +14,7 @@
 #
 # Topic: crashes and restarts. Backends: all.
 description: Five servers leave and rejoin in turn; none is marked failed.
-adapt: {}
+adapt: {rollouts: sample}
 cluster:
   nodes: 5
   profile: lan

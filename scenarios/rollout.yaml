@@ -14,7 +14,10 @@
 #
 # Topic: rollouts. Backends: sim.
 description: All nodes are restarted in turn; no write is lost, and the cluster recovers.
-adapt: {}
+adapt:
+  products: [consul, nomad]
+  because: it measures the write outage of their Raft servers
+  rollouts: sample
 cluster: {nodes: 3, servers: 3, product: consul}
 steps:
   - rollout: {address: new, pause: 10s}

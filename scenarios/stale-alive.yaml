@@ -21,6 +21,7 @@ description: A member moves and leaves; a stale record from a resumed node does 
 adapt:
   min-nodes: 6
   because: one pauses, one moves and four observe
+  duration: 2m  # A peer that misses the leave intent agrees only after its next push/pull.
 cluster:
   nodes: 6
   profile: lan

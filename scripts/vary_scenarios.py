@@ -9,6 +9,7 @@ A failure can be a true result. `scenarios/README.md` explains those that are kn
 from __future__ import annotations
 
 import argparse
+import os
 import signal
 from collections import Counter
 
@@ -51,13 +52,15 @@ def main() -> None:
         counts: Counter[str] = Counter()
         for shipped in scenarios:
             signal.setitimer(signal.ITIMER_VIRTUAL, arguments.cpu_limit)
+            started = os.times().user
             try:
                 status, reason = outcome(shipped, variant)
             except TimeoutError:
                 status, reason = "unfinished", ""
             signal.setitimer(signal.ITIMER_VIRTUAL, 0)
             counts[status] += 1
-            print(status, shipped.name, variant, reason, flush=True)
+            cost = f"({os.times().user - started:.1f} CPU-s)"
+            print(status, shipped.name, variant, cost, reason, flush=True)
         print(f"{variant}:", ", ".join(f"{count} {status}" for status, count in counts.items()))
 
 

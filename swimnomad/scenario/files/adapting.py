@@ -24,9 +24,13 @@ from swimnomad.scenario.spec.cluster import JOINS_SKIPPED, Adaptation, ScenarioC
 from swimnomad.scenario.spec.quantities import Nodes
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.units import duration_seconds, write_duration
+from swimnomad.scenario.steps.loops import RollingStep
+from swimnomad.scenario.steps.rollout import RolloutStep
 
 JOINING_NODES_MAX = 32
 """Largest cluster whose joins are simulated. Above it, push/pulls become less frequent."""
+ROLLOUT_NODES_MAX = 100
+"""Largest cluster whose rollouts run as written. Their cost grows with the square of the size."""
 INSTANT = 0.1
 """Longest time limit in seconds that means "at this moment", and so is never extended."""
 UPSTREAM_ELECTION_FACTOR = 1.5
@@ -98,6 +102,34 @@ class AdaptedFile:
             self._set_in_cluster("start", "converged")
             self.notes.append(JOINS_SKIPPED)
 
+    def shorten_rollouts(self, largest: int) -> None:
+        """Keep the file's number of batches if `largest`, as in `skip_joins`, is large."""
+        names = list(self._cluster.node_places)
+        if not self._rules.rollouts or largest <= ROLLOUT_NODES_MAX or len(names) <= self._size:
+            return
+        for rollout in self._rollouts_of_all_nodes():
+            if self._rules.rollouts == "sample":
+                _put(rollout, "target", names[: self._size])
+                change = f"covered only the first {self._size:,} of {len(names):,} nodes"
+            else:
+                written = _entries(rollout).get("batch")
+                batch = math.ceil((int(written.value) if written else 1) * len(names) / self._size)
+                _put(rollout, "batch", batch)
+                change = f"took {batch:,} nodes at a time"
+            if (note := f"To save time, the rollout {change}.") not in self.notes:
+                self.notes.append(note)
+
+    def _rollouts_of_all_nodes(self) -> list[yaml.Node]:
+        """Return the arguments of the `rolling` and `rollout` steps that have no `target`."""
+        return [
+            args
+            for mapping in _walk(self.root)
+            for word, args in _entries(mapping).items()
+            if word in (word_of(RollingStep), word_of(RolloutStep))
+            and isinstance(args, yaml.MappingNode)
+            and "target" not in _entries(args)
+        ]
+
     def extend_times(self) -> None:
         """Extend the time limits, and the waits if they depend on the cluster's speed."""
         factors = {"gossip": self._gossip_factor(), "raft": self._raft_factor()}
@@ -117,6 +149,9 @@ class AdaptedFile:
                 if seconds and seconds > INSTANT and factor > 1:
                     _put(mapping, key, write_duration(round(seconds * factor, 3)))
                     used[f"{subject} by {factor:g}"] = None
+        if self._rules.duration and factors["gossip"] > 1:
+            seconds = round(self._rules.duration * factors["gossip"], 3)
+            _put(self.root, "duration", write_duration(seconds))
         if used:
             product = f" of {self._cluster.definition.title}" if self._cluster.product else ""
             cluster = f"{sum(self._cluster.sizes.values()):,} nodes{product}"

@@ -492,6 +492,10 @@ class Adaptation(Value, frozen=True, rename="kebab"):
     """The targets that select a fraction of the cluster, rather than particular nodes."""
     waits: Literal["gossip", "raft"] | None = None
     """The protocol whose speed the times of the steps follow; None if they are fixed."""
+    rollouts: Literal["sample", "batches"] | None = None
+    """How a large cluster keeps the number of batches: with the first nodes, or larger batches."""
+    duration: Duration = 0.0
+    """The `duration` of a larger or slower cluster, before it is extended like the time limits."""
 
 
 class Setup(Value, frozen=True):

@@ -7,7 +7,8 @@ and validation as values in the file.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import pairwise, product
 from math import prod
@@ -143,18 +144,34 @@ class Grid:
         Raises:
             UsageError: If a value or the combination is invalid.
         """
-        root: yaml.Node = self._root
         changes = dict(zip((setting.key for setting in self.settings), values, strict=True))
-        notes: list[str] = []
-        refusal = None
-        if self._adaptation is not None and changes.keys() & {NODES_KEY, PRODUCT_KEY}:
+        if self._adaptation is None or not changes.keys() & {NODES_KEY, PRODUCT_KEY}:
+            return self._changed(self._root, changes, values)
+        remaining = dict(changes)
+        try:
+            root, notes = self._adapted(self._adaptation, remaining)
+        except UsageError as error:
+            refusal = UsageError(f"{self.path.stem} with {self.describe(values)}: {error}")
+            reason = str(error)
+        else:
             try:
-                root, notes = self._adapted(self._adaptation, changes)
+                return self._changed(root, remaining, values, notes)
             except UsageError as error:
-                refusal = UsageError(f"{self.path.stem} with {self.describe(values)}: {error}")
-                if any(isinstance(setting, StrictSetting) for setting in self.settings):
-                    raise refusal from None
-                notes = [f"The file was not adapted: {error}."]
+                refusal, reason = error, "the other settings fit it only as it is written"
+        if not any(isinstance(setting, StrictSetting) for setting in self.settings):
+            with suppress(UsageError):
+                note = f"The file was not adapted: {reason}."
+                return self._changed(self._root, changes, values, [note])
+        raise refusal
+
+    def _changed(
+        self,
+        root: yaml.Node,
+        changes: Mapping[str, str],
+        values: Sequence[str],
+        notes: Sequence[str] = (),
+    ) -> Scenario:
+        """Apply changes to a file and load it. An error names the combination `values`."""
         for key, value in (*self._fixed, *changes.items()):
             parts = _parts(key)
             if parts[0] == "network" and len(parts) > 1:
@@ -165,8 +182,6 @@ class Grid:
             scenario = self._load(root)
             return self.adapt(replace(scenario, notes=(*scenario.notes, *notes)))
         except ConfigError as error:
-            if refusal:
-                raise refusal from None
             own = f"{self.path}:{_MARK.line + 1}: "
             # Errors are sorted by line, and the others usually follow from an invalid value.
             first = str(error).partition("\n")[0]
@@ -189,8 +204,11 @@ class Grid:
             del changes[NODES_KEY]
             # All sizes of a sweep start alike, or only some would count the traffic of joins.
             sizes = next(setting.values for setting in self.settings if setting.key == NODES_KEY)
+            largest = max(map(int, filter(_is_size, sizes)))
             if not changes.keys() & {"cluster.start", "cluster.app", "cluster.program"}:
-                file.skip_joins(max(map(int, filter(_is_size, sizes))))
+                file.skip_joins(largest)
+            if not any(key.startswith("steps") for key in changes):
+                file.shorten_rollouts(largest)
         file.extend_times()
         return file.root, file.notes
 

@@ -124,3 +124,31 @@ def test_file_without_adapt_keeps_its_limits_and_joins(tmp_path):
     path.write_text(find_scenario("kill-one").read_text().replace("adapt: {}\n", ""))
     scenario = Grid(path, [parse_setting("cluster.nodes=100")]).scenario(["100"])
     assert (scenario.expect[0].within, scenario.cluster.start) == (35, "empty")
+
+
+def test_set_still_accepts_the_node_names_of_the_unadapted_file():
+    settings = ("cluster.nodes=5", "steps[0].kill=node-3", "expect[0].transitions.of=node-3")
+    grid = Grid(find_scenario("cleanup"), [parse_setting(setting) for setting in settings])
+    assert grid.scenario(next(iter(grid))).steps[0].args.target == ("node-3",)
+
+
+def test_large_rollout_keeps_its_number_of_batches_and_says_so():
+    sampled = adapted("rolling-restart", "cluster.nodes=300")
+    assert len(sampled.steps[0].args.target) == 5
+    assert "only the first 5 of 300 nodes" in " ".join(sampled.notes)
+    batched = adapted("encryption-rollout", "cluster.nodes=300")
+    assert [step.args.batch for step in batched.steps] == [30, 30, 30]
+    assert " ".join(batched.notes).count("30 nodes at a time") == 1
+
+
+@pytest.mark.parametrize(
+    "settings", [["cluster.nodes=100"], ["cluster.nodes=300", "steps[0].rolling.batch=1"]]
+)
+def test_rollout_covers_all_nodes_if_it_is_small_or_its_steps_are_set(settings):
+    assert adapted("rolling-restart", *settings).steps[0].args.target == ("*",)
+
+
+def test_larger_cluster_runs_until_its_next_push_pull():
+    large = adapted("stale-alive", "cluster.nodes=300")
+    assert large.duration > large.cluster.bound(300).push_pull
+    assert adapted("stale-alive", "cluster.nodes=6").duration == 0

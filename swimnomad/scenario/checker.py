@@ -162,7 +162,17 @@ class Checker:
         for pending in self._undecided:
             if pending.result is None and pending.check is not None:
                 await self._judge(pending, now)
+        if self._overdue:
+            await self._judge_overdue(COSTLY_POLL)
+
+    async def _judge_overdue(self, costly_interval: float) -> None:
+        """Amend the results of the checks that have missed their limit, but pass now."""
+        now = self._now
         for pending in self._overdue:
+            is_recent = now < pending.judged_at + costly_interval - EPSILON
+            if is_recent and pending.expectation.args.IS_COSTLY:
+                continue
+            pending.judged_at = now
             if await pending.note_if_late(now):
                 self._overdue = [other for other in self._overdue if other is not pending]
                 self._unsubscribe(pending)
@@ -202,9 +212,8 @@ class Checker:
             else:
                 pending.is_unconfirmed = True
         elif is_due:
-            # A script has acted on the result by then, and asking every node would cost too much.
-            check = pending.expectation.args
-            if not (was_unconfirmed or self._scenario.exact_timing or check.IS_COSTLY):
+            # A script gets its result at the limit, and its saved file must give the same one.
+            if not (was_unconfirmed or self._scenario.exact_timing):
                 self._overdue = [*self._overdue, pending]
             late = f"the step took {show_seconds(now - pending.start)} to have this effect"
             self._decide(pending, False, when, hint=late if was_unconfirmed else "")
@@ -315,6 +324,7 @@ class Checker:
 
     async def finish(self, calm_since: float, *, is_set_up: bool = True) -> None:
         """Finalize the remaining checks. `calm_since` is the time of the run's last step."""
+        await self._judge_overdue(costly_interval=0.0)
         for pending in self._pending:
             if pending.result is None:
                 pending.result = await self._final(pending, calm_since)
@@ -360,7 +370,7 @@ class Checker:
         if kind == "state" and (not steps or expectation.of in ("", steps[-1].id)):
             within = "bound" if expectation.args.HAS_BOUND else f"{math.ceil(needed)}s"
             ways = f"`within: {within}` next to {word}, or {duration}"
-        return f"the run ended {show_seconds(passed)} after {since}, too soon; add {ways}"
+        return f"the run ended {show_seconds(passed)} after {since}, possibly too soon; add {ways}"
 
     def scene(self, start: float) -> Scene:
         """Return the context for a check with this start time."""

@@ -58,3 +58,32 @@ def test_our_real_agents_are_not_called_consul():
     text = "cluster: {product: consul}\nduration: 1s"
     on_live = replace(simulate(text), backend="live")
     assert _product(load_text(text).cluster, on_live) == "swimnomad with Consul's settings on "
+
+
+def test_check_that_queries_every_node_says_how_late_it_was():
+    result = simulate("""
+cluster: {profile: lan, start: converged}
+steps: [partition: {side: node-1, for: 50s}]
+expect: [{agree: , within: 1s}, {converged: , within: 1s}]
+""")
+    agree, converged = result.checks
+    assert converged.late_s > 0
+    assert agree.late_s == pytest.approx(converged.late_s, abs=1)
+
+
+def test_broken_leader_check_names_the_time_and_the_dead_leader():
+    result = simulate("""
+cluster: {nodes: 3, raft: true, start: ready}
+steps: [{after: 1s, kill: leader}]
+expect: [{leader: , always: true}]
+""")
+    assert re.search(r"follow \S+ \(killed\) \(seen at 2.\d+ s\)", result.checks[0].measured)
+
+
+def test_check_that_starts_after_a_recovery_says_since_when_it_watched():
+    result = simulate("""
+cluster: {start: converged}
+steps: [{kill: node-1}, {at: 30s, event: later}]
+expect: [{converged: , within: 5s}]
+""")
+    assert result.checks[0].measured == "membership stayed converged from 30 s on"

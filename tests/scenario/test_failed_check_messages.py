@@ -41,7 +41,7 @@ expect: [{TOO_SOON[word]}]
 """
     (check,) = checks(text)
     assert not check.passed
-    assert "; the run ended 0 s after its last step, too soon; add `" in check.measured
+    assert "; the run ended 0 s after its last step, possibly too soon; add `" in check.measured
     *within, duration = re.findall(r"`((?:within|duration): \w+)`", check.measured)
     assert bool(within) == (CHECKS[word].KIND == "state")
     entry = TOO_SOON[word] if ":" in TOO_SOON[word] else f"{TOO_SOON[word]}: "
@@ -61,7 +61,7 @@ def test_too_soon_cases_cover_every_settling_check() -> None:
 
 def test_run_without_steps_is_timed_from_its_start() -> None:
     (check,) = checks("expect: [converged]")
-    hint = "after the cluster was started, too soon; add `within: bound` next to converged, or `du"
+    hint = "cluster was started, possibly too soon; add `within: bound` next to converged, or `du"
     assert hint in check.measured
     for fix in ("expect: [{converged: , within: bound}]", "duration: 83s\nexpect: [converged]"):
         assert checks(fix)[0].passed

@@ -140,6 +140,9 @@ class LeaderCheck(CheckKind, tag="leader"):
         for name, followed in wrong.items():
             is_outside = leader in peers and name not in peers
             detail = f" (not a Raft peer of {leader})" if is_outside else ""
+            life = self.scene.facts.lives.get(followed or "", "running")
+            if life != "running":
+                detail = f" ({life}){detail}"
             self._wrong.append((name, followed or "no leader", detail))
         if not wrong and leader is not None:
             self._leaders.append(leader)

@@ -56,7 +56,10 @@ class ConvergedCheck(CheckKind, tag="converged"):
         scene, watch = self.scene, self._watch
         if watch.holds_since is None:
             return wrong_views(watch, scene.facts)
-        return converged_text(watch.holds_since - scene.start)
+        text = converged_text(watch.holds_since - scene.start)
+        if 0 < watch.holds_since <= scene.start:  # The summary may report an earlier divergence.
+            text += f" from {show_seconds(scene.start)} on"
+        return text
 
 
 class AgreeCheck(CheckKind, tag="agree"):

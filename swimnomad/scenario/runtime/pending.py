@@ -89,6 +89,8 @@ class Pending:
                 measured = f"{self._latest.breach or 'it failed briefly'} at {time}"
             else:
                 measured = f"{measured} (first wrong at {time})"
+        elif self.expectation.always and not passed and self.has_looked:
+            measured = f"{measured} (seen at {show_seconds(check.scene.backend.now)})"
         if hint and self.has_looked and not passed:
             measured = f"{measured}; {hint}"
         if self.unwatched:

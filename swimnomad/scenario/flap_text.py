@@ -121,8 +121,8 @@ def _observers(group: Sequence[Flap]) -> str:
 
 
 def _cause(flap: Flap, *, has_ended: bool) -> str:
-    if flap.fault is None:
-        return "with no fault active"
+    if flap.fault is None:  # A fault on a third node may still have started the suspicion.
+        return "with no direct cause"
     fault, step = FAULT_NOUNS[flap.fault], STEPS.get(flap.fault)
     if flap.fault_node not in (None, flap.node):
         fault = f"{fault} on {flap.fault_node}"

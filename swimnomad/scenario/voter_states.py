@@ -67,7 +67,10 @@ class VoterStates:
         if leader is not None and self._facts.lives[leader] == "left":
             return OutageCause(f"the leader {leader} was leaving")
         if leader is None or (self._views.get(leader) and self._spare_votes(leader) < 0):
-            return self.election_cause()
+            cause = self.election_cause()
+            # A leader with a frozen disk still sends heartbeats, so there may be no election.
+            if leader is None or cause.lost_quorum or not self._obstacle(leader, leader):
+                return cause
         if leader not in self._views:
             return OutageCause(f"the leader {leader} did not respond")
         if state := self._obstacle(leader, leader):
@@ -77,7 +80,10 @@ class VoterStates:
             "" if all(routes.values()) else self._slowed([*self._views[leader].voters, *agents])
         )
         text = ", and ".join(filter(None, (_describe(routes), slowed)))
-        return OutageCause(text) if text else None
+        is_partial = not all(routes.values()) and any(
+            self._run.lasting.blocks_tcp(name, leader) for name in agents if routes[name]
+        )
+        return OutageCause(text, is_partial=is_partial) if text else None
 
     def _spare_votes(self, candidate: str) -> int:
         voters = self._views[candidate].voters

@@ -67,11 +67,14 @@ def test_close_call_has_no_count_if_some_nodes_do_not_report_them(monkeypatch):
     assert "close calls: at least 2 in 2 runs" in "\n".join(summary_lines([result, result]))
 
 
-@pytest.mark.parametrize(("second", "text"), [(", for: 9s", " for up to 9 s"), ("", "")])
+@pytest.mark.parametrize(
+    ("second", "text"),
+    [(", for: 9s", " for up to 9 s (twice)"), ("", " for 2 s and killed node-2.")],
+)
 def test_kills_of_different_lengths_are_not_all_given_the_first(second, text):
     steps = "{at: 1s, kill: {target: node-2, for: 2s}}, "
     steps += f"{{at: 9s, kill: {{target: node-2{second}}}}}"
-    assert f"killed node-2{text} (twice)" in run(f"steps: [{steps}]").notes[0]
+    assert f"killed node-2{text}" in run(f"steps: [{steps}]").notes[0]
 
 
 def test_failed_step_leads_the_headline():

@@ -53,6 +53,17 @@ def leaders(run: ObservedRun) -> Clauses:
 
 
 def notes(run: ObservedRun) -> Iterator[str]:
+    """Yield the warnings on how to read the figures."""
+    yield from _bootstrap_notes(run)
+    logs = run.facts.write_causes.values()
+    if _has_notable_outage(run.result) and any(log.has_partial_cause for log in logs):
+        yield (
+            "Clients do not retry on another node, so requests to one that is cut off can count as "
+            "outages while the others accept writes; use `from` in `write` to measure each side."
+        )
+
+
+def _bootstrap_notes(run: ObservedRun) -> Iterator[str]:
     """Warn if a fault hit a cluster that was still bootstrapping Raft."""
     # The first election of an attached cluster was not observed.
     if run.scenario.attached or run.scenario.cluster.start == "ready":
@@ -97,14 +108,24 @@ def writes(run: ObservedRun) -> Clauses:
             Topic.WRITES,
             f"there were {count:,} outages, of {least}{show_seconds(total)} in total",
         )
-    requests = (*run.facts.history.registers, *run.facts.history.kept)
-    counts = Counter(
-        request.outcome for request in requests if run.is_over or request.returned is not None
-    )
+    yield from _requests(run)
+
+
+def _requests(run: ObservedRun) -> Clauses:
+    sent = (*run.facts.history.registers, *run.facts.history.kept)
+    requests = [request for request in sent if run.is_over or request.returned is not None]
+    counts = Counter(request.outcome for request in requests)
     if counts:
         ok, failed = counts[AccessOutcome.DONE], counts[AccessOutcome.NOT_DONE]
         unknown = counts[AccessOutcome.UNKNOWN]
         text = f"client requests: {ok:,} ok, {failed:,} failed, {unknown:,} indeterminate"
+        misdirected = sum(
+            request.outcome is not AccessOutcome.DONE
+            and (request.client, request.invoked) in run.facts.history.misdirected
+            for request in requests
+        )
+        if misdirected:  # They count towards no outage, which would look like a contradiction.
+            text += f" ({misdirected:,} sent to a stopped or paused node)"
         yield Topic.REQUESTS, text
 
 
@@ -181,6 +202,8 @@ def _describe_leader(region: RegionLeadership, now: float, because: str) -> str:
         change = f"{leaders[1]} took over from {leaders[0]}"
     if not gaps:
         text = change if len(leaders) == 1 else f"{change} with no leaderless period"
+    elif len(gaps) == 1 and not _elections_follow_gap(region):
+        text = f"{change}, and there was no leader for {show_seconds(gaps[0])}"
     elif len(gaps) == 1:
         text = f"there was no leader for {show_seconds(gaps[0])}, then {change}"
     else:
@@ -193,6 +216,11 @@ def _describe_leader(region: RegionLeadership, now: float, because: str) -> str:
     if not gaps:
         return last if len(leaders) == 1 else f"{change}, and {last}"
     return f"{last}; before that, {text}"
+
+
+def _elections_follow_gap(region: RegionLeadership) -> bool:
+    """Return whether no change of leader preceded the first leaderless period."""
+    return all(time >= region.gap_starts[0] for time in region.elected_at[1:])
 
 
 def _describe_outage(outage: WriteOutage, outages: Sequence[WriteOutage]) -> str:

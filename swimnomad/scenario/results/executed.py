@@ -128,12 +128,14 @@ def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> st
 
 def _phrases(run: ObservedRun) -> Iterator[str]:
     """Yield one phrase for each group of steps that differ only in their nodes."""
-    groups: dict[str, list[ExecutedStep]] = {}
+    groups: dict[tuple[str, bool], list[ExecutedStep]] = {}
     for step in run.shown_steps():
         if not isinstance(step.args, ENDINGS):
-            groups.setdefault(step.args.text(_WHO), []).append(step)
+            # A kill with `for` restarts its node, which a shared phrase would not mention.
+            restarts = bool(step.fault and step.fault.kind.ends_process and step.args.length)
+            groups.setdefault((step.args.text(_WHO), restarts), []).append(step)
     previous_nodes: set[str] | None = None
-    for text, group in groups.items():
+    for (text, _), group in groups.items():
         nodes = {name for step in group for name in step.nodes}
         phrase = _in_past_tense(text)
         if nodes == previous_nodes and type(group[0].args) in FOLLOW_UPS:

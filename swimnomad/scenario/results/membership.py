@@ -20,7 +20,8 @@ from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clause, Clauses, Topic
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.check_context import wrong_views
-from swimnomad.scenario.runtime.fault_log import CRASH, Fault, FaultKind
+from swimnomad.scenario.runtime.fault_log import CRASH, NEGLIGIBLE, PAUSE, Fault, FaultKind
+from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.scenario.runtime.kinds import word_of
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
@@ -29,7 +30,7 @@ from swimnomad.scenario.steps.nodes import ConflictStep, JoinStep, PruneStep
 STOPPED_NODES_MAX = 100
 """Maximum number of stopped nodes whose final status is looked up. Each lookup is O(n)."""
 EPSILON = 1e-6
-TOO_SOON = "the run ended before peers could react to the last fault (set a longer `duration`)"
+TOO_SOON = "the run ended before peers could react to the last fault"
 
 
 class _Change(NamedTuple):
@@ -62,11 +63,21 @@ def flaps(run: ObservedRun) -> Clauses:
         marked = f"peers across the partition marked {run.describe(nodes)} failed"
         if len(nodes) == result.nodes:
             marked = "each side marked the other's nodes failed"
-        first = show_seconds(min(flap.start_s - (flap.fault_start_s or 0.0) for flap in across))
         late = late_note(across, "the partition")
-        yield Topic.PARTITION, f"{marked}, starting after {first}{late}"
+        yield Topic.PARTITION, f"{marked}{_partition_delay(run, across)}{late}"
     if result.false_positives:
         yield Topic.FALSE_POSITIVES, f"false positives: {result.false_positives:,}"
+
+
+def _partition_delay(run: ObservedRun, across: Sequence[Flap]) -> str:
+    """Return a suffix on how soon a partition was detected, ignoring nodes paused before it."""
+    pauses = [fault for fault in run.facts.faults.all if fault.kind == PAUSE]
+    delays = []
+    for flap in across:
+        start = flap.fault_start_s or 0.0
+        if not any(pause.is_on(flap.node) and pause.start < start < pause.end for pause in pauses):
+            delays.append(flap.start_s - start)
+    return f", starting after {show_seconds(min(delays))}" if delays else " (already paused)"
 
 
 def crashes(run: ObservedRun) -> Clauses:
@@ -138,7 +149,8 @@ def convergence(run: ObservedRun) -> Clauses:
         for step in run.steps
         if step.fault is not None and step.args.fault_kind.hinders_live_nodes
     ):
-        yield Topic.TOO_SOON, TOO_SOON
+        advice = "" if run.has_failed_step else " (set a longer `duration`)"
+        yield Topic.TOO_SOON, TOO_SOON + advice
     else:
         yield _converged(run, since)
 
@@ -248,14 +260,16 @@ def _converged_after(run: ObservedRun, since: float, changes: Sequence[_Change])
 
 
 def _changes(run: ObservedRun) -> Iterator[_Change]:
-    for fault in _faults(run):
+    faults = [fault for fault in _faults(run) if fault.kind.affects_gossip]
+    least = NEGLIGIBLE * max((fault.kind.severity for fault in faults), default=0.0)
+    for fault in faults:
         kind = fault.kind
         if kind.ends_process and set(fault.nodes or ()) <= run.facts.successors.keys():
             yield _Change(fault.start, "replacement")
         elif kind.ends_process:
             yield _Change(fault.start, "crash" if kind == CRASH else "leave", stopped_by=kind)
             yield _Change(fault.end, "restart")
-        elif -math.inf < fault.start < fault.end and kind.affects_gossip:
+        elif -math.inf < fault.start < fault.end and kind.severity >= least:
             yield _Change(fault.end, f"{FAULT_NOUNS[kind.word].removeprefix('a ')} ended")
     for step in run.steps:
         if step.args.CHANGES_MEMBERS:

@@ -102,7 +102,8 @@ class FaultLog:
     def blame(self, now: float, observer: str, subject: str) -> Blame:
         """Return the fault that best explains why `observer` marked `subject` failed.
 
-        That is the most specific one that is not negligible, and among those the most severe.
+        That is the earliest active partition between them, if there is one.
+        Otherwise it is the most specific one that is not negligible, and then the most severe.
         """
         ranked: list[tuple[int, Fault, Blame]] = []
         for fault in self.recent(now):
@@ -110,12 +111,14 @@ class FaultLog:
             if not fault.kind.affects_gossip:
                 continue
             if fault.separates(observer, subject):
-                rank, blame = 0 if is_active else 2, Blame(fault, across_partition=True)
+                rank, blame = 2, Blame(fault, across_partition=True)
+                if is_active:
+                    return blame
             elif fault.is_on(subject):
                 rank, blame = 1 if is_active else 2, Blame(fault, subject)
             elif fault.is_on(observer) and not fault.kind.ends_process:
                 # A node that receives nothing accuses its healthy peers.
-                rank, blame = 3, Blame(fault, observer)
+                rank, blame = 3 if is_active else 4, Blame(fault, observer)
             elif fault.nodes is None or fault.other_side is not None:
                 # After a partition, each side gossips its failure events to the other.
                 rank, blame = 4, Blame(fault)

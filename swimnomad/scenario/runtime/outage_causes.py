@@ -14,6 +14,8 @@ class OutageCause(NamedTuple):
 
     text: str
     lost_quorum: bool = False
+    is_partial: bool = False
+    """Whether some of the clients' nodes were cut off from the leader, while others were not."""
 
 
 class CauseLog:
@@ -29,6 +31,11 @@ class CauseLog:
             self._times.append(now)
             self._causes.append(cause)
 
+    @property
+    def has_partial_cause(self) -> bool:
+        """Whether only some of the clients were cut off at any time."""
+        return any(cause.is_partial for cause in self._causes if cause is not None)
+
     def main_cause(self, start: float, end: float) -> OutageCause | None:
         """Return the cause of an outage in this period, if one was observed."""
         first = max(bisect_right(self._times, start) - 1, 0)
@@ -39,8 +46,13 @@ class CauseLog:
             if cause is not None:
                 seconds[cause] = seconds.get(cause, 0.0) + bounds[index + 1] - bounds[index]
         without_quorum = [cause for cause in seconds if cause.lost_quorum]
-        if sum(seconds[cause] for cause in without_quorum) > QUORUM_FRACTION * (end - start):
-            # The first says how the quorum was lost. Further faults only prolong the outage.
-            return without_quorum[0]
         with_quorum = (cause for cause in seconds if not cause.lost_quorum)
-        return max(with_quorum, key=seconds.__getitem__, default=None)
+        other = max(with_quorum, key=seconds.__getitem__, default=None)
+        time_without_quorum = sum(seconds[cause] for cause in without_quorum)
+        if time_without_quorum <= QUORUM_FRACTION * (end - start):
+            return other
+        # The first says how the quorum was lost. Further faults only prolong the outage.
+        loss = without_quorum[0]
+        if other is not None and seconds[other] > time_without_quorum:
+            return loss._replace(text=f"{other.text}, and for part of the time {loss.text}")
+        return loss

@@ -36,7 +36,7 @@ def test_episode_spans_first_failure_event_to_last_recovery(facts):
     assert (flap.node, flap.start_s, flap.end_s, flap.observers, flap.peers) == ("a", 1, 4, 2, 3)
     assert (
         describe_flaps([flap])
-        == "a was marked failed once with no fault active, by 2 peers, for 3 s"
+        == "a was marked failed once with no direct cause, by 2 peers, for 3 s"
     )
 
 
@@ -222,7 +222,7 @@ def test_flaps_after_any_fault_are_counted_separately(facts, word, nodes, other_
 def test_flap_long_after_a_fault_is_not_attributed_to_it(facts):
     facts.faults.add(Fault(FaultKind("loss"), 1.0, None, end=3.0))
     flap_once(facts, 60.0)
-    assert "once with no fault active" in describe_flaps(facts.flaps.episodes)
+    assert "once with no direct cause" in describe_flaps(facts.flaps.episodes)
 
 
 def test_instant_fault_is_not_said_to_end():

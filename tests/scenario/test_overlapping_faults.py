@@ -1,0 +1,88 @@
+"""Summaries of runs with several faults name the right cause, in the right order."""
+
+import re
+
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+
+GOSSIP = "{nodes: 7, profile: lan, start: converged}"
+RAFT = "{nodes: 3, profile: lan, raft: true, start: ready}"
+WRITE = "write: {rate: 4, for: 30s}"
+
+
+def simulate(cluster, *steps):
+    listed = ", ".join(f"{{{step}}}" for step in steps)
+    return run_scenario(load_text(f"cluster: {cluster}\nsteps: [{listed}]"), 1, NO_JOURNAL)
+
+
+def summary(cluster, *steps):
+    return " ".join(simulate(cluster, *steps).summary)
+
+
+def test_brief_loss_of_quorum_does_not_explain_a_whole_outage():
+    text = summary(
+        "{nodes: 3, product: consul, raft: true, start: ready}",
+        WRITE,
+        "after: 1s, kill: {target: follower, for: 10s}",
+        "after: 1s, disk: {target: leader, frozen: true, for: 25s}",
+    )
+    assert "had a frozen disk, and for part of the time only 1 of 3 voters" in text
+
+
+def test_election_before_a_leaderless_period_is_not_said_to_follow_it():
+    text = summary(
+        RAFT,
+        WRITE,
+        "after: 1s, disk: {target: leader, frozen: true, for: 4s}",
+        "after: 9s, kill: leader",
+    )
+    assert "the leader changed twice, and there was no leader for" in text
+
+
+def test_requests_that_failed_without_an_outage_are_explained():
+    text = summary(RAFT, WRITE, "after: 1s, kill: follower")
+    assert re.search(r" (\d+) failed, 0 indeterminate \(\1 sent to a stopped or paused", text)
+    assert "do not retry" not in text
+
+
+def test_outages_of_a_cluster_that_accepts_writes_are_explained():
+    assert "Clients do not retry" in summary(RAFT, WRITE, "partition: {side: follower, for: 25s}")
+
+
+def test_paused_node_is_not_blamed_on_a_later_partition():
+    text = summary(
+        GOSSIP, "pause: {target: node-1, for: 20s}", "after: 4s, partition: {side: node-1, for: 9s}"
+    )
+    assert "marked node-1 failed (already paused)." in text
+
+
+def test_detection_counts_from_the_first_of_two_partitions():
+    partition = "partition: {side: node-1, for: 20s}"
+    result = simulate(GOSSIP, partition, f"after: 4s, {partition}")
+    assert result.flap_episodes[0].fault_start_s == 0
+
+
+def test_flap_after_a_partition_is_not_blamed_on_an_old_fault_of_its_observer():
+    result = simulate(
+        "{nodes: 5, product: nomad, raft: true, start: ready}",
+        "after: 20s, block: {target: node-4, transport: tcp, for: 3s}",
+        "after: 1s, partition: {side: node-1, for: 25s}",
+    )
+    assert result.flaps
+    assert {flap.fault for flap in result.flap_episodes} == {"partition"}
+
+
+def test_convergence_is_not_attributed_to_the_end_of_a_harmless_delay():
+    text = summary(GOSSIP, "partition: {side: node-1, for: 50s}", "latency: {delay: 5ms, for: 51s}")
+    assert "after the partition ended" in text
+
+
+def test_temporary_kill_is_described_apart_from_a_permanent_one():
+    text = summary(GOSSIP, "kill: node-1", "after: 1s, kill: {target: node-2, for: 9s}")
+    assert "killed node-1 and killed node-2 for 9 s" in text
+
+
+def test_longer_duration_is_not_advised_after_a_failed_step():
+    text = summary(RAFT, "partition: leader", "after: 700ms, kill: leader")
+    assert "A step failed" in text
+    assert "before peers could react to the last fault." in text

@@ -55,12 +55,11 @@ class VoterStates:
         # A leader that has left is no longer a voter.
         region = self._facts.leadership.regions.get(self._facts.pool_of(candidate))
         involved = [*region.leaders[-1:], *voters] if region else voters
-        if absent := _describe(
-            {self._name_of(one): self._obstacle(one, candidate) for one in involved}
-        ):
-            return OutageCause(f"{absent}, and {ELECTION}")
-        slowed = self._slowed(voters)
-        return OutageCause(f"{ELECTION} while {slowed}" if slowed else ELECTION)
+        states = {self._name_of(one): self._obstacle(one, candidate) for one in involved}
+        absent = _describe(states)
+        slowed = self._slowed([voter for voter in voters if not states.get(voter)])
+        election = f"{ELECTION} while {slowed}" if slowed else ELECTION
+        return OutageCause(f"{absent}, and {election}" if absent else election)
 
     def write_cause(self, leader: str | None, agents: Sequence[str]) -> OutageCause | None:
         """Return why writes through these agents can fail, or None if there is no reason."""
@@ -81,9 +80,16 @@ class VoterStates:
         )
         text = ", and ".join(filter(None, (_describe(routes), slowed)))
         is_partial = not all(routes.values()) and any(
-            self._run.lasting.blocks_tcp(name, leader) for name in agents if routes[name]
+            self._loses_requests(name, leader) for name in agents if routes[name]
         )
         return OutageCause(text, is_partial=is_partial) if text else None
+
+    def _loses_requests(self, agent: str, leader: str) -> bool:
+        """Return whether a fault on an agent makes requests fail that running nodes accepted."""
+        is_paused_server = agent in self._servers and self._facts.lives[agent] == "paused"
+        if is_paused_server and self._run.cluster.has_clients:  # They still forward to it.
+            return True
+        return self._run.lasting.blocks_tcp(agent, leader)
 
     def _spare_votes(self, candidate: str) -> int:
         voters = self._views[candidate].voters

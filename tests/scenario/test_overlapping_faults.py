@@ -86,3 +86,14 @@ def test_longer_duration_is_not_advised_after_a_failed_step():
     text = summary(RAFT, "partition: leader", "after: 700ms, kill: leader")
     assert "A step failed" in text
     assert "before peers could react to the last fault." in text
+
+
+def test_slow_election_names_the_delay_as_well_as_an_earlier_crash():
+    delay = "after: 9s, latency: {target: leader, delay: 2s, for: 20s}"
+    text = summary(RAFT, "kill: follower", delay)
+    assert re.search(r"still electing a leader while \S+ had added latency", text)
+
+
+def test_outages_through_a_paused_follower_are_explained():
+    cluster = "{nodes: 9, servers: 3, profile: lan, start: ready}"
+    assert "Clients do not retry" in summary(cluster, WRITE, "pause: {target: follower, for: 9s}")

@@ -58,7 +58,7 @@ def notes(run: ObservedRun) -> Iterator[str]:
     logs = run.facts.write_causes.values()
     if _has_notable_outage(run.result) and any(log.has_partial_cause for log in logs):
         yield (
-            "Clients do not retry on another node, so requests to one that is cut off can count as "
+            "Clients do not retry on another node, so requests through an unreachable one count as "
             "outages while the others accept writes; use `from` in `write` to measure each side."
         )
 

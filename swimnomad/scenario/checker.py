@@ -216,6 +216,8 @@ class Checker:
             if not (was_unconfirmed or self._scenario.exact_timing):
                 self._overdue = [*self._overdue, pending]
             late = f"the step took {show_seconds(now - pending.start)} to have this effect"
+            if judgement.holds:  # The measured state alone would read as a pass.
+                late = f"but it changed again after the limit, at {show_seconds(since)}"
             self._decide(pending, False, when, hint=late if was_unconfirmed else "")
 
     def _trusted_from(self, pending: Pending) -> float:

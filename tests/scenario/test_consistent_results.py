@@ -87,3 +87,13 @@ steps: [{kill: node-1}, {at: 30s, event: later}]
 expect: [{converged: , within: 5s}]
 """)
     assert result.checks[0].measured == "membership stayed converged from 30 s on"
+
+
+def test_failed_check_whose_state_is_right_says_why_it_failed():
+    result = simulate("""
+cluster: {nodes: 3, profile: lan, start: converged}
+steps: [kill: node-1]
+expect: [{agree: , within: 1s}]
+""")
+    assert not result.passed
+    assert "same member list; but it changed again after the limit" in result.checks[0].measured

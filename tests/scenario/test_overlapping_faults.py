@@ -97,3 +97,20 @@ def test_slow_election_names_the_delay_as_well_as_an_earlier_crash():
 def test_outages_through_a_paused_follower_are_explained():
     cluster = "{nodes: 9, servers: 3, profile: lan, start: ready}"
     assert "Clients do not retry" in summary(cluster, WRITE, "pause: {target: follower, for: 9s}")
+
+
+def test_outage_of_all_clients_is_not_put_down_to_missing_retries():
+    block = "block: {target: follower, transport: tcp, for: 100ms}"
+    text = summary(RAFT, WRITE, block, "after: 9s, kill: leader")
+    assert "No write succeeded" in text
+    assert "do not retry" not in text
+
+
+def test_flap_that_autopilot_ends_does_not_read_as_a_recovery():
+    cluster = "{nodes: 5, product: consul, raft: true, start: ready}"
+    assert "then listed node-1 as left" in summary(cluster, "pause: {target: node-1, for: 30s}")
+
+
+def test_crash_that_is_noticed_after_the_restart_is_not_called_undetected():
+    text = summary(GOSSIP, "kill: node-1", "after: 1s, restart: {target: node-1, address: new}")
+    assert "detected the crash of node-1 before the restart" in text

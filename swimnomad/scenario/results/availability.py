@@ -55,12 +55,20 @@ def leaders(run: ObservedRun) -> Clauses:
 def notes(run: ObservedRun) -> Iterator[str]:
     """Yield the warnings on how to read the figures."""
     yield from _bootstrap_notes(run)
-    logs = run.facts.write_causes.values()
-    if _has_notable_outage(run.result) and any(log.has_partial_cause for log in logs):
+    if any(_may_be_partial(run, outage) for outage in run.result.write_outages):
         yield (
             "Clients do not retry on another node, so requests through an unreachable one count as "
             "outages while the others accept writes; use `from` in `write` to measure each side."
         )
+
+
+def _may_be_partial(run: ObservedRun, longest: WriteOutage) -> bool:
+    """Return whether a step's outages may include one in which some nodes accepted writes."""
+    log = run.facts.write_causes[longest.step]
+    if (run.result.write_outage_count or 0) > 1:
+        return log.has_partial_cause
+    cause = log.main_cause(longest.start_s, longest.start_s + longest.outage_s)
+    return longest.outage_s >= NOTABLE_OUTAGE and cause is not None and cause.is_partial
 
 
 def _bootstrap_notes(run: ObservedRun) -> Iterator[str]:

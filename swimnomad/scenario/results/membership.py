@@ -20,7 +20,7 @@ from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clause, Clauses, Topic
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.check_context import wrong_views
-from swimnomad.scenario.runtime.fault_log import CRASH, NEGLIGIBLE, PAUSE, Fault, FaultKind
+from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, NEGLIGIBLE, PAUSE, Fault, FaultKind
 from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.scenario.runtime.kinds import word_of
 from swimnomad.scenario.spec.capabilities import capabilities
@@ -52,6 +52,10 @@ def flaps(run: ObservedRun) -> Clauses:
         yield Topic.FLAPS, most_common
         for text in others:
             yield Topic.MORE_FLAPS, text
+        # Autopilot's cleanup ends a flap early, which must not read as a recovery.
+        flapped = {flap.node for flap in episodes if flap.fault != LEAVE.word}
+        if left := [name for name in run.facts.flaps.then_left if name in flapped]:
+            yield Topic.NO_OTHER_FLAPS, f"peers then listed {run.describe(left)} as left"
         if only_faulty_nodes_flapped(episodes):
             yield Topic.NO_OTHER_FLAPS, NO_OTHER_FLAPS
     elif across:
@@ -90,6 +94,8 @@ def crashes(run: ObservedRun) -> Clauses:
     if detection.p50_s is None or detection.max_s is None:
         if run.is_over:
             what = f"the crash of {killed[0]}" if count == 1 else f"any of the {count:,} crashes"
+            if any(flap.fault == CRASH.word for flap in run.result.flap_episodes):
+                what += " before the restart"
             yield topic, f"no peer detected {what}"
         else:  # Peers may already suspect it.
             who = killed[0] if count == 1 else f"any of the {count:,} killed nodes"

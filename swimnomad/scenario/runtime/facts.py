@@ -428,6 +428,8 @@ class Facts:
             self._on_failed(report)
         elif before == "failed":
             self._flap_tracker.unmarked(now, observer, subject)
+            if seen == "left" and self.lives.get(subject) in ("running", "paused"):
+                self.flaps.then_left[subject] = None
         self.timeline.put(views, subject, seen)
         if self.timeline.is_kept:
             self.timeline.add(ViewReported(report, before))

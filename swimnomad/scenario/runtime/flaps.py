@@ -78,6 +78,8 @@ class FlapLog:
     def __init__(self) -> None:
         self.count = 0
         """Number of flaps, which excludes episodes across a partition."""
+        self.then_left: dict[str, None] = {}
+        """The live nodes that a peer listed as failed, and then as left instead of alive."""
         self._episodes: list[FlapEpisode] = []
 
     @property

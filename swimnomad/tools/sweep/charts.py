@@ -181,7 +181,8 @@ def _curve(
     for x, values in places:
         found = picture.combinations[values].measures[picture.name]
         if math.isinf(found.value):  # A point at the top of the axis would read as a measurement.
-            marks.append(tag("text", "never", class_="tick", x=x, y=TOP - 2))
+            label = picture.combinations[values].show(picture.name)
+            marks.append(tag("text", label, class_="tick", x=x, y=TOP - 2))
             continue
         y = height(found.value)
         points.append(f"{x:.1f},{y:.1f}")

@@ -54,7 +54,7 @@ class ServedCores(NodeCores):
             templates = self._product.member_tags or {}
             tags = {key: value.format(id=node_id) for key, value in templates.items()}
         self._admission.add_node(member, Address(spec.advertise or spec.address, GOSSIP_PORT))
-        # Every peer accepts uncompressed messages, and compression would double the CPU time.
+        # Every peer accepts uncompressed messages, and compression is slow in Python.
         swim = replace(config.swim, name=member, compression=False)
         serf = (SerfNode if self._product.serf else PlainNode)(
             replace(config, swim=swim, tags={**tags, **self._tags}),

@@ -53,6 +53,16 @@ def test_excerpt_has_exactly_the_expected_finding(name):
     assert phrase in " ".join([finding.summary, *finding.advice])
 
 
+@pytest.mark.parametrize("subject", ["number of nodes in header", "user state length"])
+def test_size_limits_of_newer_memberlist_are_an_overload(tmp_path, subject):
+    (old,) = (DIRECTORY / "state-too-large").iterdir()
+    error = "remote node state is larger than limit (21000000)"
+    text = old.read_text().replace(error, f"{subject} (21000000) exceeds limit")
+    (tmp_path / old.name).write_text(text)
+    (finding,) = diagnose(tmp_path).findings
+    assert (finding.cause, finding.nodes) == ("overload", ("n1",))
+
+
 @pytest.mark.parametrize("name", ["receives-nothing-but-refutes.log", "refute-read-as-pause.log"])
 def test_ambiguous_lines_have_low_confidence(name):
     (finding,) = diagnose(DIRECTORY / name).findings

@@ -15,7 +15,7 @@ def wait_unhealthy(cluster: Cluster, observer: str, count: int) -> None:
     )
 
 
-@state("dskit", "degraded", "stale-ring-entry", "gone:n2,n3")
+@state("dskit", "down", "stale-ring-entry", "gone:n2,n3")
 def killed_instances(cluster: Cluster) -> None:
     cluster.form_three()
     cluster.kill("n2", "n3")
@@ -111,3 +111,20 @@ def dead_join_address(cluster: Cluster) -> None:
     cluster.launch(*THREE, join=["n6"])
     wanted = [["ACTIVE"]] * 3
     cluster.until(lambda: [[entry["state"] for entry in cluster.ring(n)] for n in THREE] == wanted)
+
+
+def zone_flags(zone: str) -> list[str]:
+    return ["-distributor.zone-awareness-enabled", f"-ingester.availability-zone={zone}"]
+
+
+@state("dskit", "down", "too-few-replicas", has_repair=False)
+def one_zone(cluster: Cluster) -> None:
+    """A write needs two zones, but all instances are in one."""
+    cluster.form_three(flags=zone_flags("a"))
+
+
+@state("dskit", "healthy")
+def three_zones(cluster: Cluster) -> None:
+    for number in range(6):
+        cluster.launch(f"n{number + 1}", flags=zone_flags("abc"[number % 3]))
+    cluster.until(cluster.is_healthy)

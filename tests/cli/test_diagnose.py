@@ -41,7 +41,7 @@ def test_output_has_input_summary_cause_evidence_and_advice(swimnomad):
     assert "Logs of Consul from 6 nodes (n1, n2, n3, n4, n5 and n6)" in text
     assert "No log from n7." in text
     assert text.startswith("n3 accused")
-    assert re.search(r"Cause: inbound-blocked \(n3\), high .* Evidence: .* What to do: ", text)
+    assert re.search(r"What to do: .* Cause: inbound-blocked \(n3\), high .* Evidence: ", text)
     for file, number, message in re.findall(r"(logs/\S+):(\d+) +(.*)", outcome.out):
         assert Path(file).read_text().splitlines()[int(number) - 1].endswith(message)
 

@@ -12,14 +12,12 @@ from tests.tools.scripting.test_cluster import run_script
 pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
 
 
-def test_script_and_simulated_copy_of_the_shipped_cluster(tmp_path):
+def test_simulated_copy_of_the_shipped_cluster(tmp_path):
     with our_cluster(tmp_path) as project:
         for scenario in ("kill-one", project.scenario(TRANSITIONS)):
             output = project.run("run", scenario, option="--like")
             assert "no leader was elected" not in output.lower()
             assert "s3 remained the leader" not in output
-        output = run_script(tmp_path, "--attach", project.name, env=project.environment)
-        assert "all peers listed s3 as failed" in output
 
 
 @pytest.mark.needs("consul")

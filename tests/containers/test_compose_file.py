@@ -60,7 +60,9 @@ def test_readme_compose_example_runs_from_an_installed_wheel(tmp_path):
         [*install, "--ignore-installed", "--target", site, ROOT], env=environment, check=True
     )
     copy_compose_files(directory)
-    environment |= {"PYTHONPATH": str(site), "PATH": f"{site / 'bin'}:{os.environ['PATH']}"}
+    (directory / "scenarios").symlink_to(ROOT / "scenarios")
+    path = f"{site / 'bin'}:{os.path.dirname(sys.executable)}:{os.environ['PATH']}"
+    environment |= {"PYTHONPATH": str(site), "PATH": path}
 
     def shell(script):
         options = {"cwd": directory, "env": environment, "capture_output": True, "text": True}
@@ -69,14 +71,15 @@ def test_readme_compose_example_runs_from_an_installed_wheel(tmp_path):
     try:
         where = shell(f"{sys.executable} -c 'import swimnomad; print(swimnomad.__file__)'")
         assert where.stdout.startswith(str(site))
+        assert "passed: drill" in shell("swimnomad run drill --report out").stdout
         done = shell(example)
     finally:
         shell("docker compose down --volumes --timeout 0")
     assert done.returncode == 0, done.stdout + done.stderr
-    assert done.stdout.count("PASS") == 6
+    assert "all peers listed s3 as failed" in done.stdout
     members = json.loads(done.stdout.splitlines()[-1])["Members"]
     assert [member["Status"] for member in members] == ["alive"] * 5
-    assert (directory / "out" / "report.html").exists()
+    assert (directory / "crash.html").exists()
 
 
 @pytest.mark.parametrize("service", PORTS)

@@ -225,4 +225,4 @@ def test_old_healthy_state_lists_the_invariants_that_lack_data(
     today = swimnomad("diagnose", "state.json", "--json", "-").json()
     unchecked = {one["name"] for one in today["state"]["invariants"] if one["status"] != "passed"}
     assert (today["findings"], today["state"]["verdict"]) == ([], "unknown")
-    assert unchecked == {"leader", "identity", "declaration", "history"}
+    assert unchecked == {"leader", "identity", "declaration", "history", "service"}

@@ -48,6 +48,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     help='Ignore lines before this time, such as "2024-03-01 10:00" (UTC unless it has a zone).',
 )
 @option("--until", metavar="TIME", help="Ignore lines after this time.")
+@option("--all-repairs", is_flag=True, help="Print every alternative repair. [default: three]")
 @option(
     "--json",
     "json_path",
@@ -82,6 +83,7 @@ def command(
     product: str | None,
     since: str | None,
     until: str | None,
+    all_repairs: bool,
     json_path: Path | None,
     report: Path | None,
     scenario: Path | None,
@@ -143,7 +145,7 @@ def command(
 
     unwritten, is_quiet = Unwritten(), json_path == STDOUT
     if not is_quiet:
-        echo_diagnosis(diagnosis, suggests_scenario=scenario is None)
+        echo_diagnosis(diagnosis, suggests_scenario=scenario is None, all_repairs=all_repairs)
     if json_path is not None:
         with unwritten.deferred(json_path):
             write_json(_json(diagnosis), json_path)

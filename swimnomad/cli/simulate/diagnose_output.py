@@ -17,6 +17,7 @@ from swimnomad.base.prose import plural, shortened
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.output import TEXT_WIDTH, echo_line, echo_table, echo_wrapped
 from swimnomad.tools.diagnose import descriptions
+from swimnomad.tools.diagnose.alternatives import advice_for, main_alternatives
 from swimnomad.tools.diagnose.diagnosis import Diagnosis
 from swimnomad.tools.diagnose.findings import Finding, Repair, Unexplained
 from swimnomad.tools.diagnose.incident import is_reproducible
@@ -30,14 +31,17 @@ FINDINGS_MAX = 10
 GROUPS_MAX = 10
 STEPS_MAX = 50
 _MESSAGE_MAX = 200
+_LABEL_WIDTH_MAX = 30
 
 
-def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
+def echo_diagnosis(
+    diagnosis: Diagnosis, *, suggests_scenario: bool, all_repairs: bool = False
+) -> None:
     """Print the current state, any outage, each finding, other warnings, and what was read."""
     logged = diagnosis.findings
     if state := diagnosis.state:
         logged = logged[len(state.findings) :]
-        _echo_state(state)
+        _echo_state(state, all_repairs=all_repairs)
         if diagnosis.clusters:
             click.echo("From the logs:\n")
     if outages := descriptions.outages(logged):
@@ -68,16 +72,16 @@ def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
         echo_wrapped("To reproduce the incident in the simulator, add --scenario incident.yaml.")
 
 
-def _echo_state(state: Assessment) -> None:
+def _echo_state(state: Assessment, *, all_repairs: bool) -> None:
     """Print the verdict, and then the findings or what was checked."""
     for paragraph in (descriptions.verdict_text(state), *descriptions.invariant_texts(state)):
         echo_wrapped(paragraph)
         click.echo()
     if len(state.findings) == 1 and state.faults:  # The verdict has its summary.
-        _echo_details(state.findings[0])
+        _echo_details(state.findings[0], all_repairs=all_repairs)
         click.echo()
     else:
-        echo_findings(state.findings)
+        echo_findings(state.findings, all_repairs=all_repairs)
 
 
 def _echo_group(group: Unexplained) -> None:
@@ -109,19 +113,37 @@ def _message(event: LogEvent) -> str:
     return shortened(descriptions.message_of(event), _MESSAGE_MAX)
 
 
-def echo_findings(findings: Sequence[Finding]) -> None:
+def echo_findings(findings: Sequence[Finding], *, all_repairs: bool = False) -> None:
     """Print the most important findings, each followed by an empty line."""
     for number, finding in enumerate(findings[:FINDINGS_MAX], 1):
         label = f"{number}. " if len(findings) > 1 else ""
         echo_wrapped(label + descriptions.headline(finding))
         click.echo()
-        _echo_details(finding)
+        _echo_details(finding, all_repairs=all_repairs)
         click.echo()
     if (more := len(findings) - FINDINGS_MAX) > 0:
         echo_wrapped(f"{plural(more, 'more finding')} not shown; --json lists all.")
 
 
-def _echo_details(finding: Finding) -> None:
+def _echo_details(finding: Finding, *, all_repairs: bool) -> None:
+    """Print what to do, and then why."""
+    repairs = finding.repairs if all_repairs else main_alternatives(finding.repairs)
+    for repair in repairs:
+        _echo_repair(repair)
+        click.echo()
+    advice = advice_for(finding, repairs)
+    if len(repairs) < len(finding.repairs):
+        advice.insert(0, f"For the steps of all {len(finding.repairs)} cases, add --all-repairs.")
+    if advice and not repairs:
+        click.echo(f"  {descriptions.advice_title(finding)}:")
+    for sentence in advice:
+        echo_wrapped(f"- {sentence}", indent="  " if repairs else "    ")
+    if advice:
+        click.echo()
+    _echo_cause(finding)
+
+
+def _echo_cause(finding: Finding) -> None:
     cause = descriptions.blame(finding.cause, finding.nodes)
     echo_wrapped(f"Cause: {', '.join([cause, *descriptions.facts(finding)])}", indent="  ")
     if finding.impact:
@@ -137,24 +159,19 @@ def _echo_details(finding: Finding) -> None:
     for place, event in zip(places, finding.evidence, strict=True):
         writer = "" if event.writer in place else f"[{event.writer}] "
         echo_line(f"    {place.ljust(max(map(len, places)))}  {writer}{_message(event)}")
-    width = max((len(test.writer) for test in finding.observations), default=0)
-    for test in finding.observations:
-        echo_line(f"    {test.writer.ljust(width)}  {test.text}")
+    writers: dict[str, list[str]] = {}
+    for observation in finding.observations:
+        writers.setdefault(observation.text, []).append(observation.writer)
+    labels = {text: ", ".join(names) for text, names in writers.items()}
+    width = min(max(map(len, labels.values()), default=0), _LABEL_WIDTH_MAX)
+    for text, label in labels.items():
+        echo_line(f"    {label.ljust(width)}  {text}")
     if meaning := descriptions.meaning_of(finding):
         echo_wrapped(f"Meaning: {meaning}", indent="  ")
-    for repair in finding.repairs:
-        _echo_repair(repair)
-    if finding.repairs and finding.advice:
-        click.echo()
-    elif not finding.repairs:
-        click.echo(f"  {descriptions.advice_title(finding)}:")
-    for advice in finding.advice:
-        echo_wrapped(f"- {advice}", indent="  " if finding.repairs else "    ")
 
 
 def _echo_repair(repair: Repair) -> None:
     """Print a repair. Commands and files are never wrapped, so that they can be copied."""
-    click.echo()
     echo_wrapped(descriptions.repair_title(repair), indent="  ")
     steps = repair.steps[:STEPS_MAX]
     nodes = [shlex.quote(step.node) for step in steps]  # A whole line may be pasted.

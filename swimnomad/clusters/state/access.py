@@ -168,12 +168,12 @@ class Access:
 
         Args:
             url: The node's API.
-            path: One of the product's paths.
+            path: One of the product's paths. A value follows one that ends with `=`.
             pool: The node's datacenter or region.
             may_block: Whether a working node may hold the request. The wait is then short, and the
                 node does not count as hung.
         """
-        assert path in self._api.paths
+        assert path in self._api.paths or f"{path.rpartition('=')[0]}=" in self._api.paths
         secrets = self.credentials.headers if self.is_trusted(url) else {}
         patience = SILENCE_TIME if may_block or url in self._hung else FIRST_SILENCE_TIME
         names = self._names_to_verify(url, pool)

@@ -138,7 +138,8 @@ class WorkloadFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
     operator: str = ""
     """The kind and name of the resource that owns it, if any."""
     is_server: bool = False
-    is_ingester: bool = False
+    is_ingester: bool | None = False
+    """None in an old saved state, which then has no `volatile_data` either."""
     gossip_port: int = 0
     memory_limit: str = ""
     resources: dict[str, dict[str, str]] | None = None
@@ -188,12 +189,12 @@ class WorkloadFacts(Value, frozen=True, kw_only=True, omit_defaults=True):
     @property
     def loses_data(self) -> bool:
         """Whether its pods hold Raft data or unflushed writes, which are deleted with them."""
-        return (self.is_server or self.is_ingester) and bool(self.volatile_data)
+        return bool((self.is_server or self.is_ingester) and self.volatile_data)
 
     @property
     def needs_flush(self) -> bool:
         """Whether its pods are ingesters that lose their data even if they stop gracefully."""
-        return self.is_ingester and self.loses_data and not self.flushes_on_stop
+        return bool(self.is_ingester) and self.loses_data and not self.flushes_on_stop
 
     @property
     def loses_raft_data(self) -> bool:

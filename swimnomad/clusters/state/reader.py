@@ -126,6 +126,8 @@ class StateReader:
         self._leads = _given_leads(given)
         self._absent: set[str] = set()
         """The former members that were not found, and are not waited for again."""
+        self._is_behind_proxy = False
+        """Whether a given address has answered, but is not that of a member."""
 
     def url_of(self, name: str) -> str | None:
         """Return the given address of the node that its place knows by this name."""
@@ -155,7 +157,8 @@ class StateReader:
         began, views = time.time(), dict[str, NodeView]()
 
         async def read_node(url: str) -> None:
-            views[url] = await self._read_node(url)
+            view = await self._read_on_any_port(url)
+            views[view.url] = view
 
         async def read_cluster(view: NodeView) -> None:
             views[view.url] = await self._read_cluster(view)
@@ -173,8 +176,28 @@ class StateReader:
                 self._follow_leads(self._relevant(views))
         return Reading(began, tuple(self._relevant(views)))
 
-    async def _read_node(self, url: str) -> NodeView:
-        lead = self._leads[url]
+    async def _read_on_any_port(self, url: str) -> NodeView:
+        """Also try a silent member on the product's port: the user's may be a load balancer's."""
+        lead, port = self._leads[url], self.product.hints.http_port
+        view = await self._read_node(url, lead)
+        if (
+            view.contact == "silent"
+            and lead.name
+            and Interest.GIVEN < lead.interest < Interest.SEED
+        ):
+            usual = str(httpx.URL(url).copy_with(port=port))
+            if usual not in self._leads and self._is_behind_proxy:
+                other = await self._read_node(usual, lead)
+                if other.members and other.name == lead.name:
+                    self._leads[usual] = self._leads.pop(url)
+                    return other
+        if not _is_expected(view, lead):
+            self._absent.add(url)
+        if lead.interest is Interest.GIVEN and view.members:
+            self._is_behind_proxy |= all(member.host != lead.host for member in view.members)
+        return view
+
+    async def _read_node(self, url: str, lead: _Lead) -> NodeView:
         requests = _NodeRequests(self._access, self.product, url, lead.pool)
         try:
             if lead.refusal:
@@ -192,8 +215,6 @@ class StateReader:
         is_shared = sum(other.host == host for other in self._leads.values()) > 1
         name = name or (httpx.URL(url).netloc.decode() if is_shared else host)
         view = replace(view, url=url, name=name, host=host, pool=view.pool or lead.pool)
-        if not _is_expected(view, lead):
-            self._absent.add(url)
         return replace(view, is_discovered=lead.interest is not Interest.GIVEN)
 
     async def _read_cluster(self, view: NodeView) -> NodeView:
@@ -371,7 +392,8 @@ class _NodeRequests:
             try:
                 return msgspec.json.decode(body, type=kind, strict=False)
             except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-                problem = f"unexpected reply: {self._access.excerpt(str(error).encode())}"
+                unexpected = f"unexpected reply: {self._access.excerpt(str(error).encode())}"
+                problem = unexpected if status == HTTPStatus.OK else f"rate limited ({problem})"
         if is_denied or not is_optional:
             self.note_gap(path, problem, is_denied=is_denied)
         return None

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.base.texts import read_text
@@ -15,9 +16,10 @@ from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.state.views import Reading
 
 FILE_NAME = "cluster-state.json"
-FORMAT = 3
-"""Format 2 lacks the fields of a view that only the invariants use, such as `history`. Format 1
-also lacks `kubernetes` and the nodes' settings."""
+FORMAT = 4
+"""Format 3 lacks the fields for the invariant `service`, such as zones. Format 2 also lacks those
+for the other invariants, such as `history`, and the ingesters' volumes. Format 1 also lacks
+`kubernetes` and the nodes' settings."""
 BYTES_MAX = 500_000_000
 MARK = "swimnomad_cluster_state"
 _END_BYTES = 256
@@ -78,4 +80,7 @@ def parse_state(text: str, path: str) -> ClusterState:
         resources = {workload.resource for workload in objects.workloads}
         if any(pod.workload not in resources for pod in objects.pods):
             raise ConfigError(f"{path}: the saved state is damaged: a pod has no workload")
+        if found in (1, 2) and BY_NAME[state.product].ingesters:
+            workloads = tuple(replace(one, is_ingester=None) for one in objects.workloads)
+            return replace(state, kubernetes=replace(objects, workloads=workloads))
     return state

@@ -19,11 +19,13 @@ from swimnomad.products.state.hashicorp import (
     SerfStats,
     ServerStats,
     durations,
+    is_read_replica,
     join_addresses,
     parse_peers,
     server_address,
     with_autopilot,
     with_forwarding,
+    with_other_pools,
     with_status,
 )
 from swimnomad.products.state.views import CatalogNode, Member, NodeView, Status
@@ -33,6 +35,7 @@ _WAN_MEMBERS = f"{MEMBERS}?wan=1"
 _METRICS = "/v1/agent/metrics"
 _FORWARDED = "/v1/catalog/node/-?leader"
 """A node that does not exist. Only the leader may say so, and any token may ask."""
+_OTHER_POOL = "/v1/status/leader?dc="
 _HIDDEN = "the ACLs hide nodes"
 _HISTORY_LENGTH = 20
 """The number of node IDs to compare. Few enough that a registration rarely changes them."""
@@ -74,6 +77,7 @@ class ConsulMember(GoStruct):
             id=tags.get("id", ""),
             pool=tags.get("dc", ""),
             raft_address=server_address(self.addr, tags) if tags.get("role") == "consul" else "",
+            is_read_replica=is_read_replica(tags),
         )
 
 
@@ -100,6 +104,12 @@ class _CatalogNode(GoStruct):
     node: str
     address: str
     id: str = msgspec.field(default="", name="ID")
+    tagged_addresses: dict[str, str] | msgspec.UnsetType | None = msgspec.UNSET
+
+    def parsed(self) -> CatalogNode:
+        is_known = self.tagged_addresses is not msgspec.UNSET
+        has_synced = bool(self.tagged_addresses) if is_known else None
+        return CatalogNode(self.node, self.id, self.address, has_synced)
 
 
 class _Config(GoStruct):
@@ -108,6 +118,7 @@ class _Config(GoStruct):
 
 class _DebugConfig(GoStruct):
     data_dir: str = ""
+    primary_datacenter: str = ""
     bootstrap: bool = False
     bootstrap_expect: int = 0
     retry_join: list[str] | None = msgspec.field(default=None, name="RetryJoinLAN")
@@ -162,7 +173,8 @@ async def _read_node(requests: Requests) -> NodeView:
     if metrics := await requests.get(_METRICS, Metrics, is_optional=True):
         view = metrics.added_to(view, _receives_gossip(metrics, view))
     if view.wan_join:
-        view = await _with_wan_members(requests, view)
+        entries = await _read_members(requests, _WAN_MEMBERS, own_name="")
+        view = replace(view, wan_members=_wan_members(entries or ()))
     if view.raft and view.leader:
         view = await _with_history(requests, view, has_acls=agent.debug_config.has_acls)
     return await with_forwarding(requests, view, _FORWARDED)
@@ -197,14 +209,13 @@ def _receives_gossip(metrics: Metrics, view: NodeView) -> bool | None:
     return False if is_unanswered and probes > _WAN_PROBES_MAX else None
 
 
-async def _with_wan_members(requests: Requests, view: NodeView) -> NodeView:
-    if (entries := await _read_members(requests, _WAN_MEMBERS, own_name="")) is None:
-        return view
+def _wan_members(entries: Iterable[Member]) -> tuple[Member, ...] | None:
+    """Return the members under their LAN names; None without any, since a server lists itself."""
     members = tuple(
         replace(member, name=member.name.removesuffix(f".{member.pool}"), full_name=member.name)
         for member in entries
     )
-    return replace(view, wan_members=members)
+    return members or None
 
 
 async def _with_history(requests: Requests, view: NodeView, *, has_acls: bool) -> NodeView:
@@ -230,11 +241,15 @@ def _lists_most_peers(view: NodeView) -> bool:
 
 
 def _catalog(nodes: list[_CatalogNode]) -> tuple[CatalogNode, ...]:
-    return tuple(CatalogNode(node.node, node.id, node.address) for node in nodes)
+    return tuple(node.parsed() for node in nodes)
 
 
 async def _read_cluster(requests: Requests, view: NodeView) -> NodeView:
     view = await with_autopilot(requests, view)
+    if view.leader and view.members and view.wan_join == ():  # Others may have joined this one.
+        entries = await requests.get(_WAN_MEMBERS, list[ConsulMember], is_optional=True)
+        view = replace(view, wan_members=_wan_members(_listed(entries or ())))
+    view = await with_other_pools(requests, view, view.wan_members or (), _OTHER_POOL)
     is_leader = view.raft is not None and view.raft.is_leader
     has_failed = any(gap.path in (MEMBERS, _CATALOG) for gap in view.gaps)
     if is_leader or has_failed or not view.leader:  # The leader has been asked already.
@@ -268,6 +283,7 @@ def _own_view(agent: _Self) -> NodeView:
         leader=agent.stats.consul.leader_addr,
         peers=parse_peers(raft.latest_configuration),
         uses_rpc_tls="use_tls" in (agent.member.tags or {}),
+        primary_pool=config.primary_datacenter,
         wan_join=join_addresses(config.retry_join_wan, config.start_join_wan),
     )
 
@@ -283,6 +299,7 @@ CONSUL_API = StateApi(
         _WAN_MEMBERS: "node:read",
         _METRICS: "agent:read",
         _FORWARDED: "",
+        _OTHER_POOL: "",
     },
     read_node=_read_node,
     read_cluster=_read_cluster,

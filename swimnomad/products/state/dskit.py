@@ -2,7 +2,7 @@
 
 The format was checked on dskit itself. The paths are from the HTTP API references of Loki, Mimir
 and Tempo. Each component serves only some of the rings. The configuration page may hold secrets, so
-only the replication factor and the join list are kept.
+only the replication settings and the join list are kept.
 """
 
 from __future__ import annotations
@@ -44,10 +44,8 @@ _PASSED_CHECKS = b"after being ready"
 """Part of an ingester's 503 for 15 s after it is first asked, however long it has been running."""
 _SECTION = re.compile(r"^(?:ingester|ingest_storage|memberlist):.*\n(?:(?: .*)?\n)*", re.MULTILINE)
 """The top-level sections of a configuration that are parsed. All of it would take a second."""
-_REPLICATION_FACTORS = (
-    "ingester.lifecycler.ring.replication_factor",  # Loki and Tempo
-    "ingester.ring.replication_factor",  # Mimir
-)
+_RING_SETTINGS = ("ingester.lifecycler.ring", "ingester.ring")
+"""Where Loki and Tempo, and where Mimir, configure the ingesters' ring."""
 _LEAVING = 1
 _ACTIVE_PARTITION = 2
 _RANDOM_SUFFIX = re.compile(r"-[0-9a-f]{8}$")
@@ -68,6 +66,7 @@ class _Shard(msgspec.Struct):
     state: str
     address: str
     timestamp: str = ""
+    zone: str = ""
 
 
 class _Ring(msgspec.Struct):
@@ -163,7 +162,13 @@ def _entry(path: str, ring: _Ring, shard: _Shard) -> RingEntry:
         age = round((now - heartbeat).total_seconds(), 1)
     is_unhealthy = shard.state.upper() == "UNHEALTHY"
     return RingEntry(
-        ring=path, id=shard.id, address=shard.address, is_unhealthy=is_unhealthy, age=age
+        ring=path,
+        id=shard.id,
+        address=shard.address,
+        is_unhealthy=is_unhealthy,
+        age=age,
+        zone=shard.zone,
+        state=shard.state.upper(),
     )
 
 
@@ -176,7 +181,7 @@ async def _leaving_ids(requests: Requests) -> set[str]:
 
 
 async def _with_configuration(requests: Requests, view: NodeView, path: str) -> NodeView:
-    """Add the replication factor and the join list. No gap may quote the page."""
+    """Add the replication settings and the join list. No gap may quote the page."""
     if (reply := await requests.get_reply(path)) is None:
         return view
     is_denied = reply.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN)
@@ -196,14 +201,24 @@ async def _with_configuration(requests: Requests, view: NodeView, path: str) -> 
     # Some versions print the list as one string with commas.
     seeds = ",".join(_values_at(root, "memberlist.join_members")).split(",")
     join = tuple(filter(None, map(str.strip, seeds)))
-    return replace(view, join=join, replication_factor=_replication_factor(root))
+    zones = _ring_setting(root, "zone_awareness_enabled")
+    return replace(
+        view,
+        join=join,
+        replication_factor=_replication_factor(root),
+        is_zone_aware="true" in zones if zones else None,
+    )
+
+
+def _ring_setting(root: yaml.Node, key: str) -> list[str]:
+    return [value for block in _RING_SETTINGS for value in _values_at(root, f"{block}.{key}")]
 
 
 def _replication_factor(root: yaml.Node) -> int | None:
     """Return the number of ingesters to which a write goes, or None if it goes to none."""
     if _values_at(root, "ingest_storage.enabled") == ["true"]:  # Mimir then writes to Kafka.
         return None
-    values = (value for path in _REPLICATION_FACTORS for value in _values_at(root, path))
+    values = _ring_setting(root, "replication_factor")
     return next((int(value) for value in values if re.fullmatch(r"[1-9][0-9]{0,3}", value)), None)
 
 

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime
+from urllib.parse import quote
 
 import msgspec
 from msgspec.structs import replace
@@ -14,7 +15,7 @@ from swimnomad.base.durations import parse_duration
 from swimnomad.base.names import PORT_MAX, Address
 from swimnomad.errors import UsageError
 from swimnomad.products.state.api import Requests
-from swimnomad.products.state.views import Autopilot, NodeView, Peer, RaftState
+from swimnomad.products.state.views import Autopilot, Member, NodeView, Peer, RaftState
 
 SELF, MEMBERS = "/v1/agent/self", "/v1/agent/members"
 _LEADER, _PEERS = "/v1/status/leader?stale", "/v1/status/peers?stale"
@@ -28,6 +29,8 @@ PATHS = {
     _AUTOPILOT: "operator:read",
     _AUTOPILOT_SETTINGS: "operator:read",
 }
+POOLS_MAX = 10
+"""The number of other datacenters or regions that get a request."""
 _POOL_LABEL = "network"
 _PORT = re.compile(r"[0-9]{1,5}")
 _PEER = re.compile(r"(?:Suffrage:(\w+) )?\bID:(\S+) Address:([^\s}]+)")
@@ -124,7 +127,11 @@ class Metrics(GoStruct):
 
     def added_to(self, view: NodeView, receives_gossip: bool | None) -> NodeView:
         """Return a view with what was concluded from these metrics."""
-        has_metrics = self.count("memberlist.gossip") > 0
+        # Each probe sends a packet, so without any, a telemetry filter hides the UDP counters.
+        is_filtered = self.count("memberlist.probeNode") > 1 and not self.count(
+            "memberlist.udp.sent"
+        )
+        has_metrics = self.count("memberlist.gossip") > 0 and not is_filtered
         return replace(view, receives_gossip=receives_gossip, has_gossip_metrics=has_metrics)
 
 
@@ -177,10 +184,29 @@ async def with_status(requests: Requests, view: NodeView) -> NodeView:
 
 
 async def with_forwarding(requests: Requests, view: NodeView, path: str) -> NodeView:
-    """Add whether a follower reaches its leader, by requesting a path that it must forward."""
-    if view.raft is None or view.raft.is_leader or not view.leader:
+    """Add whether a follower or a client reaches the leader, with a path that it must forward."""
+    if view.raft is not None and (view.raft.is_leader or not view.leader):
         return view
     return replace(view, reaches_leader=await requests.is_forwarded(path))
+
+
+async def with_other_pools(
+    requests: Requests, view: NodeView, members: Iterable[Member], path: str
+) -> NodeView:
+    """Add whether the other pools of these members answer. Each name is appended to `path`."""
+    if not view.leader or view.raft is None:
+        return view
+    pools = {one.pool for one in members if one.status == "alive" and one.raft_address}
+    answers = {}
+    for pool in sorted(pools - {view.pool, ""})[:POOLS_MAX]:
+        if (answer := await requests.is_forwarded(path + quote(pool, safe=""))) is not None:
+            answers[pool] = answer
+    return replace(view, reaches_pools=answers or None)
+
+
+def is_read_replica(tags: Mapping[str, str]) -> bool:
+    """Return whether a server's Serf tags say that it must not vote."""
+    return "read_replica" in tags or "nonvoter" in tags
 
 
 async def with_autopilot(requests: Requests, view: NodeView) -> NodeView:

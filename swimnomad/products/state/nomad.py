@@ -19,11 +19,13 @@ from swimnomad.products.state.hashicorp import (
     RaftStats,
     SerfStats,
     ServerStats,
+    is_read_replica,
     join_addresses,
     parse_peers,
     server_address,
     with_autopilot,
     with_forwarding,
+    with_other_pools,
     with_status,
 )
 from swimnomad.products.state.views import Client, Member, NodeView, Status
@@ -32,6 +34,7 @@ _NODES = "/v1/nodes?stale"
 _PUBLIC_KEYS = "/.well-known/jwks.json?stale"
 _METRICS = "/v1/metrics"
 _FORWARDED = "/v1/status/leader"
+_OTHER_POOL = "/v1/status/leader?region="
 _BEFORE_KEYS = re.compile(r"0\.|1\.[0-6]\.")
 """The versions before Nomad 1.7, which added the public keys."""
 _NO_KEYS = (HTTPStatus.NOT_FOUND, HTTPStatus.NOT_IMPLEMENTED)
@@ -71,6 +74,7 @@ class _Member(GoStruct):
             id=tags.get("id", ""),
             pool=region,
             raft_address=raft_address,
+            is_read_replica=is_read_replica(tags),
             rpc_address="" if rpc_address == raft_address else rpc_address,
         )
 
@@ -152,8 +156,8 @@ class _PublicKeys(msgspec.Struct):
 async def _read_node(requests: Requests) -> NodeView:
     agent = await requests.get(SELF, _Self)
     view = _own_view(agent) if agent else await with_status(requests, NodeView())
-    if view.known_servers is not None:  # A client would pass the request on to a server.
-        return view
+    if view.known_servers is not None:  # A client would pass the others on to a server.
+        return await with_forwarding(requests, view, _FORWARDED)
     if reply := await requests.get(MEMBERS, _Members):
         view = replace(view, members=reply.listed())
     if agent is None:
@@ -226,6 +230,7 @@ async def _read_cluster(requests: Requests, view: NodeView) -> NodeView:
     if view.only_gossips:
         return view
     view = await with_autopilot(requests, view)
+    view = await with_other_pools(requests, view, view.members or (), _OTHER_POOL)
     # Without a leader no heartbeat is recorded, so the list would say nothing.
     if not view.leader or (nodes := await requests.get(_NODES, list[_Node])) is None:
         return view
@@ -243,7 +248,14 @@ async def _read_cluster(requests: Requests, view: NodeView) -> NodeView:
 NOMAD_API = StateApi(
     # Unlike most paths, this one needs neither a token nor a server.
     fingerprints={"/v1/agent/health?type=client": r'^\s*\{\s*"client"'},
-    paths={**PATHS, _NODES: "node:read", _PUBLIC_KEYS: "", _METRICS: "", _FORWARDED: ""},
+    paths={
+        **PATHS,
+        _NODES: "node:read",
+        _PUBLIC_KEYS: "",
+        _METRICS: "",
+        _FORWARDED: "",
+        _OTHER_POOL: "",
+    },
     read_node=_read_node,
     read_cluster=_read_cluster,
     tls_at=("tls.http",),

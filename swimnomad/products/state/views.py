@@ -35,6 +35,8 @@ class Member(Value, frozen=True, kw_only=True, omit_defaults=True):
     """Empty unless it is a server."""
     rpc_address: str = ""
     """Where Nomad's clients reach this server, if that is not `raft_address`."""
+    is_read_replica: bool = False
+    """Whether it is a server that is configured not to vote."""
 
 
 class Peer(Value, frozen=True, omit_defaults=True):
@@ -72,6 +74,8 @@ class CatalogNode(Value, frozen=True):
     name: str
     id: str
     host: str
+    has_synced: bool | None = None
+    """Whether its own agent has written the entry. The leader adds one for each member anyway."""
 
 
 class Client(Value, frozen=True):
@@ -94,6 +98,14 @@ class RingEntry(Value, frozen=True, kw_only=True, omit_defaults=True):
     is_leaving: bool = False
     age: float | None = None
     """Seconds since its last heartbeat."""
+    zone: str = ""
+    state: str | None = None
+    """As the status page has it, such as ACTIVE or LEAVING."""
+
+    @property
+    def takes_writes(self) -> bool:
+        """Whether it is known to be healthy and ACTIVE."""
+        return self.state == "ACTIVE"
 
     @property
     def is_ingester(self) -> bool:
@@ -167,7 +179,11 @@ class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
     autopilot: Autopilot | None = None
     uses_rpc_tls: bool | None = None
     reaches_leader: bool | None = None
-    """Whether a request that this follower must forward to the leader was answered."""
+    """Whether a request that this follower or client must forward was answered."""
+    reaches_pools: dict[str, bool] | None = None
+    """The same for each other datacenter or region that was tested."""
+    primary_pool: str = ""
+    """Consul's primary datacenter."""
     history: tuple[str, ...] | None = None
     """Public identifiers of its data, which all current servers of one cluster share. Empty if its
     version has none."""
@@ -175,7 +191,7 @@ class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
     wan_join: tuple[str, ...] | None = None
     """The addresses through which a Consul server is configured to join other datacenters."""
     wan_members: tuple[Member, ...] | None = None
-    """Read only if `wan_join` has addresses."""
+    """Read from one server, and from those with addresses in `wan_join`."""
 
     known_servers: tuple[str, ...] | None = None
     """The RPC addresses to which a Nomad client sends its heartbeats."""
@@ -184,6 +200,7 @@ class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
     partitions: tuple[Partition, ...] | None = None
     replication_factor: int | None = None
     """That of the ingesters' ring; 0 if it serves no configuration, which leaves `join` unknown."""
+    is_zone_aware: bool | None = None
 
     @property
     def only_gossips(self) -> bool:

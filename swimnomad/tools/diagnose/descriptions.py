@@ -76,7 +76,9 @@ def _state_coverage(assessment: Assessment) -> list[str]:
         pods = plural(len(objects.pods), "pod")
         sentences.append(f"Read {pods} in the namespace {objects.name}{context}.")
     sentences += map(unread_text, assessment.unread)
-    return sentences + [f"Note: {note}" for note in assessment.notes]
+    return sentences + [
+        f"Note: {note}" for note in assessment.notes if note != _first_step(assessment)
+    ]
 
 
 def unread_text(unread: Unread) -> str:
@@ -94,7 +96,8 @@ def verdict_text(assessment: Assessment) -> str:
         worst = faults[0].summary
         # On Kubernetes, the first finding may be the cause of an outage.
         outage = "" if assessment.outage in worst else assessment.outage
-        return " ".join(filter(None, (word, outage, worst)))
+        servers = "No server has a fault." if assessment.spares_servers else ""
+        return " ".join(filter(None, (word, outage, worst, servers)))
     if assessment.is_healthy:
         return " ".join([word, *assessment.overview])
     if not any(view.has_answered for view in assessment.state.readings[-1].views):
@@ -102,21 +105,28 @@ def verdict_text(assessment: Assessment) -> str:
     reason = "not everything could be checked"
     if assessment.doubts:
         reason = "something was seen that needs another look"
-    return " ".join([word, f"No lasting fault was found, but {reason}.", *assessment.overview])
+    return f"{word} No lasting fault was found, but {reason}."
+
+
+def _first_step(assessment: Assessment) -> str:
+    """Return what to do about an unknown verdict, if one step explains what is missing."""
+    return "" if assessment.faults else assessment.access_hint
 
 
 def invariant_texts(assessment: Assessment) -> list[str]:
-    """Say which invariants have passed, which lack data, and what no API shows.
+    """Say how to find out more, which invariants lack data or have passed, and what no API shows.
 
     This is left out after a fault, which hides others until it is repaired.
     """
     if assessment.faults:
         return []
-    sentences = [
-        f"Not checked: that {result.claim}. Missing: {'; '.join(result.missing)}."
-        for result in assessment.invariants
-        if result.status == "unchecked"
-    ]
+    sentences = [f"What to do: {step}" for step in [_first_step(assessment)] if step]
+    if assessment.overview and not assessment.is_healthy:  # A healthy verdict includes it.
+        sentences.append(" ".join(assessment.overview))
+    if unchecked := [result for result in assessment.invariants if result.status == "unchecked"]:
+        missing = dict.fromkeys(phrase for result in unchecked for phrase in result.missing)
+        claims = "; ".join(result.claim for result in unchecked)
+        sentences.append(f"Missing: {'; '.join(missing)}. Not checked: that {claims}.")
     if passed := [result.claim for result in assessment.invariants if result.status == "passed"]:
         sentences.append(f"Checked: {'; '.join(passed)}.")
     if assessment.blind_spots:

@@ -61,6 +61,8 @@ class Repair(Value, frozen=True):
     steps: tuple[RepairStep, ...]
     premises: tuple[Premise, ...] = ()
     """The condition in a form for programs. Empty for the repairs of Kubernetes' objects."""
+    advice: tuple[str, ...] = ()
+    """The part of the finding's advice that is about these steps."""
 
 
 class InferredFault(Value, frozen=True):

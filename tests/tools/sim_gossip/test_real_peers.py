@@ -17,6 +17,12 @@ from tests.tools.sim_gossip import real_peers
 
 pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.needs("namespaces", "ip")]
 PAGE = (real_peers.ROOT / "docs/how-to/real-peers.md").read_text()
+SHELL_BLOCK = re.compile(r"(?s)```sh\n(.*?)```")
+README_SCRIPT, README_SERF = (
+    block
+    for block in SHELL_BLOCK.findall((real_peers.ROOT / "README.md").read_text())
+    if "--on sim" in block
+)
 
 
 def end_group(process):
@@ -56,13 +62,22 @@ def in_namespace(directory, script):
 
 
 @pytest.mark.needs("serf", "consul")
-@pytest.mark.parametrize("number", range(2))
-def test_shell_example_prints_what_its_comments_say(tmp_path, number):
-    script = re.findall(r"(?s)```sh\n(.*?)```", PAGE)[number]
+@pytest.mark.parametrize(
+    "script", [*SHELL_BLOCK.findall(PAGE), README_SERF], ids=["serf", "consul", "readme"]
+)
+def test_shell_example_prints_what_its_comments_say(tmp_path, script):
     output, comments = in_namespace(tmp_path, script), re.findall("# (.+)", script)
     assert comments
     for comment in comments:
         assert re.search(rf"(?m)^{comment}\b", output), output
+
+
+@pytest.mark.needs("curl")
+def test_readme_script_and_query_run_on_served_nodes(tmp_path):
+    (tmp_path / "scenarios").symlink_to(real_peers.ROOT / "scenarios")
+    output = in_namespace(tmp_path, README_SCRIPT)
+    assert "all peers listed s3 as failed" in output
+    assert output.count('"Status":"alive"') == 5
 
 
 def test_python_example(tmp_path):

@@ -48,7 +48,7 @@ async def workload_rollout(
 
     def importance(workload: WorkloadFacts) -> tuple[bool, bool, int]:
         names = names_by_workload[workload.resource]
-        return place.roster.nodes[names[0]].is_server, workload.is_ingester, len(names)
+        return place.roster.nodes[names[0]].is_server, bool(workload.is_ingester), len(names)
 
     candidates = [facts for facts in objects.workloads if facts.resource in names_by_workload]
     facts = max(candidates, key=importance)

@@ -25,7 +25,7 @@ from swimnomad.tools.diagnose.state.invariants.invariant import (
     blind_spots_in,
     missing_in,
 )
-from swimnomad.tools.diagnose.state.invariants.voters import STALL_TIME, Stalled
+from swimnomad.tools.diagnose.state.invariants.voters import STALL_TIME, Lagging, Stalled
 from swimnomad.tools.diagnose.state.kubernetes.combined import with_objects
 from swimnomad.tools.diagnose.state.kubernetes.commands import Kubectl
 from swimnomad.tools.diagnose.state.model.cluster import Cluster
@@ -34,6 +34,7 @@ from swimnomad.tools.diagnose.state.planning.search import plans_for
 from swimnomad.tools.diagnose.state.problems import Problem, problems_in
 from swimnomad.tools.diagnose.state.rendering import finding_of
 from swimnomad.tools.diagnose.state.result import Assessment, InvariantResult
+from swimnomad.tools.diagnose.state.tolerance import failure_tolerance
 from swimnomad.tools.diagnose.state.wording import dated
 
 WATCH_TIME = 8.0
@@ -80,8 +81,7 @@ def assess(state: ClusterState) -> Assessment:
     """Check the invariants on the readings of a cluster, and plan its repair."""
     product = BY_NAME[state.product]
     clusters = clusters_in(product, state.readings, state.kubernetes)
-    at_first = clusters_in(product, state.readings[:1], state.kubernetes)
-    earlier = list(chain.from_iterable(map(violations_of, at_first)))
+    earlier = list(_first_violations(state))
     problems = [problem for cluster in clusters for problem in problems_in(violations_of(cluster))]
     lasting = [problem for problem in problems if _has_lasted(problem, earlier)]
     lasting.sort(key=lambda problem: not problem.is_outage)
@@ -97,12 +97,33 @@ def assess(state: ClusterState) -> Assessment:
         invariants=tuple(starmap(_outcome, results.items())),
         blind_spots=blind_spots_in(chain(*results.values())),
         outage=_outage_in(lasting),
+        spares_servers=state.kubernetes is None and _spares_servers(clusters, problems),
+        access_hint=overview.access_hint(clusters),
     )
     if state.kubernetes is None:
         return assessment
     # No pod may have an address yet, and then there is no reading to build a model from.
     cluster = clusters[0] if clusters else Cluster(product, {}, objects=state.kubernetes)
     return with_objects(assessment, cluster, state.kubernetes)
+
+
+def _first_violations(state: ClusterState) -> Iterator[Violation]:
+    """Yield those of the first reading. Only the second shows whether a follower was behind."""
+    for count in (1, 2):
+        for cluster in clusters_in(
+            BY_NAME[state.product], state.readings[:count], state.kubernetes
+        ):
+            for violation in violations_of(cluster):
+                if count == (2 if isinstance(violation, Lagging) else 1):
+                    yield violation
+
+
+def _spares_servers(clusters: Sequence[Cluster], problems: Sequence[Problem]) -> bool:
+    """Return whether all servers were read, and all problems are those of clients."""
+    scopes = [violation.scope for problem in problems for violation in problem.violations]
+    are_clients = all(scope and not any(node.is_server for node in scope) for scope in scopes)
+    are_read = all(failure_tolerance(cluster) is not None for cluster in clusters)
+    return bool(scopes) and are_clients and are_read
 
 
 def _results_of(clusters: Iterable[Cluster]) -> dict[Invariant, list[Result]]:

@@ -74,7 +74,7 @@ class Shell:
     def wait_for_leader(self, via: Node) -> RepairStep:
         """Wait until a node knows a leader."""
         attempt = shlex.join(arguments(self.tools.list_peers, via.view.url, ()))
-        loop = f"for try in 1 2 3 4 5 6; do {attempt} && break; sleep 2; done"
+        loop = f"(for try in 1 2 3 4 5 6; do {attempt} && exit; sleep 2; done; exit 1)"
         self.advice.append(
             "If `list-peers` never succeeds, stop there, and run this command again."
         )

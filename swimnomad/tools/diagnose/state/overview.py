@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator, Sequence
+from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
 from swimnomad.base.prose import abbreviated, natural_order, plural
+from swimnomad.products.state.views import NodeView
 from swimnomad.tools.diagnose.state.model.cluster import Cluster, alive_in
-from swimnomad.tools.diagnose.state.model.node import Process, names_of
+from swimnomad.tools.diagnose.state.model.node import Node, Process, names_of
 from swimnomad.tools.diagnose.state.result import ClusterSummary, Unread
 from swimnomad.tools.diagnose.state.tolerance import failure_tolerance
 from swimnomad.tools.diagnose.state.wording import named, subject
@@ -82,7 +84,7 @@ def _gaps(cluster: Cluster) -> Iterator[tuple[Unread, str]]:
             continue
         view = node.view
         if view.url and not view.has_answered:
-            yield Unread((), (), view.problem), node.name
+            yield Unread((), (), _silence(cluster, view)), node.name
         elif not view.url and node.is_up and node.key in cluster.seats:
             yield Unread((), (), _NOT_ASKED), node.name
         for problem in dict.fromkeys(gap.problem for gap in view.gaps):
@@ -96,20 +98,37 @@ def notes_on(clusters: Sequence[Cluster]) -> Iterator[str]:
     """Yield what was left out, and why a live member may not respond."""
     for cluster in clusters:
         yield from _unread_notes(cluster) if cluster.product.has_raft else _address_notes(cluster)
+    yield from filter(None, [access_hint(clusters)])
     pools = {member.pool for cluster in clusters for member in cluster.foreign_servers}
     if others := sorted(pools - {cluster.pool for cluster in clusters}):
         yield f"Not examined, since each is a cluster of its own: {abbreviated(others)}."
 
 
+def access_hint(clusters: Sequence[Cluster]) -> str:
+    """Say how to reach live voters that refuse connections; empty if there is no known way."""
+    # On Kubernetes, a port-forward does reach loopback.
+    hidden = (one for one in clusters if _silent_live_voters(one) and one.objects is None)
+    return next((cluster.api.listen_hint for cluster in hidden), "")
+
+
+def _silent_live_voters(cluster: Cluster) -> list[Node]:
+    voters = cluster.voters if cluster.observers else []
+    return [node for node in voters if node.is_up and node.view.contact == "silent"]
+
+
 def _unread_notes(cluster: Cluster) -> Iterator[str]:
-    unread = [node for node in cluster.voters if node.is_up and node.view.contact == "silent"]
-    if unread and cluster.observers:
-        # On Kubernetes, a port-forward does reach loopback.
-        hint = "" if cluster.objects else cluster.api.listen_hint
+    if unread := _silent_live_voters(cluster):
         yield (
             f"Gossip still has {named(unread)} as alive, which also happens for up to a minute"
-            f" after a crash. {hint}"
-        ).rstrip()
+            " after a crash."
+        )
+
+
+def _silence(cluster: Cluster, view: NodeView) -> str:
+    """Say why a node has not answered, with its port if that was a guess."""
+    port = urlsplit(view.url).port if view.is_discovered and view.contact == "silent" else None
+    is_guess = port not in (None, cluster.product.hints.http_port)
+    return f"{view.problem} (port {port})" if is_guess else view.problem
 
 
 def _address_notes(cluster: Cluster) -> Iterator[str]:

@@ -6,6 +6,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import groupby, takewhile
 
+from msgspec.structs import replace
+
 from swimnomad.base.prose import abbreviated
 from swimnomad.tools.diagnose.findings import Finding, Premise, Repair, RepairStep
 from swimnomad.tools.diagnose.state.commands import ImpossibleStep, Shell
@@ -35,7 +37,8 @@ def finding_of(
     for plan in plans:
         with suppress(ImpossibleStep):
             shell = new_shell(cluster)
-            repairs.append(repair_of(cluster, plan, shell))
+            repair = repair_of(cluster, plan, shell)
+            repairs.append(replace(repair, advice=tuple(dict.fromkeys(filter(None, shell.advice)))))
             advice += shell.advice
     outages = [other for other in problem.consequences if other.is_outage]
     return finding(

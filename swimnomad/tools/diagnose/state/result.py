@@ -65,6 +65,10 @@ class Assessment(Value, frozen=True):
     """Phrases for what the product's API never shows."""
     outage: str = ""
     """A sentence that says why the cluster accepts no writes, if that was observed."""
+    spares_servers: bool = False
+    """Whether all faults are those of clients, and all servers were read."""
+    access_hint: str = ""
+    """How to reach the servers that do not respond. It is one of the notes too."""
 
     @property
     def faults(self) -> list[Finding]:

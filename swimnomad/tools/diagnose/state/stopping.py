@@ -46,8 +46,10 @@ async def wait_safe_to_stop(reader: StateReader, node: str, timeout: float) -> S
 
     def is_enough(readings: Sequence[Reading]) -> bool:
         answers.append(safety_of(reader.product, readings[-2:], reader.url_of(node) or node))
+        if len(answers) == 1:  # One reading cannot tell a busy leader from a slow follower.
+            return False
         if answers[-1].is_safe:
-            return len(answers) > 1 and answers[-2].is_safe
+            return answers[-2].is_safe
         return readings[-1].time - readings[0].time >= timeout
 
     await reader.watch(is_enough)

@@ -33,3 +33,8 @@ def edited(name, edit):
 def peers_files(finding):
     steps = [step for repair in finding.repairs for step in repair.steps]
     return [step.content for step in steps if "peers.json" in step.path + step.content]
+
+
+def reported(name):
+    """Assess a state for which an earlier version gave a poor answer."""
+    return assess(load_state(SAVED / "reported" / f"{name}.json"))

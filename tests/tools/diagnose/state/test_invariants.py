@@ -93,7 +93,7 @@ def test_violation_is_one_finding_in_the_first_line(edit, invariant, summary):
     ("name", "node", "field", "invariant"),
     [
         (CONSUL, FIRST, "history", "history"),
-        (CONSUL, FIRST, "reaches_leader", "leader"),
+        (CONSUL, FIRST, "reaches_leader", "leader service"),
         (CONSUL, FIRST, "members", "membership"),
         (CONSUL, FIRST, "receives_gossip", "membership"),
         (CONSUL, FIRST, "wan_join", "declaration"),
@@ -109,7 +109,9 @@ def test_missing_data_makes_the_verdict_unknown(name, node, field, invariant):
 
     assessment = edited(name, remove)
     assert (assessment.verdict, assessment.findings) == ("unknown", ())
-    assert [one.name for one in assessment.invariants if one.status != "passed"] == [invariant]
+    assert [
+        one.name for one in assessment.invariants if one.status != "passed"
+    ] == invariant.split()
 
 
 def with_terms(*terms):

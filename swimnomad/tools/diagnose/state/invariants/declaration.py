@@ -139,7 +139,11 @@ class TooFewVoters(Violation):
         )
         if hung := [node for node in self.nodes if node.process is Process.HUNG]:
             return f"{text}: {subject(hung, 'hangs', 'hang')}."
-        return f"{text}: {subject(self.nodes, 'is', 'are')} down." if self.nodes else f"{text}."
+        return (
+            f"{text}: {subject(self.nodes, 'does', 'do')} not respond."
+            if self.nodes
+            else f"{text}."
+        )
 
     def evidence(self) -> Evidence:
         yield from ((node.name, silence_of(self.cluster, node)) for node in self.nodes)

@@ -102,7 +102,9 @@ class Split(Violation):
 
 def _leadership(side: Sequence[Node]) -> str:
     leaders = [node for node in side if node.raft.is_leader]
-    return f"leader {named(leaders)}" if leaders else "no leader"
+    if leaders:
+        return f"leader {named(leaders)}"
+    return "no leader" if all(node.raft.leader == "" for node in side) else "leader unknown"
 
 
 class Diverged(Violation):

@@ -14,7 +14,7 @@ from swimnomad.tools.diagnose.state.invariants.invariant import (
     Violation,
 )
 from swimnomad.tools.diagnose.state.model.cluster import Cluster, by_name
-from swimnomad.tools.diagnose.state.model.node import Layer, Node
+from swimnomad.tools.diagnose.state.model.node import Key, Layer, Node
 from swimnomad.tools.diagnose.state.wording import named, subject
 
 
@@ -26,13 +26,26 @@ def _check(cluster: Cluster) -> Iterator[Result]:
         if cluster.namesake_of(node):
             yield DuplicateName(cluster, [node])
     yield from (SharedRingId(cluster, owners) for owners in cluster.ring_rivals)
+    if sharing := _sharing_an_address(cluster):
+        yield SharedRingAddress(cluster, sharing)
     if cluster.leader is not None:
         yield from _check_records(cluster)
 
 
+def _sharing_an_address(cluster: Cluster) -> list[Node]:
+    """Return the live members whose ring entries have the address of another one's entry."""
+    owners: dict[tuple[str, str], set[Key]] = {}
+    for node in (node for node in cluster.nodes.values() if node.is_up and node.member_name):
+        for entry in (entry for entry in node.entries if not entry.is_unhealthy):
+            owners.setdefault((entry.ring, entry.address), set()).add(node.key)
+    return by_name(
+        cluster.select({key for keys in owners.values() if len(keys) > 1 for key in keys})
+    )
+
+
 def _check_records(cluster: Cluster) -> Iterator[Result]:
     """Compare the nodes with the records that the leader keeps of them."""
-    for node in cluster.followers:
+    for node in (node for node in cluster.live_servers if node.raft.term is not None):
         seat = cluster.seats.get(node.key)
         if seat and (seat.address != node.raft_address or seat.id not in ("", node.id)):
             yield OutdatedPeer(cluster, [node])
@@ -111,6 +124,29 @@ class SharedRingId(Violation):
         yield "Forgetting the entry does not help: both write it again."
 
 
+class SharedRingAddress(Violation):
+    """Several live instances have registered one address in a ring."""
+
+    cause = "bad-advertise-address"
+    rank = Rank.SYMPTOM
+
+    @property
+    def may_remain(self) -> bool:
+        return True
+
+    def summary(self) -> str:
+        return (
+            f"{named(self.nodes)} have one address in the ring, so their requests go to one place."
+        )
+
+    def evidence(self) -> Evidence:
+        for node in self.nodes:
+            yield node.name, f"gossips at {node.host}; is in the ring at {node.entries[0].address}"
+
+    def advice(self) -> Iterator[str]:
+        yield "Give each its own ring address (`instance_addr`), and restart them one at a time."
+
+
 class OutdatedPeer(Violation):
     """The Raft configuration has another ID or address for a server than the server itself."""
 
@@ -126,6 +162,11 @@ class OutdatedPeer(Violation):
 
     def advice(self) -> Iterator[str]:
         yield "The leader corrects this within a minute, if it can. Otherwise its log says why."
+        if self.cluster.voters == list(self.nodes):
+            yield (
+                "If it does not, add no server yet. Give this one its old address back, or stop it"
+                " and write a peers.json with its own ID and its new address."
+            )
 
 
 class OutdatedCatalog(Violation):

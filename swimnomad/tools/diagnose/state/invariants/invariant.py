@@ -31,6 +31,7 @@ class Rank(IntEnum):
     REMAINS = auto()
     """What a node that is down has left behind in member lists."""
     SYMPTOM = auto()
+    SERVICE = auto()
     OPINION = auto()
     """The product's own assessment, which follows any change with a delay."""
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import listed, plural
 from swimnomad.tools.diagnose.findings import Confidence
@@ -23,7 +23,10 @@ READDRESS_ELECTIONS = 16
 def why_leaderless(cluster: Cluster) -> Violation:
     """Return the violation of a cluster that has no leader."""
     if not cluster.peers:
-        return NotBootstrapped(cluster, cluster.live_servers)
+        kind = (
+            NotBootstrapped if all(n.is_empty for n in cluster.live_servers) else EmptyAmongUnread
+        )
+        return kind(cluster, [node for node in cluster.live_servers if node.is_empty])
     present = _present_voters(cluster)
     if len(present) < cluster.quorum:
         if displaced := _displaced_servers(cluster):
@@ -79,7 +82,20 @@ class Leaderless(Violation):
     def is_outage(self) -> bool:
         # The servers that were not read may have a leader of which the others do not know.
         unread = [node for node in self.cluster.unread_servers if node.raft.leader is None]
-        return len(unread) < self.cluster.quorum
+        seats = self.cluster.seats
+        are_all_new = bool(seats) and not any(node.key in seats for node in unread)
+        return len(unread) < self.cluster.quorum or are_all_new
+
+    @property
+    def _no_leader(self) -> str:
+        """The start of a summary. Servers that do not respond may have a leader among them."""
+        cluster = self.cluster
+        others = [node for node in cluster.voters or cluster.servers if node.raft.leader != ""]
+        if len(others) < cluster.quorum:
+            return "There is no leader"
+        if witnesses := [node for node in cluster.running if node.raft.leader == ""]:
+            return f"{subject(witnesses, 'knows', 'know')} of no leader"
+        return "No leader could be confirmed"
 
     def explains(self, other: Violation) -> bool:
         return other.rank is not Rank.GOSSIP  # Raft does not depend on gossip.
@@ -115,10 +131,10 @@ class NoQuorum(Leaderless):
     def summary(self) -> str:
         present, voters = _present_voters(self.cluster), plural(len(self.cluster.voters), "voter")
         if not present:
-            down = subject(self.nodes, "is the only voter, and is", "are the voters, and are")
-            return f"There is no leader: {down} not running."
+            down = subject(self.nodes, "is the only voter, and does", "are the voters, and do")
+            return f"{self._no_leader}: {down} not respond as a server."
         count = f"only {len(present)} of {voters} {by_number(present, 'is', 'are')}"
-        return f"There is no leader: {count} running ({named(present)})."
+        return f"{self._no_leader}: {count} known to run ({named(present)})."
 
     def advice(self) -> Iterator[str]:
         yield "Until there is a leader, force-leave, remove-peer and new servers do not help."
@@ -138,7 +154,7 @@ class AddressChange(Leaderless):
 
     def summary(self) -> str:
         return (
-            f"There is no leader: {subject(self.nodes, 'has a new address', 'have new addresses')},"
+            f"{self._no_leader}: {subject(self.nodes, 'has a new address', 'have new addresses')},"
             f" and the Raft configuration still has the old {by_number(self.nodes, 'one', 'ones')}."
         )
 
@@ -168,7 +184,7 @@ class AddressesAsIds(Leaderless):
 
     def summary(self) -> str:
         return (
-            "There is no leader: Raft protocol 2 identifies voters by address, and"
+            f"{self._no_leader}: Raft protocol 2 identifies voters by address, and"
             f" {subject(self.nodes, 'has', 'have')} Raft data but no voter's address."
         )
 
@@ -189,7 +205,7 @@ class WrongRaftId(Leaderless):
 
     def summary(self) -> str:
         name = named(self.nodes)
-        return f"There is no leader: {name} is in the Raft configuration under a wrong ID."
+        return f"{self._no_leader}: {name} is in the Raft configuration under a wrong ID."
 
     def evidence(self) -> Evidence:
         yield from ((node.name, f"has the ID {node.id}") for node in self.nodes)
@@ -207,6 +223,10 @@ class FailingElections(Leaderless):
 
     @property
     def may_pass(self) -> bool:
+        return self._may_be_electing and not self.cluster.may_lack_voters
+
+    @property
+    def _may_be_electing(self) -> bool:
         contacts = [node.raft.last_contact for node in self.cluster.live_servers]
         is_recent = any(contact is not None and contact <= ELECTION_TIME for contact in contacts)
         # Granting a vote also counts as contact, so the terms must show few attempts too.
@@ -221,17 +241,17 @@ class FailingElections(Leaderless):
         running = [node for node in cluster.voters if node.process is Process.RUNNING]
         if len(running) >= cluster.quorum:
             count = f"{len(running)} of {plural(len(cluster.voters), 'voter')}"
-            return f"There is no leader, although {count} {by_number(running, 'runs', 'run')}."
-        unread = [node for node in cluster.voters if node.process is Process.UNREAD]
+            return f"{self._no_leader}, although {count} {by_number(running, 'runs', 'run')}."
+        unread = [node for node in cluster.voters if node.process is not Process.RUNNING]
         if any(node.view.url for node in unread):
             problem = subject(unread, "does not respond", "do not respond")
         else:
             problem = subject(unread, "was not asked", "were not asked")
-        return f"{named(filter(None, [cluster.reference]))} knows of no leader, and {problem}."
+        return f"{self._no_leader}, and {problem}."
 
     def advice(self) -> Iterator[str]:
         hints = self.cluster.product.hints
-        if self.may_pass:
+        if self._may_be_electing:
             yield "This may be an election. Wait a minute, and run this command again."
         elif all(node.raft.last_contact is None for node in self.cluster.live_servers):
             yield "If the servers were started less than a minute ago, wait for their election."
@@ -253,20 +273,60 @@ class NotBootstrapped(Leaderless):
         return [node for node in self.cluster.servers if not node.is_up]
 
     def summary(self) -> str:
-        text = f"There is no leader: {subject(self.nodes, 'has', 'have')} no Raft data"
+        text = f"{self._no_leader}: {subject(self.nodes, 'has', 'have')} no Raft data"
+        if len(values := sorted(self.cluster.bootstrap_settings)) > 1:
+            text += (
+                f", and their values of `bootstrap_expect` conflict ({listed([*map(str, values)])})"
+            )
         if others := self._others():
             return f"{text}, and {subject(others, 'does', 'do')} not respond."
         return f"{text}."
 
     def evidence(self) -> Evidence:
         for node in self.nodes:
-            servers = sum(other.is_server for other in self.cluster.select(alive_in(node)))
-            expected = node.bootstrap_expect or "not set"
-            yield node.name, f"bootstrap_expect {expected}; sees {plural(servers, 'live server')}"
-        yield from ((node.name, silence_of(self.cluster, node)) for node in self._others())
+            facts = ["no Raft configuration"]
+            if node.bootstrap_expect is not None:
+                facts.append(f"bootstrap_expect {node.bootstrap_expect or 'not set'}")
+            if node.sees is not None:
+                servers = sum(other.is_server for other in self.cluster.select(alive_in(node)))
+                facts.append(f"sees {plural(servers, 'live server')}")
+            yield node.name, "; ".join(facts)
+        for node in self.cluster.servers:
+            if node.process is not Process.RUNNING:
+                yield node.name, silence_of(self.cluster, node)
 
-    def advice(self) -> Iterable[str]:
+    def advice(self) -> Iterator[str]:
+        cluster, count = self.cluster, len(self.nodes)
+        if cluster.foreign_servers and count < cluster.expected_servers:
+            yield (
+                f"`bootstrap_expect` counts only the servers in {cluster.pool}. If that is a new"
+                f" region with {plural(count, 'server')}, set it to {count}, and restart."
+            )
+        yield "If these servers should join an existing cluster, pass one of its addresses too."
+        if count > 1 or not cluster.foreign_servers:
+            yield (
+                "Do not set `bootstrap_expect = 1` on several servers: each starts its own cluster."
+            )
+
+
+class EmptyAmongUnread(NotBootstrapped):
+    """The servers that were read have no Raft configuration, but other live ones may have."""
+
+    cause = "not-in-raft"
+
+    @property
+    def may_pass(self) -> bool:
+        return True  # A new server looks the same until the leader adds it.
+
+    def _unread(self) -> list[Node]:
+        return [node for node in self.cluster.live_servers if not node.is_empty]
+
+    def summary(self) -> str:
         return (
-            "If these servers should join an existing cluster, pass one of its addresses too.",
-            "Do not set `bootstrap_expect = 1` on several servers: each starts its own cluster.",
+            f"{subject(self.nodes, 'has', 'have')} no Raft data and no leader."
+            f" {named(self._unread())} could not be read, and may have both."
         )
+
+    def advice(self) -> Iterator[str]:
+        yield f"Read {either(names_of(self._unread()))} before you change any server."
+        yield "" if self.cluster.objects else self.cluster.api.listen_hint

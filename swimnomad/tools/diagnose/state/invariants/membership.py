@@ -193,7 +193,7 @@ class DownClients(Violation):
 
     def summary(self) -> str:
         clients = by_number(self.nodes, "client", "clients")
-        return f"The {clients} {subject(self.nodes, 'is', 'are')} down."
+        return f"The {clients} {subject(self.nodes, 'is', 'are')} listed as down."
 
     def evidence(self) -> Evidence:
         return ((node.name, f"listed as down at {node.host}") for node in self.nodes)

@@ -44,7 +44,7 @@ def _check(cluster: Cluster) -> Iterator[Result]:
     if alive := [node for node in owners if node.is_up]:
         yield MissedHeartbeats(cluster, alive)
     yield from _check_partitions(cluster)
-    yield from () if _writes_to_kafka(cluster) else _check_replicas(cluster)
+    yield from () if writes_to_kafka(cluster) else _check_replicas(cluster)
     if unregistered := _unregistered(cluster):
         remedy = "members with similar names have one, so two instances may share an ID"
         yield Unchecked("a ring entry", unregistered, remedy, may_resolve=True)
@@ -52,7 +52,7 @@ def _check(cluster: Cluster) -> Iterator[Result]:
     yield BlindSpot(f"whether two installations have merged ({isolate[:1].lower()}{isolate[1:]})")
 
 
-def _writes_to_kafka(cluster: Cluster) -> bool:
+def writes_to_kafka(cluster: Cluster) -> bool:
     """Return whether writes go to partitions, so that no replication factor applies."""
     has_partitions = any(node.view.partitions is not None for node in cluster.running)
     return LIVE_STORE_RING in cluster.rings or (has_partitions and not cluster.replication_factor)
@@ -61,7 +61,7 @@ def _writes_to_kafka(cluster: Cluster) -> bool:
 def _check_partitions(cluster: Cluster) -> Iterator[Result]:
     partitions = _partitions(cluster)
     if partitions is None:
-        if _writes_to_kafka(cluster):
+        if writes_to_kafka(cluster):
             yield BlindSpot("the partition ring, whose status page no node serves")
     elif not any(partition.is_active for partition in partitions):
         yield NoActivePartition(cluster, ())
@@ -254,7 +254,7 @@ class NoActivePartition(Violation):
 
     @property
     def is_outage(self) -> bool:
-        return _writes_to_kafka(self.cluster)
+        return writes_to_kafka(self.cluster)
 
     @property
     def may_remain(self) -> bool:
@@ -274,7 +274,7 @@ class NoActivePartition(Violation):
 
 RINGS = Invariant(
     "rings",
-    "all nodes have the same healthy rings, which accept writes",
+    "all nodes have the same healthy rings",
     8,
     _check,
     lambda product: product.dskit,

@@ -41,7 +41,7 @@ def _check_following(cluster: Cluster, following: Sequence[Node]) -> Iterator[Vi
     for node in following:
         if node.raft.is_stalled or node.raft.is_behind:
             yield (Stalled if node.raft.is_stalled else Lagging)(cluster, [node])
-    seated = (node for node in following if node.key in cluster.seats)
+    seated = (node for node in following if node.key in cluster.seats and not node.is_read_replica)
     if others := [node for node in seated if not cluster.seats[node.key].is_voter]:
         yield NonVoters(cluster, others)
 
@@ -78,7 +78,7 @@ class DeadVoter(Violation):
 
     def summary(self) -> str:
         (node,), spare = self.nodes, _spare_voters(self.cluster)
-        state = "hangs" if node.process is Process.HUNG else "is down"
+        state = "hangs" if node.process is Process.HUNG else "does not respond"
         text = f"{node.name} {'runs as a client' if node.is_up else state}, but is still"
         if node not in self.cluster.voters:
             return f"{text} in the Raft configuration."
@@ -136,8 +136,7 @@ class NonVoters(Violation):
     def advice(self) -> Iterator[str]:
         yield (
             "Autopilot promotes a server once it has been healthy for `server_stabilization_time`,"
-            " by default 10 s. If this lasts, check that setting, and whether it is a read replica"
-            " on purpose."
+            " by default 10 s. If this lasts, check that setting."
         )
 
 

@@ -139,6 +139,11 @@ class Cluster:
         """The number of votes that elect a leader."""
         return quorum_of(self.peers)
 
+    @property
+    def may_lack_voters(self) -> bool:
+        """Whether the voters that refuse connections could be why there is no quorum."""
+        return sum(node.view.contact != "silent" for node in self.voters) < self.quorum
+
     @cached_property
     def leader(self) -> Node | None:
         """The server that says it leads or, if it could not be read, that the others name."""
@@ -212,7 +217,12 @@ class Cluster:
         """The number of servers that `bootstrap_expect` declares; 0 if none sets it."""
         if self.reference is not None and self.peers and self.reference.bootstrap_expect:
             return self.reference.bootstrap_expect
-        return max((node.bootstrap_expect for node in self.live_servers), default=0)
+        return max(self.bootstrap_settings, default=0)
+
+    @property
+    def bootstrap_settings(self) -> set[int]:
+        """The values of `bootstrap_expect` on the live servers that are known to set it."""
+        return {node.bootstrap_expect for node in self.live_servers if node.bootstrap_expect}
 
     @property
     def missing_servers(self) -> int:
@@ -375,13 +385,14 @@ def quorum_of(peers: Sequence[Peer]) -> int:
 
 
 def alive_in(observer: Node) -> set[Key]:
-    """Return the nodes that are alive in a member list."""
-    return {key for key, status in (observer.sees or {}).items() if status == "alive"}
+    """Return the nodes that are alive in a member list, which must have been read."""
+    assert observer.sees is not None, "an unread list is not empty"
+    return {key for key, status in observer.sees.items() if status == "alive"}
 
 
 def are_apart(one: Node, other: Node) -> bool:
     """Return whether the member lists of two nodes show that they do not gossip with each other."""
-    if one.port and other.port:
+    if (one.port and other.port) or one.sees is None or other.sees is None:
         return one.misses(other) or other.misses(one)
     # Behind a tunnel, dskit's pages do not show which member a node is.
     return one.misses(other) or other.misses(one) or alive_in(one).isdisjoint(alive_in(other))

@@ -80,6 +80,7 @@ class Directory:
             pool=node.pool or member.pool,
             is_server=node.is_server or (bool(member.raft_address) and not _is_client(node)),
             raft_address=node.raft_address or member.raft_address,
+            is_read_replica=member.is_read_replica,
             rpc_address=member.rpc_address or member.raft_address,
         )
 

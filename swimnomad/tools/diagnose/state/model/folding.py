@@ -203,7 +203,7 @@ class _Folding:
             missing_joins=_missing(view.join, view.members or (), view.host),
             missing_wan_joins=_missing(view.wan_join or (), view.wan_members or (), view.host),
             raft=self._raft_of(view),
-            bootstrap_expect=view.bootstrap_expect,
+            bootstrap_expect=None if view.raft is None else view.bootstrap_expect,
             known_servers=view.known_servers,
             rings={ring: frozenset(ids) for ring, ids in rings.items()},
             replication_factor=view.replication_factor,
@@ -212,7 +212,7 @@ class _Folding:
     def _receives_gossip(self, view: NodeView) -> bool | None:
         """Return the latest conclusive answer. An interval without a probe proves nothing."""
         views = (other for reading in reversed(self._readings) for other in reading.views)
-        answers = (other.receives_gossip for other in views if other.url == view.url)
+        answers = (other.receives_gossip for other in views if _is_same_node(other, view))
         return next((answer for answer in answers if answer is not None), None)
 
     def _raft_of(self, view: NodeView) -> Raft:
@@ -233,7 +233,8 @@ class _Folding:
             return raft
         (term, index), (leader_term, leader_index) = own.last_log, leader.raft.last_log
         first, previous = self._readings[:-1][:1], self._readings[-2:-1]
-        expected = max(leader_index - LAG_MAX, _last_index(leader, previous))
+        # Within one reading, a busy leader may be far ahead only because it was read later.
+        expected = _last_index(leader, previous) or leader_index - LAG_MAX
         return replace(
             raft,
             is_behind=term < leader_term or index < expected,
@@ -272,9 +273,17 @@ class _Folding:
 
     def _term_in(self, reading: Reading) -> tuple[str, int] | None:
         for view in reading.views:
-            if view.raft and view.raft.is_leader and self._side_of.get(view.url) == 0:
+            is_ours = any(_is_same_node(view, own) for own in self._sides[0])
+            if view.raft and view.raft.is_leader and is_ours:
                 return view.raft_address, view.raft.term
         return None
+
+
+def _is_same_node(one: NodeView, other: NodeView) -> bool:
+    """Compare views from different readings. A load balancer's URL leads to any node."""
+    if one.id and other.id:
+        return (one.id, one.host) == (other.id, other.host)
+    return one.url == other.url
 
 
 def _is_direct(host: str) -> bool:
@@ -291,7 +300,7 @@ def _is_other_port(view: NodeView, neighbours: Sequence[Node]) -> bool:
 
 def _last_index(view: NodeView, readings: Sequence[Reading]) -> int:
     """Return the index of a server's last log entry in an earlier reading; 0 if it is unknown."""
-    same = (other for reading in readings for other in reading.views if other.url == view.url)
+    same = (other for reading in readings for other in reading.views if _is_same_node(other, view))
     return next((other.raft.last_log[1] for other in same if other.raft), 0)
 
 

@@ -107,7 +107,9 @@ class Node(Value, frozen=True, kw_only=True):
     raft: Raft = Raft()
     side: int = 0
     """Identifies the data that it holds. Servers with different data are on different sides."""
-    bootstrap_expect: int = 0
+    bootstrap_expect: int | None = None
+    """0 if it is not set."""
+    is_read_replica: bool = False
     unhealthy_for: float | None = None
     """Seconds for which Autopilot has called it unhealthy; None if it does not."""
     registration: CatalogNode | None = None

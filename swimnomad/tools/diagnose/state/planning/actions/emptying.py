@@ -72,7 +72,7 @@ class Discard(Action):
         yield from map(shell.stop, nodes)
         for node in nodes:
             yield shell.move_raft_data(node)
-            if node.bootstrap_expect == 1 or not node.view.has_answered:
+            if node.bootstrap_expect in (1, None):
                 text = "Remove `bootstrap` or `bootstrap_expect = 1` from its configuration"
                 yield shell.by_hand(
                     node, f"{text}{'' if node.bootstrap_expect else ', if it has that'}."

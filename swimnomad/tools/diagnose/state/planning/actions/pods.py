@@ -31,6 +31,7 @@ from swimnomad.tools.diagnose.state.pod_commands import PodCommands
 SERVERS_FOR_ROLLOUT = 3
 """The smallest number of servers that keep their quorum while one is stopped."""
 _LOST_RAFT_DATA = "The Raft data in {names} is lost, since it is on no persistent volume."
+_UNKNOWN_LOSS = "What is lost with {names} is unknown, since this saved state lacks the volumes."
 _ELECTION = Loss("Writes pause for an election when the leader is replaced.")
 
 
@@ -64,6 +65,9 @@ def _advanced(cluster: Cluster, after: Rollout) -> Cluster:
 def _data_losses(cluster: Cluster, names: Collection[str]) -> Iterator[Loss]:
     """Say what is lost with some pods that are down, and so cannot save their data."""
     rollout = _rollout(cluster)
+    for pod in rollout.select(names):
+        if rollout.objects.workload_of(pod).is_ingester is None:
+            yield Loss(_UNKNOWN_LOSS, pods=(pod.name,))
     pods = rollout.select(rollout.down.intersection(names))
     for pod in (pod for pod in pods if rollout.objects.workload_of(pod).loses_data):
         if rollout.objects.workload_of(pod).is_server:

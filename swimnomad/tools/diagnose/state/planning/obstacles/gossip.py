@@ -178,7 +178,9 @@ class JoinAddress(Obstacle):
     def fits(self, cluster: Cluster, node: Node) -> bool:
         if cluster.product.has_raft or node.sees is None:
             return False
-        is_alone = len(cluster.observers) == len(alive_in(node)) == 1 and bool(node.missing_joins)
+        is_alone = (
+            cluster.observers == [node] and len(alive_in(node)) == 1 and bool(node.missing_joins)
+        )
         return is_alone or (cluster.is_outside(node) and not _only_sends(cluster, node))
 
     def removed_from(self, cluster: Cluster, node: Node) -> Node:

@@ -19,7 +19,8 @@ def _lacks_raft_contact(cluster: Cluster, node: Node) -> bool:
     if not node.is_server or node.side != cluster.kept:
         return False
     if cluster.leader is None:
-        return node.key in cluster.seats and not node.raft.leader and would_elect(cluster)
+        is_unexplained = would_elect(cluster) and not cluster.may_lack_voters
+        return node.key in cluster.seats and not node.raft.leader and is_unexplained
     if cluster.is_outside(node):  # The remedies for its gossip cover Raft too.
         return False
     if node.key == cluster.leader.key:
@@ -109,6 +110,11 @@ class Tls(Obstacle):
         return f"Renew its certificate if that has expired, check {settings}, and restart it."
 
 
+def _founders(cluster: Cluster) -> int:
+    """Return the right `bootstrap_expect` for a new cluster."""
+    return max(len(cluster.live_servers), 3)
+
+
 class BootstrapExpect(Obstacle):
     """New servers do not agree on how many of them start a cluster."""
 
@@ -117,15 +123,14 @@ class BootstrapExpect(Obstacle):
     is_observed = True
 
     def fits(self, cluster: Cluster, node: Node) -> bool:
-        settings = {server.bootstrap_expect for server in cluster.live_servers} - {0}
-        return cluster.is_new and node.is_server and len(settings) != 1
+        is_wrong = node.is_server and node.bootstrap_expect not in (None, _founders(cluster))
+        return cluster.is_new and is_wrong and len(cluster.bootstrap_settings) != 1
 
     def removed_from(self, cluster: Cluster, node: Node) -> Node:
-        count = max(len(cluster.live_servers), 3)
-        return replace(super().removed_from(cluster, node), bootstrap_expect=count)
+        return replace(super().removed_from(cluster, node), bootstrap_expect=_founders(cluster))
 
     def instruction(self, cluster: Cluster, nodes: Sequence[Node]) -> str:
-        return f"Set `bootstrap_expect = {max(len(cluster.live_servers), 3)}`, and restart it."
+        return f"Set `bootstrap_expect = {_founders(cluster)}`, and restart it."
 
 
 class BootstrapDisabled(Obstacle):
@@ -138,7 +143,8 @@ class BootstrapDisabled(Obstacle):
 
     def fits(self, cluster: Cluster, node: Node) -> bool:
         joined = sum(other.is_server for other in cluster.core)
-        return cluster.is_new and node.is_server and joined >= node.bootstrap_expect > 0
+        is_agreed = cluster.bootstrap_settings == {node.bootstrap_expect}
+        return cluster.is_new and is_agreed and joined >= cluster.expected_servers
 
 
 class StaleServers(Obstacle):

@@ -13,6 +13,7 @@ from swimnomad.tools.diagnose.state.model.cluster import Cluster
 from swimnomad.tools.diagnose.state.model.node import Node, Process, keys_of
 from swimnomad.tools.diagnose.state.planning.actions.action import Action
 from swimnomad.tools.diagnose.state.planning.actions.processes import restarted
+from swimnomad.tools.diagnose.state.planning.obstacles import OBSTACLES
 from swimnomad.tools.diagnose.state.wording import named, subject
 
 
@@ -76,6 +77,9 @@ class Recover(Action):
 
     @classmethod
     def possible(cls, cluster: Cluster, scope: Sequence[Node]) -> Iterator[Self]:
+        # Raft finds a peer by its ID in gossip, so a running copy may get the original's requests.
+        if any(map(OBSTACLES["copy"].is_on, cluster.live_servers)):
+            return
         survivors = _survivors(cluster) if cluster.leader is None else []
         can_be_stopped = all(node.process is Process.RUNNING for node in survivors)
         if survivors and can_be_stopped and set(keys_of(survivors)) <= set(keys_of(scope)):

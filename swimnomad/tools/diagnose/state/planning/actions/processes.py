@@ -115,7 +115,7 @@ class Resume(Action):
 
 
 class StopOutdated(Action):
-    """Stops the empty servers, and perhaps those with an old log, so that no such log can win."""
+    """Stops the servers that could spoil an election: empty ones, outdated ones or copies."""
 
     order = 2
 
@@ -127,7 +127,10 @@ class StopOutdated(Action):
         logs = {node.key: node.raft.last_log for node in running if node.raft.last_log}
         empty = keys_of(node for node in running if node.is_empty)
         outdated = tuple(key for key, log in logs.items() if log < max(logs.values()))
-        yield from map(cls, filter(None, dict.fromkeys((empty, outdated))))
+        copies = keys_of(
+            node for node in running if node.is_server and OBSTACLES["copy"].is_on(node)
+        )
+        yield from map(cls, filter(None, dict.fromkeys((empty, outdated, copies))))
 
     def apply(self, cluster: Cluster) -> Cluster:
         nodes = cluster.select(self.keys)

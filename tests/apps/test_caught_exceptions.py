@@ -150,6 +150,10 @@ async def in_gathered_task():
     return await asyncio.gather(check_async(), return_exceptions=True)
 
 
+async def in_executor():
+    return asyncio.get_running_loop().run_in_executor(None, check)
+
+
 async def in_thread():
     threading.Thread(target=check).start()
 
@@ -158,10 +162,57 @@ async def in_pool():
     return ThreadPoolExecutor().submit(check)
 
 
-@pytest.mark.parametrize("start", [in_task, in_gathered_task, in_thread, in_pool])
-def test_assertion_in_the_background_fails_at_once(start):
+@pytest.mark.parametrize("start", [in_task, in_executor, in_thread, in_pool])
+def test_assertion_that_nothing_awaits_fails_the_run(start):
     with pytest.raises(ExpectationFailed, match=f"at 0.*{CLAIM}"):
         run_alone(start)
+
+
+async def await_task_later():
+    task = await in_task()
+    await asyncio.sleep(5)
+    await task
+
+
+async def gather_job():
+    await asyncio.gather(await in_executor(), return_exceptions=True)
+
+
+async def read_job_result():
+    (await in_pool()).result()
+
+
+async def read_job_exception():
+    (await in_pool()).exception()
+
+
+async def await_with_timeout():
+    await asyncio.wait_for(check_async(), 1)
+
+
+async def await_thread():
+    await asyncio.to_thread(check)
+
+
+@pytest.mark.parametrize(
+    "wait",
+    [
+        await_task_later,
+        await_with_timeout,
+        await_thread,
+        in_gathered_task,
+        gather_job,
+        read_job_result,
+        read_job_exception,
+    ],
+)
+def test_assertion_that_is_awaited_and_handled_passes(wait):
+    async def handle():
+        with suppress(AssertionError):
+            await wait()
+
+    result = run_alone(handle, "40s")
+    assert (result.passed, result.logged_errors) == (True, 0)
 
 
 IGNORING = """

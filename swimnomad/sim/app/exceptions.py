@@ -1,8 +1,9 @@
 """Follows the exceptions that do not end a process, because something has caught them.
 
-An `AssertionError` fails the run if it is logged or printed, or if it ends a task or a job of a
-thread pool. Code that catches one silently, as pydantic does in validators, has handled it. Any
-other exception is counted if it is logged, and fails the run if it ends a task that nothing awaits.
+An `AssertionError` fails the run if it is logged or printed. Code that catches one silently, as
+pydantic does in validators, has handled it. Any other exception is counted if it is logged. Both
+fail the run if they end a task that nothing awaits, and an assertion also if it ends such a job of
+a thread pool.
 """
 
 # mypy: disable-error-code="attr-defined"
@@ -14,8 +15,9 @@ import math
 import weakref
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from itertools import count
-from typing import Any, cast
+from typing import Any
 
 from swimnomad.base.names import Value
 from swimnomad.sim.app.scheduler import Scheduler
@@ -24,11 +26,13 @@ from swimnomad.sim.app.turns import AWAIT_SECONDS, ExceptionLogged, Fail, TaskAw
 
 _IS_KNOWN = "_swimnomad_is_known"
 """The attribute that marks an exception. A list of them would keep their frames alive."""
+_IS_RETRIEVED = "_swimnomad_is_retrieved"
 
 
 @dataclass(slots=True)
 class _CrashedTask:
-    task: weakref.ref[asyncio.Task[Any]]
+    pending_error: Callable[[], BaseException | None]
+    """Returns its exception, until something has retrieved that."""
     time: float
     is_announced: bool = False
 
@@ -67,13 +71,30 @@ class CaughtExceptions:
             self._logged.append(ExceptionLogged(describe(error) if is_first else None))
             self.has_work = True
 
-    def note_task_end(self, task: asyncio.Task[Any]) -> None:
+    def note_task_end(self, task: asyncio.Future[Any]) -> None:
         """Look at the exception of a task that is done, without retrieving it."""
-        if task._exception is None or self.note_assertion(task._exception):
-            return
         if task._log_traceback:
-            crashed = _CrashedTask(weakref.ref(task), self._scheduler.now)
-            self._crashed[next(self._task_numbers)], self.has_work = crashed, True
+            self._follow(partial(_pending_in_task, weakref.ref(task)))
+
+    def note_job_end(self, error: BaseException | None) -> None:
+        """Follow the failed assertion of a pool's job, which the pool would keep to itself."""
+        if error is not None and _assertion_in(error):
+            self._follow(partial(_pending_in_job, error, error.__traceback__))
+
+    def note_retrieved(self, error: BaseException) -> None:
+        """Stop following the exception of a job, because the application has asked for it."""
+        if _assertion_in(error):
+            vars(error)[_IS_RETRIEVED] = True
+
+    def note_wrapped_job_end(self, future: asyncio.Future[Any]) -> None:
+        """Follow the failed assertion of a job into the asyncio future that has taken it over."""
+        if future._exception is not None and _assertion_in(future._exception):
+            self.note_retrieved(future._exception)
+            self.note_task_end(future)
+
+    def _follow(self, pending_error: Callable[[], BaseException | None]) -> None:
+        self._crashed[next(self._task_numbers)] = _CrashedTask(pending_error, self._scheduler.now)
+        self.has_work = True
 
     def note_loop_error(self, context: dict[str, Any]) -> bool:
         """Fail because of an error in an asyncio loop, unless it is harmless. Return which."""
@@ -110,22 +131,30 @@ class CaughtExceptions:
 
     def _task_effects(self) -> Iterator[Value]:
         for number, crashed in list(self._crashed.items()):
-            task, ago = crashed.task(), self._scheduler.now - crashed.time
-            # A task that was collected without being awaited has reported that to its loop.
-            if task is None or not task._log_traceback:
+            error, ago = crashed.pending_error(), self._scheduler.now - crashed.time
+            if error is None:
                 del self._crashed[number]
                 if crashed.is_announced:
                     yield TaskAwaited(number)
-            elif self._scheduler.now >= crashed.time + AWAIT_SECONDS and (
-                error := task.exception()
-            ):
+            elif self._scheduler.now >= crashed.time + AWAIT_SECONDS:
                 error.add_note(f"Nothing awaited this task within {AWAIT_SECONDS:g} s.")
                 self._fail(error, ago)
                 del self._crashed[number]
                 yield TaskAwaited(number)
             elif not crashed.is_announced:
                 crashed.is_announced = True
-                yield TaskCrashed(number, _describe(cast(BaseException, task._exception)))
+                yield TaskCrashed(number, _describe(error))
+
+
+def _pending_in_task(reference: weakref.ref[asyncio.Future[Any]]) -> BaseException | None:
+    # A task that was collected without being awaited has reported that to its loop.
+    task = reference()
+    return task._exception if task is not None and task._log_traceback else None
+
+
+def _pending_in_job(error: BaseException, traceback: object) -> BaseException | None:
+    was_raised_again = error.__traceback__ is not traceback
+    return None if was_raised_again or _IS_RETRIEVED in vars(error) else error
 
 
 def _mark(error: BaseException) -> bool:

@@ -4,6 +4,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import copy
 import math
 import queue
@@ -108,27 +109,42 @@ def _submit(process: Process, pool: Any, /, *arguments: Any, **options: Any) -> 
     """Submit a job. Its future would keep a failed assertion to itself."""
 
     def on_done(job: Future[object]) -> None:
-        process.exceptions.note_assertion(None if job.cancelled() else job.exception())
+        if not job.cancelled():
+            process.exceptions.note_job_end(original(Future, "exception")(job))
 
     future = _on_own_pool("submit", process, pool, *arguments, **options)
     future.add_done_callback(on_done)
     return future
 
 
+def _exception(process: Process, job: Future[object], timeout: float | None = None) -> Any:
+    if (error := original(Future, "exception")(job, timeout)) is not None:
+        process.exceptions.note_retrieved(error)
+    return error
+
+
+def _wrap_future(process: Process, /, *arguments: Any, **options: Any) -> Any:
+    future = original(asyncio, "wrap_future")(*arguments, **options)
+    future.add_done_callback(process.exceptions.note_wrapped_job_end)
+    return future
+
+
 def _set_result(cls: type, process: Process, result: object, index: int, job: Any) -> None:
     """Store the outcome of a job of `multiprocessing`'s thread pool, which may never be read."""
     has_succeeded, value = job
-    process.exceptions.note_assertion(None if has_succeeded else value)
+    process.exceptions.note_job_end(None if has_succeeded else value)
     original(cls, "_set")(result, index, job)
 
 
 _POOL_RESULTS = (ApplyResult, MapResult, IMapIterator, IMapUnorderedIterator)
 FUNCTIONS: dict[str, Simulated] = {
     "_thread:start_new_thread": _start_new_thread,
+    "asyncio:wrap_future": _wrap_future,
     "trio.lowlevel:start_thread_soon": _start_thread_soon,
 }
 METHODS: list[tuple[type, str, Simulated]] = [
     (threading.Thread, "start", _start),
+    (Future, "exception", _exception),
     (ThreadPoolExecutor, "submit", _submit),
     (ThreadPoolExecutor, "shutdown", partial(_on_own_pool, "shutdown")),
     *((cls, "_set", partial(_set_result, cls)) for cls in _POOL_RESULTS),

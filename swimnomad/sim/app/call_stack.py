@@ -22,8 +22,9 @@ class CallStack:
             try:
                 self._root.parent = caller
             except ValueError:
-                text = "a simulation with an app cannot change threads; create and run it on one"
-                raise UsageError(text) from None
+                text = "a simulation with an app cannot change threads"
+                remedy = "run it on the thread that created it, or await `to_thread` there"
+                raise UsageError(f"{text}; {remedy}") from None
         self._caller = caller
         self._suspended.switch()
         return self._root.dead

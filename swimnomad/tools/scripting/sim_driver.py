@@ -11,6 +11,7 @@ from __future__ import annotations
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 from typing import (
     TYPE_CHECKING,
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.runner import Run
     from swimnomad.sim.app.member_list import Members
     from swimnomad.tools.scripting.agent_requests import AgentRequests
+    from swimnomad.tools.scripting.home_thread import HomeThread
     from swimnomad.tools.scripting.outside import Outside
 
 
@@ -67,9 +69,12 @@ class SimDriver(Driver):
         self._playback: SimPlayback | None = None
         self._outside: Outside | None = None
         self._requests: AgentRequests | None = None
+        self._home: HomeThread | None = None
         if setup.cluster.app:
             from swimnomad.scenario.backends.sim.app_function import FunctionApp
+            from swimnomad.tools.scripting.home_thread import HomeThread
 
+            self._home = HomeThread()
             self.app = FunctionApp(setup.cluster, main, members, is_recorded=True)
         elif setup.cluster.runs_commands:
             self.app = application_of(setup.cluster, is_recorded=True)
@@ -100,7 +105,12 @@ class SimDriver(Driver):
 
     def call(self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         playback = self._current()
-        return playback.run.backend.complete(method(playback, *args, **kwargs))
+        complete = playback.run.backend.complete
+        return self._at_home(lambda: complete(method(playback, *args, **kwargs)))
+
+    def _at_home(self, function: Callable[[], T]) -> T:
+        """Call a function that may run the `app`, which is tied to the thread that started it."""
+        return self._home.call(function) if self._home else function()
 
     def do(self, step: TimedStep, before: Script) -> tuple[str, ...] | None:
         nodes = self.call(Playback.do, step, len(self.script.steps) + 1)
@@ -164,10 +174,12 @@ class SimDriver(Driver):
         from swimnomad.tools.scripting.outside import Outside
 
         if self._outside is None:
-            self._outside = Outside(
+            create = partial(
+                Outside,
                 lambda: self._current().run.backend.cluster,
                 lambda seconds: wait(round(self.script.now + seconds, PLACES)),
             )
+            self._outside = self._at_home(create)
         scheme = "https" if "verify" in options else "http"
         url = f"{scheme}://{node}:{port or self._outside.only_port(node)}"
         transport = AppTransport(self._outside.call, options)
@@ -192,7 +204,7 @@ class SimDriver(Driver):
 
     def close(self) -> None:
         if self.app is not None:
-            self.app.close()
+            self._at_home(self.app.close)
 
     def current_run(self) -> Run[SimBackend]:
         """Return the run, which changes with each replay."""
@@ -205,7 +217,7 @@ class SimDriver(Driver):
         scenario = self.script.scenario()
         try:
             playback = self._replay_steps(scenario, logs)
-            playback.run.backend.complete(playback.run.wait_until(scenario.duration))
+            self.call(lambda its: its.run.wait_until(scenario.duration))
         except BaseException:
             self._playback = None
             raise

@@ -40,6 +40,7 @@ class Action(NamedTuple):
 
 
 CONNECTED, SENT_TCP, SENT_UDP = "connected to", "sent", "sent the UDP packet"
+LOGGED = "logged"
 
 
 @dataclass
@@ -60,13 +61,22 @@ class Trace:
             case Connect(to=to):
                 verb, content = CONNECTED, str(to).encode()
             case Log(text=text):
-                verb, content = "logged", text.encode(errors="replace")
+                verb, content = LOGGED, text.encode(errors="replace")
             case Exit(status):
                 verb, content = "exited with", str(status).encode()
             case _:
                 return
         content = _INCIDENTAL.sub(b"", content)
         self.actions.append(Action(time, node, verb, content[:KEPT_BYTES], zlib.crc32(content)))
+
+    def without_log_text(self) -> Trace:
+        """Return a copy that keeps only the time and the node of each log line."""
+        return Trace(
+            [
+                Action(one.time, one.node, LOGGED) if one.verb == LOGGED else one
+                for one in self.actions
+            ]
+        )
 
     def first_difference(self, other: Trace) -> str:
         """Describe where two runs first differ; return an empty string if they do not."""

@@ -167,13 +167,20 @@ COUNTS_RUNS = """
     async def main(name):
         if name == "node-1":
             with pathlib.Path("runs").open("a") as runs:
-                print("ticket", runs.write("x") and runs.tell())
+                ticket = runs.write("x") and runs.tell()
+            {use}
         await asyncio.Future()
 """
 
 
+def test_log_text_that_differs_between_runs_is_only_a_warning(explore):
+    done = explore(COUNTS_RUNS.format(use="print(ticket)"), runs=2)
+    assert (done.status, done.out.splitlines()[-1]) == (0, "no violations found")
+    assert "warning: only the text of a log line is not repeatable" in done.out
+
+
 def test_outcome_is_unknown_if_a_seed_gives_two_runs(explore):
-    done = explore(COUNTS_RUNS, runs=2)
+    done = explore(COUNTS_RUNS.format(use="print(await asyncio.sleep(ticket / 1000))"), runs=2)
     assert done.status == 1
     assert "not repeatable: in one run node-1 logged" in done.out
     assert "Usual causes" in done.out

@@ -84,6 +84,7 @@ class SearchReport:
         injected: How often each fault was injected; with tests, only before they had finished.
         dropped_steps: The generated steps that were left out because they could not be applied.
         difference: Where two runs with one seed first differed; empty if they did not.
+        log_difference: The first log line that differed, if nothing else did.
     """
 
     runs: int = 0
@@ -98,6 +99,7 @@ class SearchReport:
     dropped_steps: int = 0
     logged_errors: int = 0
     difference: str = ""
+    log_difference: str = ""
 
 
 def schedule_of(
@@ -164,7 +166,7 @@ def search(
     try:
         baseline = _run_baseline(base, failing) if base.cluster.runs_own_code else None
         report.repertoire = repertoire = repertoire_of(base, baseline, include, exclude)
-        report.difference = _repeat(schedule_of(base, seed, 1, repertoire), 1)
+        _repeat(report, schedule_of(base, seed, 1, repertoire), 1)
         numbers = range(1, 1 if failing and stops_at_first else runs + 1)
         answers = engine.run(partial(_run_schedule, base, seed, repertoire), numbers)
         with closing(in_order(answers)) as trials:
@@ -216,11 +218,15 @@ def _run_baseline(base: Scenario, failing: dict[str, _Failing]) -> Baseline:
     )
 
 
-def _repeat(scenario: Scenario, seed: int) -> str:
-    """Run a schedule twice, and describe the first difference, if there is one."""
+def _repeat(report: SearchReport, scenario: Scenario, seed: int) -> None:
+    """Run a schedule twice, and add the first difference to the report."""
     (outcome, trace), (again, other_trace) = (run_traced(scenario, seed) for _ in range(2))
     has_same_end = replace(outcome, failure=None) == replace(again, failure=None)
-    return trace.first_difference(other_trace) or ("" if has_same_end else "they ended differently")
+    difference = trace.first_difference(other_trace)
+    if has_same_end and trace.without_log_text() == other_trace.without_log_text():
+        report.log_difference = difference
+    else:
+        report.difference = difference or "they ended differently"
 
 
 def _run_schedule(base: Scenario, seed: int, repertoire: Repertoire, number: int) -> Trial:

@@ -38,6 +38,8 @@ def closing_lines(report: SearchReport, cluster: ScenarioCluster) -> Iterator[st
         yield f"not repeatable: {report.difference}"
     if report.difference or report.unconfirmed:
         yield f"  {USUAL_CAUSES}"
+    if report.log_difference:
+        yield f"warning: only the text of a log line is not repeatable: {report.log_difference}"
     if report.cut_short:
         yield f"ended early, first at {report.first_cut_short}"
     if report.repertoire and report.runs:

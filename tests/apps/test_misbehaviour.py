@@ -75,7 +75,7 @@ REAL_LOCK = (threading.Lock(),)  # In a tuple, where the simulator cannot replac
 
 def spin():
     while True:
-        time.monotonic()
+        abs(0)
 
 
 def spin_and_catch():

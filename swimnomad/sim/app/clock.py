@@ -10,6 +10,8 @@ from swimnomad.sim.app.scheduler import STEP_SECONDS, Scheduler
 from swimnomad.sim.clock import EPOCH
 
 EPOCH_NS = int(EPOCH.timestamp()) * 10**9
+READING_NS = 1000
+"""Cost of reading a clock in a loop."""
 TICKS_MAX = 1000
 """Number of ticks within one step from which the caller is taken to be waiting for the clock."""
 
@@ -82,4 +84,6 @@ class Clocks:
             if clock.last_ns - exact > TICKS_MAX * clock.tick_ns:
                 self._scheduler.is_working = True
                 self._scheduler.spend(STEP_SECONDS)
-        return clock.last_ns
+        reading = clock.last_ns  # Another thread may run next.
+        self._scheduler.compute(READING_NS)
+        return reading

@@ -5,7 +5,8 @@ for their turn. A thread runs until it blocks or offers a switch. Then the sched
 the ready threads at random.
 
 Computing is charged in *steps*: a call that can block, or an iteration of an event loop. Within a
-turn, the process's clock runs ahead of the simulator's by at most `QUANTUM`.
+turn, the process's clock runs ahead of the simulator's by at most `QUANTUM`. Calls that never
+block, such as reading a clock, are free until a thread makes many of them without a step.
 """
 
 from __future__ import annotations
@@ -32,6 +33,8 @@ FIRST_STEPS = 100
 """Number of steps without a pause after which a process counts as being in a tight loop."""
 STEPS_MAX = 100_000
 """Number of steps without a pause or input that are taken for a busy loop."""
+FREE_NS = 1_000_000
+"""Cost of calls that never block, between two steps, from which a thread is charged for them."""
 PAUSE_MIN = 0.00001
 """Shortest wait that counts as a pause, in seconds."""
 KILLS_MAX = 100
@@ -66,9 +69,24 @@ class Gate:
 
 
 class SimulatedThread:
-    """A thread, and what it waits for. `real` is None for the main thread."""
+    """A thread, and what it waits for. `real` is None for the main thread.
 
-    __slots__ = ("condition", "deadline", "gate", "is_done", "is_polling", "kills", "real")
+    Attributes:
+        unpaid_ns: The cost of its calls since its last step that it has not been charged for.
+        sent_bytes: The size of the UDP packets that it has sent since it last had to wait.
+    """
+
+    __slots__ = (
+        "condition",
+        "deadline",
+        "gate",
+        "is_done",
+        "is_polling",
+        "kills",
+        "real",
+        "sent_bytes",
+        "unpaid_ns",
+    )
 
     def __init__(self, real: threading.Thread | None) -> None:
         self.real = real
@@ -76,7 +94,7 @@ class SimulatedThread:
         self.condition: Condition = _always
         self.deadline = math.inf
         self.is_done = self.is_polling = False
-        self.kills = 0
+        self.kills = self.unpaid_ns = self.sent_bytes = 0
 
 
 class Scheduler:
@@ -215,6 +233,8 @@ class Scheduler:
     def step(self) -> None:
         """Charge for one step, and let the simulator catch up if the quantum is used."""
         self.steps += 1
+        if self.current is not None:
+            self.current.unpaid_ns = 0
         if self.steps > FIRST_STEPS:
             self.spend(2 * TIGHT_STEP_SECONDS * self._rng.random())
         elif self.is_working:
@@ -223,6 +243,22 @@ class Scheduler:
             self._on_busy_loop()
         if self.now > self._turn_end or self.is_stopped:
             self._suspend(_always, math.inf)
+
+    def retry(self) -> None:
+        """Take a step for a call that would have blocked, and may be repeated in a loop."""
+        self.step()
+        self._handle_interruptions()
+
+    def compute(self, cost_ns: int) -> None:
+        """Count a call that never blocks. In a loop of them, let everything happen that is due."""
+        if (thread := self.current) is None:
+            return
+        thread.unpaid_ns += cost_ns
+        if (seconds := (thread.unpaid_ns - FREE_NS) / 1e9) >= STEP_SECONDS:
+            self.is_working = True
+            self.spend(seconds)
+            self.wait(0)
+            thread.unpaid_ns = FREE_NS
 
     def offer_switch(self) -> None:
         """Let any ready thread run next, which may be this one."""
@@ -245,15 +281,20 @@ class Scheduler:
         if len(self.threads) > 1 and (self.now >= deadline or condition()):
             self._suspend(_always, math.inf)
         while True:
-            while self.interruptions and thread is self.main:
-                self.interruptions.popleft()()
+            if self.interruptions:
+                self._handle_interruptions()
             if self.is_closing and self._must_raise(thread):
                 self._raise_killed(thread)
             if condition():
                 return True
             if self.now >= deadline:
                 return False
+            thread.sent_bytes = 0
             self._suspend(condition, deadline)
+
+    def _handle_interruptions(self) -> None:
+        while self.interruptions and self.current is self.main:
+            self.interruptions.popleft()()
 
     def halt(self) -> None:
         """Never run the current thread again."""

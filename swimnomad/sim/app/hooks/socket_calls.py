@@ -27,9 +27,14 @@ from swimnomad.sim.app.net.names import resolve, socket_address
 from swimnomad.sim.app.net.options import DEFAULTS, WITHOUT_EFFECT, option_name
 from swimnomad.sim.app.net.state import ERROR, READABLE, WRITABLE, SocketState, os_error
 from swimnomad.sim.app.process import Process, running
+from swimnomad.sim.app.watchdog import Hang
 from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES
 
 PACKET_BYTES_MAX = 65_507
+SEND_NS_PER_BYTE = 8
+"""Cost of sending UDP packets in a loop, including their overhead: 1 Gbit/s."""
+FLOOD_BYTES = 256 << 20
+"""UDP traffic without a wait that is taken for an endless loop. A `Simulation` keeps all of it."""
 BROADCAST = "255.255.255.255"
 _DONT_WAIT = int(getattr(socket, "MSG_DONTWAIT", 0))
 _PEEK, _WAIT_ALL = int(socket.MSG_PEEK), int(socket.MSG_WAITALL)
@@ -73,7 +78,7 @@ class SimulatedSocket:
         event |= ERROR
         while not state.ready_events() & event:
             if flags & _DONT_WAIT or (state.is_nonblocking and not self.timeout):
-                scheduler.step()  # The caller may be retrying in a loop.
+                scheduler.retry()
                 raise os_error(errno.EAGAIN)
             if not scheduler.wait(self.timeout or math.inf, lambda: state.ready_events() & event):
                 raise TimeoutError("timed out")
@@ -296,7 +301,19 @@ class SimulatedSocket:
         self.process.scheduler.is_working = True
         source = self._table.source_for(state, to)
         self.process.emit(messages.SendPacket(source, to, packet, state.remote == to))
+        self._charge_for(len(packet) + DATAGRAM_OVERHEAD_BYTES)
         return len(packet)
+
+    def _charge_for(self, size: int) -> None:
+        """Let sending take time. Unlike TCP, UDP has no window that would ever block a loop."""
+        scheduler = self.process.scheduler
+        if (thread := scheduler.current) is not None:
+            thread.sent_bytes += size
+            if thread.sent_bytes > FLOOD_BYTES:
+                text = f"the code sent {FLOOD_BYTES >> 20} MiB of UDP packets without waiting"
+                thread.sent_bytes = 0
+                self.process.fail_here(Hang(f"{text}; a loop that sends must also sleep"))
+        scheduler.compute(size * SEND_NS_PER_BYTE)
 
     def sendmsg(
         self, buffers: Iterable[Any], ancillary: Any = (), flags: int = 0, address: Any = None

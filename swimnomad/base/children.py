@@ -10,6 +10,8 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+STDIN_HINT = "If it has a console, give it `stdin: open`."
+STDIN_ENDED = f"The program reached the end of its standard input. {STDIN_HINT}"
 _SAFE_PATH = "PYTHONSAFEPATH"
 
 

@@ -11,6 +11,8 @@ import msgspec
 from swimnomad.base.redaction import REDACTED
 from swimnomad.errors import UsageError
 
+HOST_NAME_MAX = 64
+"""Length of the longest host name on Linux."""
 PORT_MAX = 65_535
 MEMBERS_CACHED = 16_384
 """Size of per-member caches. Members are visited in rotation, so in a larger cluster each entry is

@@ -46,6 +46,8 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
     """The signal that makes the command leave the cluster and exit."""
     test: bool = False
     """Whether the command is a test, which starts after the other nodes and must exit with 0."""
+    stdin: Literal["empty", "open"] = "empty"
+    """Whether a read of the command's standard input ends at once, or waits forever."""
     env: dict[str, str] = msgspec.field(default_factory=dict)
     directory: str = ""
     """The working directory. The loader resolves it against the file's own directory."""

@@ -20,6 +20,7 @@ import msgspec
 
 from swimnomad.base.children import module_command
 from swimnomad.base.faults import FaultTable, LinkFault, carriers_part
+from swimnomad.base.names import HOST_NAME_MAX
 from swimnomad.errors import OperationError
 from swimnomad.live.hosts.filter import MARK, first_rules, host_rules
 from swimnomad.live.hosts.packet_forwarder import Change
@@ -33,7 +34,7 @@ _QUEUE = 10_000
 """Length of the forwarder's packet queue, enough for a one-second stall of the machine."""
 _ROUTES = 100
 """Number of the routing table for packets that go to the forwarder."""
-_NEW_UTS, _HOST_NAME_MAX = 0x04000000, 64
+_NEW_UTS = 0x04000000
 _SETTINGS = Path("/proc/sys/net/ipv4")
 
 
@@ -179,7 +180,7 @@ def _add_names(addresses: Mapping[str, str]) -> None:
 def take_host_name(name: str) -> None:
     """Give this process its own host name. Call it only inside the sandbox, before an exec."""
     if not ctypes.CDLL(None).unshare(_NEW_UTS):
-        socket.sethostname(name[:_HOST_NAME_MAX])
+        socket.sethostname(name[:HOST_NAME_MAX])
 
 
 def _start_carrier() -> subprocess.Popen[bytes]:

@@ -21,7 +21,7 @@ from swimnomad.sim.app.program.command import parse_command
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 _ONLY_PRODUCTS = ("binary", "args")
-_ONLY_COMMANDS = ("port", "members", "leader", "leave-signal", "test")
+_ONLY_COMMANDS = ("port", "members", "leader", "leave-signal", "test", "stdin")
 _URL = re.compile(r"http://\{address\}(:\d{1,5})?([/?]\S*)?")
 
 

@@ -16,12 +16,14 @@ from fnmatch import fnmatchcase
 from types import MappingProxyType
 from typing import NamedTuple
 
+from swimnomad.base.names import HOST_NAME_MAX
 from swimnomad.errors import UsageError
 
 TARGET_FIELDS = ("target", "peers", "side", "against", "to", "by", "of", "source")
 """The step and check arguments that hold targets."""
 _RANDOM = re.compile(r"random(?: (\d{1,5})| (\d{1,3}(?:\.\d{1,3})?)%)?(?: of (\S+))?")
 _RAFT_ROLE = re.compile(r"(zone of )?(leader|follower)(?: (\S+))?")
+_HOST_NAME = re.compile(r"([A-Za-z0-9][A-Za-z0-9-]*\.)+[A-Za-z][A-Za-z0-9-]*")
 _OF_STEP = re.compile(r"(not )?of (.+)")
 
 
@@ -112,6 +114,11 @@ def is_name(text: str) -> bool:
     if text == "follower":  # It was a valid name before it became a target.
         return True
     return bool(text) and not is_late(text) and not any(one in text for one in NO_NAME)
+
+
+def is_host_name(text: str) -> bool:
+    """Return whether the text is a dotted host name, which nodes that run commands may have."""
+    return len(text) <= HOST_NAME_MAX and _HOST_NAME.fullmatch(text) is not None
 
 
 def rewritten(text: str) -> str:

@@ -23,7 +23,7 @@ from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.settings import override_problems
-from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name, is_random, matching
+from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_host_name, is_name, is_random, matching
 from swimnomad.sim.model.limits import MEMBERS_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
@@ -146,7 +146,7 @@ def _node_names(cluster: ScenarioCluster) -> Problems:
     for region, nodes in (cluster.zones or cluster.groups).items():
         key = f"{section}.{region}" if cluster.regions or cluster.zones else "cluster.nodes"
         for name in () if isinstance(nodes, int) else nodes:
-            if not is_name(name):
+            if not (is_name(name) or (is_host_name(name) and cluster.main_program.command)):
                 yield Problem(key, f"expected {NAME_ALLOWED}, got {name!r}")
             if name in seen:
                 yield Problem(key, f"duplicate node name {name!r}")

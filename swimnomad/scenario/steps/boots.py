@@ -21,7 +21,7 @@ from swimnomad.scenario.spec.cluster import NodeSettings
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Settings
 from swimnomad.scenario.spec.settings import setting_texts
-from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name
+from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_host_name, is_name
 from swimnomad.scenario.spec.validate_cluster import setting_problems, text_problems
 
 LEAVE_POLL = 0.01
@@ -100,7 +100,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
             )
             yield Problem(f"{key}.region", text)
         for name in self.target:
-            if not is_name(name):
+            if not (is_name(name) or (is_host_name(name) and survey.cluster.main_program.command)):
                 yield Problem(key, f"expected {NAME_ALLOWED}, got {name!r}")
             if name in survey.names:
                 text = f"node {name!r} already exists; use restart for a dead node"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import re
 import sys
 import traceback
 from types import FrameType, TracebackType
@@ -11,9 +12,9 @@ from swimnomad.base.names import Value
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 
-_LIBRARIES = (
-    *("swimnomad", "asyncio", "trio", "concurrent", "contextlib"),
-    *("selectors", "threading", "runpy"),
+_LIBRARIES = re.compile(
+    r"(swimnomad\.(sim|scenario|tools|live\.embed)"  # The rest may be the program itself.
+    r"|asyncio|trio|concurrent|contextlib|selectors|threading|runpy|_pyio)\b"
 )
 """The packages whose frames say nothing about the user's code."""
 
@@ -47,7 +48,7 @@ def message_of(error: BaseException) -> str:
 
 
 def describe(error: BaseException) -> ErrorText:
-    """Describe an exception, without the frames of swimnomad and of the event loop."""
+    """Describe an exception, without the frames of the simulator and of the event loop."""
     if isinstance(error, ProgramError):
         return error.text
     report = traceback.TracebackException.from_exception(error)
@@ -61,7 +62,7 @@ def describe(error: BaseException) -> ErrorText:
 
 
 def _is_library(frame: FrameType) -> bool:
-    return str(frame.f_globals.get("__name__", "")).partition(".")[0] in _LIBRARIES
+    return bool(_LIBRARIES.match(str(frame.f_globals.get("__name__", ""))))
 
 
 def traceback_to(frame: FrameType | None) -> TracebackType | None:

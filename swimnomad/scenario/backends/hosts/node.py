@@ -15,7 +15,7 @@ from pathlib import Path
 import httpx
 import trio  # noqa: TID251 - real programs run in real time
 
-from swimnomad.base.children import exit_text, module_command
+from swimnomad.base.children import STDIN_HINT, exit_text, module_command
 from swimnomad.clusters.api import read_all
 from swimnomad.clusters.program_node import (
     TAIL_LINES,
@@ -48,6 +48,11 @@ IDLE_TIME, SETTLE_TIME = 0.5, 2.0
 _DRAIN_TIME = 2.0
 _ASSERTION = re.compile(r"[ |]*(AssertionError(?:: .*)?)\s*")
 """The last line of Python's traceback for a failed assertion, also in an exception group."""
+_THREAD_CRASH = re.compile(r"Exception in thread .*:\s*$")
+_EXCEPTION = re.compile(r"(?:  \| )?((?:[\w<>]+\.)*[A-Za-z_]\w*(?:: .*)?)\s*")
+"""The first and the last line of what Python prints when an exception ends a thread."""
+_INPUT_SYMPTOMS = re.compile(r"\bEOF|\bstdin\b")
+"""What a program prints that fails at the end of its input."""
 _ENVIRONMENT = {
     "CHECKPOINT_DISABLE": "1",  # HashiCorp's update checks
     "PYTHONUNBUFFERED": "1",  # Log lines are timed on arrival.
@@ -110,7 +115,7 @@ class HostNode(ProgramNode):
         self.on_finished: Callable[[], None] = lambda: None
         """Called if a test program exits with 0."""
         self.on_error: Callable[[str, ProgramFailed], None] = lambda *_: None
-        """Called with a headline if a test program fails, or any command logs an assertion."""
+        """Called with a headline if a test fails, a thread crashes, or an assertion is logged."""
         self.has_member_list = not program.test
         self._log = CappedLog(directory / "log")
         self._process: trio.Process | None = None
@@ -147,17 +152,18 @@ class HostNode(ProgramNode):
         start += expand(program.command[1:] or program.args, self._values)
         self.logged, self._unparsable_since, self.has_member_list = {}, {}, not program.test
         self._is_stopping, self._ended = False, trio.Event()
-        self._process = await self._spawn(start, subprocess.STDOUT)
+        stdin = subprocess.PIPE if program.stdin == "open" else subprocess.DEVNULL
+        self._process = await self._spawn(start, stdin, subprocess.STDOUT)
         nursery.start_soon(self._follow, self._process, self._ended)
 
-    async def _spawn(self, command: Sequence[str], stderr: int) -> trio.Process:
+    async def _spawn(self, command: Sequence[str], stdin: int, stderr: int) -> trio.Process:
         extra = self.program.environment(self._values)
         enter, *arguments = inside(self.number)
         try:
             return await trio.lowlevel.open_process(
                 # The program's own PATH may lack the command that enters the host.
                 [shutil.which(enter) or enter, *arguments, *command],
-                stdin=subprocess.DEVNULL,
+                stdin=stdin,
                 stdout=subprocess.PIPE,
                 stderr=stderr,
                 cwd=self.program.directory or None,
@@ -182,6 +188,8 @@ class HostNode(ProgramNode):
                 self._report_exit(status)
         finally:
             ended.set()
+            if process.stdin is not None:
+                await trio.aclose_forcefully(process.stdin)
 
     def _report_exit(self, status: int) -> None:
         if self.program.test and status == 0:
@@ -194,10 +202,27 @@ class HostNode(ProgramNode):
             self.failure = self.error(exit_text(status))
 
     async def _read_log(self, output: AsyncIterable[bytes | bytearray]) -> None:
+        has_thread_crashed = False
         async for line in self._log.follow(output):
             self.note_line(line)
-            if self.program.command and (found := _ASSERTION.fullmatch(without_colours(line))):
+            plain = without_colours(line) if self.program.command else ""
+            if found := _ASSERTION.fullmatch(plain):
                 self.on_error(found[1], self.error("logged a failed assertion"))
+            elif has_thread_crashed and (found := _EXCEPTION.fullmatch(plain)):
+                has_thread_crashed = False
+                self.on_error(found[1], self.error("had an uncaught exception in a thread"))
+            elif _THREAD_CRASH.search(plain):
+                has_thread_crashed = True
+
+    def error(self, problem: str) -> ProgramFailed:
+        """Also name `stdin` if the program may have failed or quit for lack of input."""
+        error = super().error(problem)
+        has_quit = self._process is not None and self._process.poll() == 0
+        is_suspect = has_quit or _INPUT_SYMPTOMS.search(str(error))
+        if is_suspect and self.program.command and self.program.stdin == "empty":
+            text = f"{error}\nThe program's standard input is empty. {STDIN_HINT}"
+            return ProgramFailed(text, may_have_happened=False)
+        return error
 
     async def check_running(self) -> None:
         """Raise `ProgramFailed` if the program has exited by itself."""
@@ -229,7 +254,8 @@ class HostNode(ProgramNode):
                     self.has_member_list = False
                     return
                 await trio.sleep(IDLE_TIME / 10)
-        raise self.error(f"was not ready after {timeout:g} s: it is busy, and has no socket")
+        hint = f". {STDIN_HINT}" if self.program.stdin == "empty" else ""
+        raise self.error(f"was not ready after {timeout:g} s: it is busy, and has no socket{hint}")
 
     def _is_computing(self) -> bool:
         """Return whether a thread on the host is running, or waiting for a CPU or the disk."""
@@ -250,7 +276,7 @@ class HostNode(ProgramNode):
         return False
 
     async def _output_of(self, command: list[str]) -> bytes:
-        process = await self._spawn(command, subprocess.PIPE)
+        process = await self._spawn(command, subprocess.DEVNULL, subprocess.PIPE)
         assert process.stdout is not None
         assert process.stderr is not None
         errors = bytearray()

@@ -1,4 +1,4 @@
-"""The calls that take the number of a descriptor, and the pipes with which a process wakes itself.
+"""The calls that take the number of a descriptor.
 
 Any other such call fails on a simulated socket, with `EBADF`.
 """
@@ -67,12 +67,6 @@ def _fcntl(process: Process, descriptor: int, command: int, argument: int = 0) -
     return 0
 
 
-def _open_pipe(path: str, process: Process, *arguments: Any) -> Any:
-    opened = original(*owner_and_name(path))(*arguments)
-    process.sockets.pipes.update(opened if isinstance(opened, tuple) else [opened])
-    return opened
-
-
 _CALLS: dict[str, Simulated] = {
     "os:close": _close,
     "os:dup": _duplicate,
@@ -83,6 +77,5 @@ _CALLS: dict[str, Simulated] = {
     "fcntl:fcntl": _fcntl,
 }
 FUNCTIONS: dict[str, Simulated] = {
-    **{path: partial(_on_socket, path, simulated) for path, simulated in _CALLS.items()},
-    **{path: partial(_open_pipe, path) for path in ("os:pipe", "os:pipe2", "os:eventfd")},
+    path: partial(_on_socket, path, simulated) for path, simulated in _CALLS.items()
 }

@@ -14,6 +14,7 @@ from swimnomad.sim.app.hooks import (
     locks,
     network,
     ordering,
+    pipes,
     randomness,
     refusals,
     signals,
@@ -45,7 +46,7 @@ def _install_once() -> FunctionHooks:
     functions: dict[str, Simulated] = {}
     for module in (
         *(clocks, descriptors, exceptions, identity, locks, network, ordering),
-        *(randomness, refusals, signals, sockets, threads),
+        *(pipes, randomness, refusals, signals, sockets, threads),
     ):
         functions |= module.FUNCTIONS
     return FunctionHooks(functions)

@@ -6,17 +6,16 @@ from __future__ import annotations
 
 import errno
 import math
-import select
 from collections.abc import Iterable, Mapping
 from itertools import count
 from typing import Any, Self
 
-from swimnomad.sim.app.hooks.redirect import original
-from swimnomad.sim.app.net.state import ERROR, HANG_UP, READABLE, WRITABLE, os_error
+from swimnomad.sim.app.hooks import pipes
+from swimnomad.sim.app.net.state import ERROR, HANG_UP, INVALID, READABLE, WRITABLE, os_error
 from swimnomad.sim.app.net.table import FIRST_DESCRIPTOR
 from swimnomad.sim.app.process import Process
 
-INVALID, ONE_SHOT, EDGE_TRIGGERED = 0x20, 1 << 30, 1 << 31
+ONE_SHOT, EDGE_TRIGGERED = 1 << 30, 1 << 31
 ALWAYS_REPORTED = ERROR | HANG_UP | INVALID
 _INTERRUPTED = 2 * FIRST_DESCRIPTOR
 """A descriptor that no socket has."""
@@ -39,9 +38,7 @@ def _events_of(process: Process, descriptor: int) -> int:
         return state.ready_events()
     if descriptor >= FIRST_DESCRIPTOR:
         return INVALID
-    pipe = original(select, "poll")()
-    pipe.register(descriptor)
-    return sum(events for _, events in pipe.poll(0))
+    return pipes.events_of(descriptor)
 
 
 def _wait(process: Process, masks: Mapping[int, int], seconds: float) -> Events:
@@ -131,6 +128,7 @@ class Epoll:
         elif descriptor >= FIRST_DESCRIPTOR:
             raise os_error(errno.EBADF)
         else:
+            pipes.check_epoll(self._process, descriptor)
             self._has_pipes = True
         self._set_mask(descriptor, eventmask)
 

@@ -15,7 +15,7 @@ from swimnomad.sim.app.net import messages
 from swimnomad.sim.app.net.messages import Binding
 from swimnomad.sim.app.net.options import SocketOptions
 
-READABLE, WRITABLE, ERROR, HANG_UP, PEER_ENDED = 0x1, 0x4, 0x8, 0x10, 0x2000
+READABLE, WRITABLE, ERROR, HANG_UP, INVALID, PEER_ENDED = 0x1, 0x4, 0x8, 0x10, 0x20, 0x2000
 """The events of `poll` and `epoll` on Linux."""
 _ERROR_NUMBERS = {
     "connection refused": errno.ECONNREFUSED,

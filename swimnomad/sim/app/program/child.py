@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import gc
+import io
 import logging
 import math
 import os
@@ -21,6 +22,7 @@ from types import ModuleType
 from msgspec.structs import replace
 
 from swimnomad.sim.app.hooks.exceptions import watch_stream
+from swimnomad.sim.app.hooks.pipes import open_stream
 from swimnomad.sim.app.hooks.sqlite import forget_randomness
 from swimnomad.sim.app.process import Process
 from swimnomad.sim.app.program.channel import Channel
@@ -57,6 +59,7 @@ class ProgramProcess(Process):
     def _main(self) -> None:
         started = vars(logging)["_startTime"]
         vars(logging)["_startTime"] = time.time_ns() if isinstance(started, int) else time.time()
+        self._open_standard_streams()
         status = 0
         try:
             _run(self._start.command)
@@ -69,6 +72,18 @@ class ProgramProcess(Process):
         self.emit(Exit(status))
         self.has_exited_normally = not self.scheduler.is_stopped
         self.scheduler.is_stopped = True
+
+    def _open_standard_streams(self) -> None:
+        if self._start.has_open_input:
+            reading, _never_closed = os.pipe()
+            os.dup2(reading, 0)
+            os.close(reading)
+        self.sockets.pipes.update((0, 1, 2))
+        binary = open_stream(0, "rb", closefd=False)
+        binary.raw.name = sys.stdin.name
+        text = io.TextIOWrapper(binary, sys.stdin.encoding, sys.stdin.errors)
+        vars(text)["mode"] = "r"
+        vars(sys).update(stdin=text, __stdin__=text)
 
     def _shut_down(self) -> None:
         """Wait for the threads that are not daemons, and call the exit functions."""

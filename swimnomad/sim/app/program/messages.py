@@ -22,6 +22,7 @@ class Start(Value, frozen=True, kw_only=True):
     leave_signal: int
     is_test: bool
     """Whether it may exit with 0."""
+    has_open_input: bool
     output: str
     """The file for standard output and standard error."""
 

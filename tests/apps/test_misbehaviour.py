@@ -46,6 +46,9 @@ def failure_of(function, **options):
         lambda: os.kill(os.getppid(), 0),
         lambda: signal.alarm(1),
         lambda: socket.SocketType(),
+        # These arguments are invalid, so that the real functions could not change this machine.
+        lambda: socket.sethostname(None),
+        lambda: time.clock_settime(None, None),
         lambda: swimnomad.join().start(),
     ],
 )
@@ -57,6 +60,23 @@ def test_refusal_fails_the_run_even_if_it_is_caught(library, call):
     error = failure_of(swallow, app_loop=library)
     assert "not simulated" in error.error
     assert "in swallow" in error.traceback
+
+
+def test_refusal_names_the_way_out_for_the_calling_framework():
+    async def reload():
+        exec("import os; os.system('true')", {"__name__": "django.utils.autoreload"})
+
+    assert "not simulated; pass --noreload, or" in failure_of(reload).error
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="needs Python 3.14")
+def test_subinterpreter_is_refused():
+    async def read_clock():
+        from concurrent.futures import InterpreterPoolExecutor
+
+        InterpreterPoolExecutor().submit(time.time).result()
+
+    assert "subinterpreters are not simulated" in failure_of(read_clock).error
 
 
 @pytest.mark.live

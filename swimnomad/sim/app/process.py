@@ -197,10 +197,12 @@ class Process(ABC):
         if self.scheduler.current is not None:
             self.scheduler.wait(float("inf"))
 
-    def refuse(self, what: str) -> NoReturn:
+    def refuse(self, what: str, way_out: str = "") -> NoReturn:
+        """Fail the run. `way_out` is a remedy to offer before the general one."""
         remedy = (
             "use --on hosts" if self.is_isolated else "give the application a fake in its place"
         )
+        remedy = f"{way_out}, or {remedy}" if way_out else remedy
         self.fail_here(UsageError(f"{what} are not simulated; {remedy}"))
 
     def fail_here(self, error: UsageError | Hang) -> NoReturn:

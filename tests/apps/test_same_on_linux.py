@@ -36,7 +36,19 @@ ipv6_only ('::1', 'ECONNREFUSED')
 lookups (('127.0.0.1', ('127.0.0.1', 80)), 'gaierror')
 own_pipe 1
 duplicated_pipe 1
-timer_at_the_same_instant expired"""
+timer_at_the_same_instant expired
+wrong_types TypeError
+wrong_values ValueError
+rejected_by_the_kernel 'EINVAL'
+blocking_calls_are_complete ([8000000, 8000000], 16000000)
+timeout_of_sendall_is_total timed out
+udp_shutdown ((b'', None), 'ENOTCONN', 'EPIPE')
+empty_reads (b'', 0)
+socket_as_descriptor (1, b'x')
+interface_address True
+end_of_pipe True
+epoll_takes_turns (1, True)
+interrupt_main ['handled']"""
 
 
 class Case(NamedTuple):

@@ -1,13 +1,17 @@
 """Calls on the loopback of one node. Each function's outcome is reported under its name."""
 
+import _thread
 import asyncio
 import fcntl
 import os
+import queue
 import select
 import selectors
+import signal
 import socket
 import struct
 import threading
+import time
 
 from node import outcome_of, run, say
 
@@ -217,6 +221,127 @@ def timer_at_the_same_instant():
         return "expired"
 
     return asyncio.run(main())
+
+
+def udp():
+    sock = socket.socket(type=socket.SOCK_DGRAM)
+    sock.bind((HOST, 0))
+    return sock
+
+
+def errors_of(*functions):
+    names = set()
+    for function in functions:
+        try:
+            names.add(repr(outcome_of(function)))
+        except (TypeError, ValueError) as error:
+            names.add(type(error).__name__)
+    return " ".join(sorted(names))
+
+
+@call
+def wrong_types():
+    return errors_of(
+        lambda: udp().sendto(b"x", [HOST, 9]),
+        lambda: udp().sendto(b"x", (HOST, 9, "id")),
+        lambda: udp().sendto(b"x", (HOST, 9.0)),
+        lambda: udp().sendto(b"x", (None, 9)),
+        lambda: udp().sendto(b"x"),
+        lambda: udp().recv(None),
+        lambda: udp().recv_into(b"x"),
+        lambda: select.select(["x"], [], []),
+        lambda: signal.signal(signal.SIGTERM, None),
+    )
+
+
+@call
+def wrong_values():
+    return errors_of(
+        lambda: udp().recv(-1),
+        lambda: udp().recv_into(bytearray(1), 2),
+        lambda: select.select([], [], [], -0.001),
+        lambda: threading.Lock().acquire(timeout=-0.001),
+        lambda: queue.SimpleQueue().get(timeout=-0.001),
+        lambda: signal.signal(0, print),
+    )
+
+
+@call
+def rejected_by_the_kernel():
+    return errors_of(lambda: signal.signal(signal.SIGKILL, print), lambda: udp().shutdown(7))
+
+
+@call
+def blocking_calls_are_complete():
+    (one, other), data, sizes = connected(), bytes(8_000_000), []
+    writer = threading.Thread(target=lambda: sizes.extend([one.send(data), one.sendmsg([data])]))
+    writer.start()
+    received = other.recv_into(bytearray(2 * len(data)), 0, socket.MSG_WAITALL)
+    writer.join()
+    return sizes, received
+
+
+@call
+def timeout_of_sendall_is_total():
+    one, other = connected()
+
+    def read_slowly():
+        while other.recv(1 << 20):
+            time.sleep(0.02)
+
+    threading.Thread(target=read_slowly, daemon=True).start()
+    one.settimeout(0.2)
+    one.sendall(bytes(60_000_000))
+
+
+@call
+def udp_shutdown():
+    sock = udp()
+    threading.Timer(0.01, outcome_of, (sock.shutdown, socket.SHUT_RDWR)).start()
+    return sock.recvfrom(1), outcome_of(sock.shutdown, 0), outcome_of(sock.sendto, b"", (HOST, 9))
+
+
+@call
+def empty_reads():
+    one, _other = connected()
+    return one.recv(0), one.recv_into(bytearray())
+
+
+@call
+def socket_as_descriptor():
+    one, other = connected()
+    return os.write(one.fileno(), b"x"), os.read(other.fileno(), 9)
+
+
+@call
+def interface_address():
+    reply = fcntl.ioctl(udp(), 0x8915, struct.pack("256s", b"eth0"))
+    return socket.inet_ntoa(reply[20:24]) == socket.gethostbyname(socket.gethostname())
+
+
+@call
+def end_of_pipe():
+    reading, writing = os.pipe()
+    os.close(writing)
+    return select.select([reading], [], [], 0)[0] == [reading]
+
+
+@call
+def epoll_takes_turns():
+    one, other = udp(), udp()
+    with select.epoll() as poller:
+        poller.register(one)
+        poller.register(other)
+        first, second = poller.poll(0, 1), poller.poll(0, 1)
+    return len(first), first != second
+
+
+@call
+def interrupt_main():
+    handled = []
+    signal.signal(signal.SIGUSR1, lambda *_: handled.append("handled"))
+    _thread.interrupt_main(signal.SIGUSR1)
+    return handled
 
 
 def client():

@@ -1,6 +1,6 @@
 """The calls that take the number of a descriptor.
 
-Any other such call fails on a simulated socket, with `EBADF`.
+`pipes.py` has those that read and write. Any other fails on a simulated socket, with `EBADF`.
 """
 
 # ruff: noqa: ANN401 - a descriptor, or any object with `fileno`
@@ -9,13 +9,19 @@ from __future__ import annotations
 
 import errno
 import os
+import socket
+import struct
 from functools import partial
 from typing import Any
 
 from swimnomad.sim.app.hooks.redirect import Simulated, original, owner_and_name
+from swimnomad.sim.app.net.messages import LOOPBACK
 from swimnomad.sim.app.net.state import SocketState, os_error
 from swimnomad.sim.app.net.table import FIRST_DESCRIPTOR
 from swimnomad.sim.app.process import Process
+
+_GET_INTERFACE_ADDRESS = 0x8915
+"""`SIOCGIFADDR`, with which programs find their own address; see netdevice(7)."""
 
 
 def _on_socket(
@@ -67,6 +73,18 @@ def _fcntl(process: Process, descriptor: int, command: int, argument: int = 0) -
     return 0
 
 
+def _ioctl(process: Process, _: int, request: int, argument: object = 0, *__: object) -> bytes:
+    if request != _GET_INTERFACE_ADDRESS or not isinstance(argument, bytes):
+        process.note(f"The ioctl {request:#x} on a socket is not simulated, and failed.")
+        raise os_error(errno.ENOTTY)
+    process.observations += 1
+    name = argument.partition(b"\0")[0]
+    if not (host := {b"lo": LOOPBACK, b"eth0": process.sockets.own_host}.get(name)):
+        raise os_error(errno.ENODEV)
+    reply = struct.pack("16sH2x4s", name, socket.AF_INET, socket.inet_aton(host))
+    return reply + argument[len(reply) :]
+
+
 _CALLS: dict[str, Simulated] = {
     "os:close": _close,
     "os:dup": _duplicate,
@@ -75,6 +93,7 @@ _CALLS: dict[str, Simulated] = {
     "socket:close": _close,
     "socket:dup": _duplicate,
     "fcntl:fcntl": _fcntl,
+    "fcntl:ioctl": _ioctl,
 }
 FUNCTIONS: dict[str, Simulated] = {
     path: partial(_on_socket, path, simulated) for path, simulated in _CALLS.items()

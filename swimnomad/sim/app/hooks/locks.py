@@ -72,6 +72,8 @@ class Lock:
         if (process := running.process) is None:
             self._holder = 0
             return bool(self._real.acquire(blocking, timeout))
+        if timeout != -1:
+            _REAL[0]().acquire(blocking, timeout)  # A free lock only checks the arguments.
         scheduler = process.scheduler
         # Libraries take locks to fill caches, so switching there would depend on earlier runs.
         if len(scheduler.threads) > 1 and _is_called_by_user():
@@ -156,6 +158,8 @@ class SimpleQueue(queue.SimpleQueue[T]):
     def get(self, block: bool = True, timeout: float | None = None) -> T:
         if (process := running.process) is None or not block:
             return super().get(block, timeout)
+        if timeout is not None and timeout < 0:
+            raise ValueError("'timeout' must be a non-negative number")
         self._waiting.until(process, math.inf if timeout is None else timeout, self.qsize)
         return super().get(block=False)
 

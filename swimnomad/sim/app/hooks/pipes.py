@@ -15,6 +15,7 @@ from typing import Any
 
 from swimnomad.base.children import STDIN_ENDED
 from swimnomad.sim.app.hooks.redirect import Simulated, original
+from swimnomad.sim.app.hooks.socket_calls import SimulatedSocket
 from swimnomad.sim.app.net.state import ERROR, HANG_UP, INVALID, READABLE, WRITABLE, os_error
 from swimnomad.sim.app.process import Process
 
@@ -60,6 +61,9 @@ def _wait(process: Process, descriptor: int, event: int) -> None:
 
 def _read(name: str, process: Process, descriptor: int, *arguments: Any) -> Any:
     """Call one of the functions of `os` that read from a descriptor."""
+    if descriptor in process.sockets.states:
+        sock = SimulatedSocket(process, descriptor, 0)
+        return sock.recv_into(*arguments) if name == "readinto" else sock.recv(*arguments)
     real = partial(original(os, name), descriptor, *arguments)
     if descriptor not in process.sockets.pipes or arguments == (0,):
         return real()
@@ -73,6 +77,8 @@ def _read(name: str, process: Process, descriptor: int, *arguments: Any) -> Any:
 
 def _write(process: Process, descriptor: int, data: Any) -> Any:
     """Do what `os.write` does, in pieces for which a writable pipe always has space."""
+    if descriptor in process.sockets.states:
+        return SimulatedSocket(process, descriptor, 0).send(data)
     real = partial(original(os, "write"), descriptor)
     if descriptor not in process.sockets.pipes:
         return real(data)

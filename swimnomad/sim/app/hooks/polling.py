@@ -8,6 +8,7 @@ import errno
 import math
 from collections.abc import Iterable, Mapping
 from itertools import count
+from operator import index
 from typing import Any, Self
 
 from swimnomad.sim.app.hooks import pipes
@@ -25,7 +26,7 @@ _numbers = count()
 
 
 def _descriptor(process: Process, file: Any) -> int:
-    descriptor = file if isinstance(file, int) else int(file.fileno())
+    descriptor = index(file.fileno() if hasattr(file, "fileno") else file)
     if descriptor < 0:
         raise ValueError(f"file descriptor cannot be a negative integer ({descriptor})")
     if descriptor < FIRST_DESCRIPTOR and descriptor not in process.sockets.pipes:
@@ -58,7 +59,9 @@ def select_sockets(
     timeout: float | None = None,
 ) -> tuple[list[Any], list[Any], list[Any]]:
     """Do what `select.select` does."""
-    wanted = {READABLE: list(readers), WRITABLE: list(writers)}
+    if timeout is not None and not timeout >= 0:
+        raise ValueError("timeout must be non-negative")
+    wanted = {READABLE | HANG_UP: list(readers), WRITABLE: list(writers)}
     masks: dict[int, int] = {}
     for event, files in wanted.items():
         for file in files:
@@ -85,7 +88,10 @@ class Poll:
     def register(self, file: Any, mask: int = READABLE | WRITABLE) -> None:
         self._masks[_descriptor(self._process, file)] = mask | ALWAYS_REPORTED
 
-    modify = register
+    def modify(self, file: Any, mask: int) -> None:
+        if _descriptor(self._process, file) not in self._masks:
+            raise os_error(errno.ENOENT)
+        self.register(file, mask)
 
     def unregister(self, file: Any) -> None:
         del self._masks[_descriptor(self._process, file)]
@@ -140,6 +146,8 @@ class Epoll:
 
     def poll(self, timeout: float | None = None, maxevents: int = -1) -> Events:
         """Wait until a descriptor is ready or `interrupt` is called, and return the ready ones."""
+        if self.closed:
+            raise ValueError("I/O operation on closed epoll object")
         scheduler, changed = self._process.scheduler, self._changed
         deadline = math.inf if timeout is None or timeout < 0 else scheduler.now + timeout
         # The scheduler asks often, so it only looks for a change, which may not be an event.
@@ -152,6 +160,10 @@ class Epoll:
             ready = self._ready()
             if is_interrupted:
                 break
+        if 0 < maxevents < len(ready):
+            del ready[maxevents:]
+            for descriptor, _ in ready:  # The others come first in the next call.
+                changed[descriptor] = changed.pop(descriptor)
         for descriptor, _ in ready:
             if self._masks[descriptor] & ONE_SHOT:
                 self._masks[descriptor] = 0

@@ -2,17 +2,31 @@
 
 from __future__ import annotations
 
+import errno
 import math
 import signal
 from typing import Any
 
 from swimnomad.sim.app.hooks.redirect import Simulated
+from swimnomad.sim.app.net.state import os_error
 from swimnomad.sim.app.process import Process
+
+_UNCATCHABLE = [getattr(signal, name, None) for name in ("SIGKILL", "SIGSTOP")]
+
+
+def _check_number(number: int) -> None:
+    if not 0 < number < signal.NSIG:
+        raise ValueError("signal number out of range")
 
 
 def _signal(process: Process, number: int, handler: object) -> Any:  # noqa: ANN401 - a handler
     if process.scheduler.current is not process.scheduler.main:
         raise ValueError("signal only works in main thread of the main interpreter")
+    _check_number(number)
+    if not (callable(handler) or handler in (signal.SIG_DFL, signal.SIG_IGN)):
+        raise TypeError("signal handler must be SIG_IGN, SIG_DFL, or a callable object")
+    if number in _UNCATCHABLE:
+        raise os_error(errno.EINVAL)
     previous = process.signals.handler_of(number)
     process.signals.handlers[number] = handler
     return previous
@@ -27,6 +41,12 @@ def _kill(process: Process, pid: int, number: int) -> None:
     if pid != process.pid:
         process.refuse("signals to other processes")
     if number:
+        process.signals.send(number)
+
+
+def _interrupt_main(process: Process, number: int = signal.SIGINT) -> None:
+    _check_number(number)
+    if callable(process.signals.handler_of(number)):
         process.signals.send(number)
 
 
@@ -54,6 +74,7 @@ FUNCTIONS: dict[str, Simulated] = {
     "signal:pause": _pause,
     "signal:alarm": _alarm,
     "signal:setitimer": _setitimer,
+    "_thread:interrupt_main": _interrupt_main,
     "os:kill": _kill,
     "os:_exit": lambda process, status: process.terminate(status),
     "os:abort": lambda process: process.terminate(-signal.SIGABRT),

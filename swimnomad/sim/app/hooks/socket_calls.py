@@ -8,10 +8,13 @@ import errno
 import math
 import socket
 import struct
+import sys
 from collections import deque
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import lru_cache
 from ipaddress import ip_address
+from operator import index
 from typing import Any
 
 from swimnomad.base.names import Address
@@ -48,6 +51,11 @@ def _is_multicast(host: str) -> bool:
     return ip_address(host).is_multicast
 
 
+def _check_size(size: int) -> None:
+    if index(size) < 0:
+        raise ValueError("negative buffersize")
+
+
 class SimulatedSocket:
     """The part of a `socket.socket` that is written in C for a real one."""
 
@@ -60,15 +68,21 @@ class SimulatedSocket:
         self.family = state.family
         self.type = socket.SOCK_STREAM if state.transport == "tcp" else socket.SOCK_DGRAM
         self.timeout: float | None = None
-        if (default := socket.getdefaulttimeout()) is not None:
-            self.settimeout(default)
 
     def state(self) -> SocketState:
         if state := self._table.states.get(self.descriptor):
             return state
         raise os_error(errno.EBADF)
 
-    def wait(self, event: int, flags: int = 0) -> SocketState:
+    def deadline(self) -> float:
+        """Return the time at which a call that starts now times out, however often it waits."""
+        return self.process.scheduler.now + (self.timeout or math.inf)
+
+    def _is_blocking(self, flags: int) -> bool:
+        """Return whether the kernel would block. Python implements a timeout by polling."""
+        return not (self.state().is_nonblocking or flags & _DONT_WAIT)
+
+    def wait(self, event: int, flags: int = 0, deadline: float | None = None) -> SocketState:
         """Return the state once it is ready. A blocking socket blocks its thread until then."""
         state, scheduler = self.state(), self.process.scheduler
         if flags & _OUT_OF_BAND:
@@ -80,15 +94,26 @@ class SimulatedSocket:
             if flags & _DONT_WAIT or (state.is_nonblocking and not self.timeout):
                 scheduler.retry()
                 raise os_error(errno.EAGAIN)
-            if not scheduler.wait(self.timeout or math.inf, lambda: state.ready_events() & event):
+            if not scheduler.wait_until(
+                deadline or self.deadline(), lambda: state.ready_events() & event
+            ):
                 raise TimeoutError("timed out")
         return state
 
     def _address(self, address: Any) -> Address:
-        host, port = address[:2]
+        parts_max = 4 if self.family == socket.AF_INET6 else 2
+        if not isinstance(address, tuple):
+            raise TypeError(
+                f"{self.family.name} address must be tuple, not {type(address).__name__}"
+            )
+        if not 2 <= len(address) <= parts_max:
+            raise TypeError(f"{self.family.name} address must be a pair (host, port)")
+        host, port = address[0], index(address[1])
+        if not isinstance(host, str | bytes | bytearray):
+            raise TypeError(f"str, bytes or bytearray expected, not {type(host).__name__}")
         if not 0 <= port <= 0xFFFF:
             raise OverflowError("port must be 0-65535")
-        host = host.decode() if isinstance(host, bytes) else host
+        host = host if isinstance(host, str) else host.decode()
         host = (
             BROADCAST
             if host == "<broadcast>"
@@ -181,7 +206,7 @@ class SimulatedSocket:
             raise os_error(errno.EINVAL)
         if not state.bindings:
             self._table.bind(state, state.local)
-        state.backlog, state.backlog_max = state.backlog or deque(), max(backlog, 0) + 1
+        state.backlog, state.backlog_max = state.backlog or deque(), max(index(backlog), 0) + 1
         self._table.listen(state)
         if [binding.address.host for binding in state.bindings] == [ANY_HOST_V6]:
             self.process.note(
@@ -226,7 +251,10 @@ class SimulatedSocket:
 
     def shutdown(self, how: int) -> None:
         state = self.state()
-        if state.is_broken or not (state.is_connection or state.backlog is not None):
+        if index(how) not in (socket.SHUT_RD, socket.SHUT_WR, socket.SHUT_RDWR):
+            raise os_error(errno.EINVAL)
+        is_udp = state.transport == "udp"
+        if state.is_broken or not (is_udp or state.is_connection or state.backlog is not None):
             raise os_error(errno.ENOTCONN)
         if how != socket.SHUT_WR:
             state.has_read_ended = True
@@ -238,6 +266,8 @@ class SimulatedSocket:
             elif state.stream:
                 self.process.emit(messages.EndWriting(state.stream))
         state.notify()
+        if is_udp and state.remote is None:  # It has taken effect nevertheless.
+            raise os_error(errno.ENOTCONN)
 
     def detach(self) -> int:
         descriptor, self.descriptor = self.descriptor, -1
@@ -250,13 +280,22 @@ class SimulatedSocket:
     # Sending.
 
     def send(self, data: Any, flags: int = 0) -> int:
+        sent = self._send_some(data, flags)
+        if self._is_blocking(flags):
+            view = memoryview(data).cast("B")
+            with suppress(OSError):  # The next call finds that the connection has ended.
+                while sent < len(view):
+                    sent += self._send_some(view[sent:], flags)
+        return sent
+
+    def _send_some(self, data: Any, flags: int, deadline: float | None = None) -> int:
         state = self.state()
         if state.transport == "udp":
             if state.remote is None:
                 raise os_error(errno.EDESTADDRREQ)
             return self._send_packet(state, data, state.remote)
         if flags or not state.window > 0 or state.is_connecting:
-            self.wait(WRITABLE, flags)
+            self.wait(WRITABLE, flags, deadline)
         if type(data) is bytes and len(data) <= min(state.window, WINDOW_STEP_BYTES):
             self.write(data)
             return len(data)
@@ -271,6 +310,8 @@ class SimulatedSocket:
         state = self.state()
         if state.has_write_ended or not state.is_connection:
             raise os_error(state.take_error() or errno.EPIPE)
+        if not segment:
+            return
         if state.stream is not None:
             self.process.scheduler.is_working = True
             self.process.emit(messages.Write(state.stream, segment))
@@ -282,22 +323,24 @@ class SimulatedSocket:
         state.window -= len(segment)
 
     def sendall(self, data: Any, flags: int = 0) -> None:
-        rest = memoryview(data).cast("B")
-        while rest:
-            rest = rest[self.send(rest, flags) :]
+        rest, deadline = memoryview(data).cast("B"), self.deadline()
+        while rest := rest[self._send_some(rest, flags, deadline) :]:
+            pass
 
     def sendto(self, data: Any, *flags_and_address: Any) -> int:
-        state = self.state()
+        if len(flags_and_address) not in (1, 2):
+            raise TypeError(f"sendto() takes 2 or 3 arguments ({len(flags_and_address) + 1} given)")
+        state, flags = self.state(), [index(flag) for flag in flags_and_address[:-1]]
         if state.transport == "tcp":
-            return self.send(data)
+            return self.send(data, *flags)
         return self._send_packet(state, data, self._destination(flags_and_address[-1]))
 
     def _send_packet(self, state: SocketState, data: Any, to: Address) -> int:
         packet = bytes(memoryview(data))
         if len(packet) > PACKET_BYTES_MAX:
             raise os_error(errno.EMSGSIZE)
-        if state.error:
-            raise os_error(state.take_error())
+        if state.error or state.has_write_ended:
+            raise os_error(state.take_error() or errno.EPIPE)
         self.process.scheduler.is_working = True
         source = self._table.source_for(state, to)
         self.process.emit(messages.SendPacket(source, to, packet, state.remote == to))
@@ -320,29 +363,31 @@ class SimulatedSocket:
     ) -> int:
         if ancillary:
             self.process.refuse("ancillary data on sockets and descriptor passing")
-        data = bytearray()
-        for buffer in buffers:  # Copy no more of a large write than one segment.
-            data += memoryview(buffer).cast("B")[: WINDOW_STEP_BYTES - len(data)]
+        # An event loop offers its whole buffer again and again, so copy only one segment of it.
+        data, limit = bytearray(), sys.maxsize if self._is_blocking(flags) else WINDOW_STEP_BYTES
+        for buffer in buffers:
+            data += memoryview(buffer).cast("B")[: limit - len(data)]
         return self.send(data, flags) if address is None else self.sendto(data, address)
 
     # Receiving.
 
     def recv(self, size: int, flags: int = 0) -> bytes:
-        data = self.recvmsg(size, 0, flags)[0]
-        if flags & _WAIT_ALL and self.timeout is None and self.type == socket.SOCK_STREAM:
-            while len(data) < size and (more := self.recv(size - len(data))):
-                data += more
-        return data
+        return self.recvmsg(size, 0, flags)[0] if index(size) else b""
 
     def recvfrom(self, size: int, flags: int = 0) -> tuple[bytes, Any]:
         data, _, _, source = self.recvmsg(size, 0, flags)
         return data, source
 
     def recv_into(self, buffer: Any, nbytes: int = 0, flags: int = 0) -> int:
-        return self.recvfrom_into(buffer, nbytes, flags)[0]
+        is_empty = not (nbytes or memoryview(buffer).nbytes)
+        return 0 if is_empty else self.recvfrom_into(buffer, nbytes, flags)[0]
 
     def recvfrom_into(self, buffer: Any, nbytes: int = 0, flags: int = 0) -> tuple[int, Any]:
         with memoryview(buffer).cast("B") as view:
+            if view.readonly:
+                raise TypeError("the buffer must be a read-write bytes-like object")
+            if nbytes > len(view):
+                raise ValueError("buffer too small for requested bytes")
             data, source = self.recvfrom(nbytes or len(view), flags)
             view[: len(data)] = data
         return len(data), source
@@ -353,6 +398,8 @@ class SimulatedSocket:
     def recvmsg(
         self, size: int, ancillary_size: int = 0, flags: int = 0
     ) -> tuple[bytes, list[Any], int, Any]:
+        _check_size(size)
+        _check_size(ancillary_size)
         state = self.state()
         if state.transport == "tcp" and not state.is_connection:
             raise os_error(errno.ENOTCONN)
@@ -364,7 +411,15 @@ class SimulatedSocket:
             data = bytes(state.received[:size])
             if not flags & _PEEK:
                 self._consume(state, len(data))
+                if flags & _WAIT_ALL and self._is_blocking(flags):
+                    while more := self.recv(size - len(data)):
+                        data += more
             return data, [], 0, None
+        if not state.packets:  # It was shut down, which only a blocking call notices.
+            if self._is_blocking(flags):
+                return b"", [], 0, None
+            self.process.scheduler.wait(self.timeout or 0)
+            raise TimeoutError("timed out") if self.timeout else os_error(errno.EAGAIN)
         packet = state.packets[0]
         if not flags & _PEEK:
             state.packets.popleft()

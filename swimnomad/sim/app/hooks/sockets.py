@@ -63,6 +63,8 @@ def _init(
     _simulated[key] = simulated = SimulatedSocket(process, fileno, max(proto, 0))
     if type != -1 and type & getattr(socket, "SOCK_NONBLOCK", 0):
         simulated.setblocking(False)
+    elif (default := socket.getdefaulttimeout()) is not None:
+        simulated.settimeout(default)
     reference = weakref.ref(sock, partial(_on_collected, key))
     process.finalizers[key] = lambda: (reference, _simulated.pop(key))
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any
 
 from swimnomad.sim.app.hooks.socket_calls import SimulatedSocket
-from swimnomad.sim.app.net.state import WRITABLE
+from swimnomad.sim.app.net.state import READABLE, WRITABLE
 
 HEADER_BYTES, RECORD_BYTES_MAX = 5, 16_384
 """Sizes of a TLS record; RFC 8446, section 5.1."""
@@ -59,12 +59,13 @@ class TlsLayer:
 
     def _complete(self, operation: Callable[..., Any], *arguments: Any) -> Any:
         """Repeat an operation until it has all the data that it needs."""
+        deadline = self._socket.deadline()
         while True:
             try:
                 result = operation(*arguments)
             except ssl.SSLWantReadError:
                 self._flush()
-                if not self._receive():
+                if not self._receive(deadline):
                     raise
             except ssl.SSLError:
                 with suppress(OSError):
@@ -78,12 +79,13 @@ class TlsLayer:
         if self._outgoing.pending:
             self._socket.write(self._outgoing.read())
 
-    def _receive(self) -> bool:
+    def _receive(self, deadline: float) -> bool:
         """Read from the socket, and return False if that would block.
 
         Like OpenSSL, this never reads past a record, because `select` could not see that data.
         """
         try:
+            self._socket.wait(READABLE, deadline=deadline)
             data = self._socket.recv(self._missing or HEADER_BYTES - len(self._header))
         except BlockingIOError:
             return False

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+RESTART_HINT = "To start the program again when it exits, give it `restart-after: 1s`."
 STDIN_HINT = "If it has a console, give it `stdin: open`."
 STDIN_ENDED = f"The program reached the end of its standard input. {STDIN_HINT}"
 _SAFE_PATH = "PYTHONSAFEPATH"

@@ -46,7 +46,7 @@ Parsed = TypeVar("Parsed")
 
 
 class ProgramFailed(OperationError):
-    """A node's program misbehaved. The message ends with the last lines of its log."""
+    """A node's program misbehaved. The message includes the last lines of its log."""
 
 
 class Unparsable(NoAnswer):

@@ -48,6 +48,8 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
     """Whether the command is a test, which starts after the other nodes and must exit with 0."""
     stdin: Literal["empty", "open"] = "empty"
     """Whether a read of the command's standard input ends at once, or waits forever."""
+    restart_after: Annotated[float, "duration"] | None = None
+    """The time after which the command starts again if it exits. By default, that is an error."""
     env: dict[str, str] = msgspec.field(default_factory=dict)
     directory: str = ""
     """The working directory. The loader resolves it against the file's own directory."""

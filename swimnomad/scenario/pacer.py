@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.checker import EPSILON, POLL, Checker
 from swimnomad.scenario.outage_watch import OutageWatch
-from swimnomad.scenario.runtime.agenda import Agenda
+from swimnomad.scenario.runtime.agenda import Agenda, Entry
 from swimnomad.scenario.runtime.backend import Backend, IdleSkipping, ability
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.step_log import StepFailed, StepLog
@@ -34,6 +34,8 @@ class Pacer:
     """Whether the run continues after an action on the agenda has failed."""
     calm_since: float
     """The time of the most recent step or fault change."""
+    restarts: Agenda
+    """The starts of programs that have exited. They may recur forever, so no run waits for them."""
     idle: IdleSkipper | None = None
     before_wait: Callable[[], None] = lambda: None
     """Called at the start of `wait_until`."""
@@ -60,7 +62,8 @@ class Pacer:
             raise StepFailed
         backend = self.backend
         self.outages.poll()
-        due = self.checker.next_deadline(), max(self.agenda.next_time, backend.now)
+        next_action = min(self.agenda.next_time, self.restarts.next_time)
+        due = self.checker.next_deadline(), max(next_action, backend.now)
         if self._is_idle():
             pause = POLL if self.checker.needs_polling() else DURATION_MAX
             await ability(backend, IdleSkipping).wait_while(
@@ -77,7 +80,7 @@ class Pacer:
 
     async def run_agenda(self) -> None:
         """Execute the actions that are due."""
-        while entry := self.agenda.take(self.backend.now + EPSILON):
+        while entry := self._take_due():
             if entry.disturbs:
                 await self.checker.supersede()
             try:
@@ -89,6 +92,10 @@ class Pacer:
             if entry.disturbs:
                 self.calm_since = self.backend.now
                 self.log.report_faults()
+
+    def _take_due(self) -> Entry | None:
+        now = self.backend.now + EPSILON
+        return self.agenda.take(now) or self.restarts.take(now)
 
     def _is_idle(self) -> bool:
         return self.idle is not None and self.idle.is_skipping

@@ -21,7 +21,9 @@ from swimnomad.sim.app.program.command import parse_command
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 _ONLY_PRODUCTS = ("binary", "args")
-_ONLY_COMMANDS = ("port", "members", "leader", "leave-signal", "test", "stdin")
+_ONLY_COMMANDS = ("port", "members", "leader", "leave-signal", "test", "stdin", "restart-after")
+RESTART_AFTER_MIN = 0.1
+"""Seconds within which a run notices an exit."""
 _URL = re.compile(r"http://\{address\}(:\d{1,5})?([/?]\S*)?")
 
 
@@ -117,6 +119,10 @@ def definition_problems(program: Program, key: str, names: Iterable[str] = ()) -
         yield Problem(f"{key}.port", f"expected 1 to {PORT_MAX}, got {program.port}")
     if program.test and (program.members != MemberSource() or program.leader):
         yield Problem(f"{key}.test", "cannot be combined with `members` or `leader`")
+    if program.restart_after is not None and program.test:
+        yield Problem(f"{key}.restart-after", "cannot be combined with `test`")
+    if program.restart_after is not None and program.restart_after < RESTART_AFTER_MIN:
+        yield Problem(f"{key}.restart-after", f"must be at least {RESTART_AFTER_MIN:g} s")
     if program.timeout == 0:
         yield Problem(f"{key}.timeout", "must be greater than 0 s")
     for name in program.env:

@@ -15,7 +15,7 @@ members of its old one should eventually list it as failed.
 from __future__ import annotations
 
 import math
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import (
     Callable,
     Container,
@@ -145,6 +145,10 @@ class Facts:
         """The nodes that run test programs. Globs and random picks do not stop them."""
         self.finished: dict[str, float] = {}
         """When the latest process of each node ended by itself, without an error."""
+        self.on_exit: Callable[[str, float], None] = lambda *_: None
+        """Called with the node and the delay if a program with `restart-after` exits by itself."""
+        self.exits: Counter[str] = Counter()
+        """How often that has happened on each node."""
         self.lost_data = False
         """Whether a check has found a lost or duplicated write, or a stale read."""
         self.lost_quorum = False

@@ -225,7 +225,7 @@ def test_member_lists_and_leaders_are_read_from_a_url_or_a_command(members):
 
 def test_arguments_do_not_pass_through_a_shell(tmp_path):
     program = {"command": ["echo", "{name}; touch $HOME/x `id`"], "directory": str(tmp_path)}
-    with pytest.raises(OperationError, match=r"    node-1; touch \$HOME/x `id`$"):
+    with pytest.raises(OperationError, match=r"    node-1; touch \$HOME/x `id`\n"):
         run(cluster_of(program) + CRASH)
 
 
@@ -238,7 +238,7 @@ CRASHES_LATER = SERVER.replace("print(", "import signal; signal.alarm(4); print(
     [
         (
             python("import sys; sys.exit('bad \\x1b[2Jflag')"),
-            r"exited with status 1\nThe end of its log:\n    bad \\x1b\[2Jflag$",
+            r"exited with status 1\nThe end of its log:\n    bad \\x1b\[2Jflag\nTo start the",
         ),
         (
             python("import signal; print('waiting'); signal.pause()", timeout="3s"),

@@ -64,11 +64,19 @@ class HostsBackend(AgentsBackend):
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Start all nodes. Test programs start last, when the scenario's time does."""
         await super().open(cluster, network)
+        for name, node in self.fleet.nodes.items():
+            node.on_restartable_exit = partial(self._on_restartable_exit, name)
+            if node.program.restart_after and node.has_ended:  # The clock was not running yet.
+                self._on_restartable_exit(name, node.program.restart_after)
         await self.fleet.start_tests()
 
     def _on_finished(self, name: str) -> None:
         self._facts.finished[name] = self.now
         self._facts.set_lives(self.now, {name: "left"})
+        self._watch.stopped(name)
+
+    def _on_restartable_exit(self, name: str, delay: float) -> None:
+        self._facts.on_exit(name, delay)
         self._watch.stopped(name)
 
     def _on_error(self, name: str, headline: str, details: ProgramFailed) -> None:

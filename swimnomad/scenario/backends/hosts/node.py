@@ -15,7 +15,7 @@ from pathlib import Path
 import httpx
 import trio  # noqa: TID251 - real programs run in real time
 
-from swimnomad.base.children import STDIN_HINT, exit_text, module_command
+from swimnomad.base.children import RESTART_HINT, STDIN_HINT, exit_text, module_command
 from swimnomad.clusters.api import read_all
 from swimnomad.clusters.program_node import (
     TAIL_LINES,
@@ -112,6 +112,8 @@ class HostNode(ProgramNode):
         self.disk = HostDisk(directory / "data")
         self.on_exit: Callable[[], None] | None = None
         """Called if the program exits by itself; if None, that is a `failure`."""
+        self.on_restartable_exit: Callable[[float], None] = lambda _: None
+        """Called instead, with the delay, if the program has `restart-after`."""
         self.on_finished: Callable[[], None] = lambda: None
         """Called if a test program exits with 0."""
         self.on_error: Callable[[str, ProgramFailed], None] = lambda *_: None
@@ -126,6 +128,11 @@ class HostNode(ProgramNode):
     def is_running(self) -> bool:
         """Whether the process exists, paused or not."""
         return self._process is not None and self._process.poll() is None
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether the process has exited, and that has been reported."""
+        return self._ended.is_set()
 
     async def start(self, setup: NodeSetup, peers: Sequence[str], nursery: trio.Nursery) -> None:
         """Start the program, and follow its log in the nursery.
@@ -196,10 +203,16 @@ class HostNode(ProgramNode):
             self.on_finished()
         elif self.program.test:
             self.on_error(f"Exit: the program {exit_text(status)}", self.error(exit_text(status)))
+        elif self.program.restart_after:
+            self.has_member_list = False  # Nothing must wait for this process to become ready.
+            self.on_restartable_exit(self.program.restart_after)
         elif self.on_exit:
             self.on_exit()
         else:
-            self.failure = self.error(exit_text(status))
+            hint = f"\n{RESTART_HINT}" if self.program.command else ""
+            self.failure = ProgramFailed(
+                f"{self.error(exit_text(status))}{hint}", may_have_happened=False
+            )
 
     async def _read_log(self, output: AsyncIterable[bytes | bytearray]) -> None:
         has_thread_crashed = False

@@ -236,6 +236,10 @@ class AppCluster(SimCluster):
                 facts.caught.crashed_tasks[name, number] = self._error_at(name, text)
             case TaskAwaited(number):
                 facts.caught.crashed_tasks.pop((name, number), None)
+            case Exit() if delay := self._program_of(name).restart_after:
+                if facts.lives[name] in ("running", "paused"):
+                    facts.on_exit(name, delay)
+                self.kill(name)
             case Exit():
                 if facts.lives[name] == "running":  # No step has cut its work short.
                     facts.finished[name] = now

@@ -51,6 +51,7 @@ class Programs(Application):
                 ),
                 leave_signal=signal.Signals[f"SIG{program.leave_signal}"],
                 is_test=program.test,
+                is_restarted=program.restart_after is not None,
                 has_open_input=program.stdin == "open",
                 output=str(data.parent / "output"),
             )

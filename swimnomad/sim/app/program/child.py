@@ -13,6 +13,7 @@ import signal
 import sys
 import threading
 import time
+import traceback
 import zipfile
 from contextlib import suppress
 from itertools import count
@@ -68,6 +69,11 @@ class ProgramProcess(Process):
         except KeyboardInterrupt:
             if not self._is_leaving:
                 raise
+        except Exception:
+            if not self._start.is_restarted:
+                raise
+            traceback.print_exc()  # As a logged exception, an assertion still fails the run.
+            status = 1
         self._shut_down()
         self.emit(Exit(status))
         self.has_exited_normally = not self.scheduler.is_stopped

@@ -22,6 +22,8 @@ class Start(Value, frozen=True, kw_only=True):
     leave_signal: int
     is_test: bool
     """Whether it may exit with 0."""
+    is_restarted: bool
+    """Whether it may exit with any status."""
     has_open_input: bool
     output: str
     """The file for standard output and standard error."""

@@ -8,7 +8,7 @@ import signal
 from collections import deque
 from collections.abc import Callable
 
-from swimnomad.base.children import exit_text
+from swimnomad.base.children import RESTART_HINT, exit_text
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.sim.app.program.channel import Channel
@@ -68,6 +68,8 @@ class ChildProcess:
             if isinstance(effect, Preload):
                 self._template.preload(effect, self._start.environment)
             elif isinstance(effect, Exit) and self._is_unexpected(effect.status):
+                if not self._start.is_test and effect.status != -signal.SIGSYS:
+                    turn.effects.append(Note(RESTART_HINT))
                 turn.effects.append(self._failure("Exit", _exit_text(effect.status)))
             else:
                 turn.effects.append(effect)
@@ -98,7 +100,7 @@ class ChildProcess:
     def _is_unexpected(self, status: int) -> bool:
         if self._start.is_test and status == 0:
             return False
-        return not self._is_leaving or status == -signal.SIGSYS
+        return not (self._is_leaving or self._start.is_restarted) or status == -signal.SIGSYS
 
     def _read_output(self, *, is_last: bool) -> list[Log]:
         size = os.lseek(self._output, 0, os.SEEK_END)

@@ -7,6 +7,9 @@ Groups are atomic instead of possessive, which Python mismatches before 3.11.5.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator, Mapping
+from urllib.parse import unquote
+from weakref import WeakSet
 
 REDACTED = "<redacted>"
 
@@ -43,6 +46,36 @@ _USER = re.compile(r'://(?P<secret>(?:[^\s"/:\[]*+:(?!\d++[^\w@])[^\s"@]{1,256}+
 _KEY = re.compile(r"(?<![\w+/])(?P<secret>[A-Za-z\d+/]{22}==|[A-Za-z\d+/]{43}=)(?![\w=])")
 """16 or 32 bytes in Base64, such as a gossip key."""
 _PADDING = re.compile(r"=(?<=[A-Za-z\d+/]{22}=)")
+_SECRET_VARIABLE = re.compile(
+    r"(pass(word|wd|phrase)|secret(_id)?|token|credentials?|apikey|requirepass"
+    r"|(\b|_)(pass|pwd?|auth)|_key(_base)?)(_?\d+)?$",
+    re.IGNORECASE,
+)
+_PIECE = re.compile(r".{4,67}$|.{64}", re.MULTILINE)
+"""Part of a secret, which is still found in one line or in a truncated message."""
+
+
+class KnownSecrets:
+    """The secrets in a program's variables. While this exists, `redact` masks them anywhere."""
+
+    def __init__(self, variables: Mapping[str, str]) -> None:
+        self.pieces = {piece for one in _secrets_in(variables) for piece in _PIECE.findall(one)}
+        if self.pieces:
+            _known.add(self)
+
+
+_known = WeakSet[KnownSecrets]()
+
+
+def _secrets_in(variables: Mapping[str, str]) -> Iterator[str]:
+    for name, value in variables.items():
+        if _SECRET_VARIABLE.search(name) and value.lower() not in ("true", "false", "none"):
+            yield value
+        for pattern in (_NAMED, _HEADER):
+            yield from (found["secret"] for found in pattern.finditer(value))
+        for found in _USER.finditer(value):
+            password = found["secret"].partition(":")[2]
+            yield from (password, unquote(password))
 
 
 def redact(text: str) -> str:
@@ -51,7 +84,17 @@ def redact(text: str) -> str:
     # The two conditions spare most log lines the slow patterns.
     if any(map(text.lower().__contains__, _WORDS)):
         text = _HEADER.sub(_masked, _NAMED.sub(_masked, text))
-    return _KEY.sub(_masked, text) if _PADDING.search(text) else text
+    text = _KEY.sub(_masked, text) if _PADDING.search(text) else text
+    # This comes last, since a secret such as `password` would hide the name of another.
+    return redact_known(text) if _known else text
+
+
+def redact_known(text: str) -> str:
+    """Mask only the `KnownSecrets`."""
+    pieces = {piece for secrets in _known for piece in secrets.pieces if piece in text}
+    for piece in sorted(pieces, key=lambda piece: (-len(piece), piece)):
+        text = text.replace(piece, REDACTED)
+    return text
 
 
 def _masked(found: re.Match[str]) -> str:

@@ -16,6 +16,7 @@ import httpx
 import trio  # noqa: TID251 - real programs run in real time
 
 from swimnomad.base.children import RESTART_HINT, STDIN_HINT, exit_text, module_command
+from swimnomad.base.redaction import KnownSecrets
 from swimnomad.clusters.api import read_all
 from swimnomad.clusters.program_node import (
     TAIL_LINES,
@@ -119,6 +120,7 @@ class HostNode(ProgramNode):
         self.on_error: Callable[[str, ProgramFailed], None] = lambda *_: None
         """Called with a headline if a test fails, a thread crashes, or an assertion is logged."""
         self.has_member_list = not program.test
+        self._secrets: list[KnownSecrets] = []
         self._log = CappedLog(directory / "log")
         self._process: trio.Process | None = None
         self._is_stopping = False
@@ -150,6 +152,7 @@ class HostNode(ProgramNode):
             self.name, self.number, self.host, self.port, setup.data, setup.seeds, peers
         )
         self._values = {**values, "binary": start[0]}
+        self._secrets.append(KnownSecrets(program.environment(self._values)))
         setup.data.mkdir(parents=True, exist_ok=True)
         if program.launcher:
             launch = program.launcher.launch(setup)
@@ -194,6 +197,8 @@ class HostNode(ProgramNode):
             if not self._is_stopping:
                 self._report_exit(status)
         finally:
+            if self._secrets[-1].pieces:
+                self._log.mask_secrets()
             ended.set()
             if process.stdin is not None:
                 await trio.aclose_forcefully(process.stdin)

@@ -37,6 +37,7 @@ class Programs(Application):
         values = start.placeholders(data)
         program.check_directory()
         words = [program.find(program.command[0]), *expand(program.command[1:], values)]
+        variables = program.environment(values)
         origin = Random(f"{start.seed}/uptime").randrange(UPTIME_MAX)
         return ChildProcess(
             Start(
@@ -45,7 +46,8 @@ class Programs(Application):
                 clock_origin=self._clock_origins.setdefault(name, origin),
                 command=parse_command(words, program.env.get("PATH")),
                 directory=os.path.abspath(program.directory),
-                environment={**os.environ, **_ENVIRONMENT, **program.environment(values)},
+                environment={**os.environ, **_ENVIRONMENT, **variables},
+                given_variables=variables,
                 own_variables=frozenset(
                     variable for variable, text in program.env.items() if placeholders_in(text)
                 ),

@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping, Sequence
-from functools import lru_cache, partial
+from functools import partial
 
 from swimnomad.base.faults import Transport
 from swimnomad.base.names import Address, Value
@@ -47,7 +47,6 @@ def is_from_app(source: Address, to: Address) -> bool:
     return source.port != GOSSIP_PORT or to.port != GOSSIP_PORT
 
 
-@lru_cache(maxsize=256)  # Heartbeats repeat.
 def describe_content(head: bytes, way: Way) -> str:
     """Return the start of a message as printable text, with secrets masked."""
     if way != "datagram":

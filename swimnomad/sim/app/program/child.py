@@ -22,6 +22,7 @@ from types import ModuleType
 
 from msgspec.structs import replace
 
+from swimnomad.base.redaction import KnownSecrets
 from swimnomad.sim.app.hooks.exceptions import watch_stream
 from swimnomad.sim.app.hooks.pipes import open_stream
 from swimnomad.sim.app.hooks.sqlite import forget_randomness
@@ -46,6 +47,7 @@ class ProgramProcess(Process):
     def __init__(self, start: Start) -> None:
         super().__init__(start.name, start.seed, start.clock_origin)
         self._start = start
+        self._secrets = KnownSecrets(start.given_variables)
         self._turns = count(1)
         self._is_leaving = self.has_exited_normally = False
 

@@ -17,6 +17,8 @@ class Start(Value, frozen=True, kw_only=True):
     command: PythonCommand
     directory: str
     environment: Mapping[str, str]
+    given_variables: Mapping[str, str]
+    """The part of the environment that the scenario has set."""
     own_variables: frozenset[str]
     """The environment variables that differ between nodes."""
     leave_signal: int

@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable
 
 from swimnomad.base.children import RESTART_HINT, exit_text
-from swimnomad.base.redaction import redact
+from swimnomad.base.redaction import KnownSecrets, redact
 from swimnomad.base.texts import printable
 from swimnomad.sim.app.program.channel import Channel
 from swimnomad.sim.app.program.messages import Preload, Start
@@ -35,6 +35,7 @@ class ChildProcess:
     def __init__(self, start: Start) -> None:
         self.on_wake: Callable[[], None] = lambda: None
         self._start = start
+        self._secrets = KnownSecrets(start.given_variables)
         self._is_leaving = False
         self._tail: deque[str] = deque(maxlen=TAIL_LINES)
         self._partial_line = b""

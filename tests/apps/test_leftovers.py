@@ -1,0 +1,47 @@
+"""What a run of a program must not leave behind."""
+
+from pathlib import Path
+
+import pytest
+
+from swimnomad.base.redaction import KnownSecrets, redact
+from tests.apps.support import HOSTS, program, scenario_file
+
+pytestmark = [pytest.mark.live, pytest.mark.usefixtures("workspace")]
+LEAKS = """
+    import os, socket, time, urllib.parse
+    words = urllib.parse.urlsplit(os.environ["CACHE"]).password + " " + os.environ["PW"]
+    socket.socket(type=socket.SOCK_DGRAM).sendto(f"HELLO {words}".encode(), ("node-1", 9))
+    print("sent", words)
+    time.sleep(0.1)
+    raise ConnectionError(words)
+"""
+
+
+@pytest.mark.parametrize("backend", ["sim", HOSTS])
+def test_secrets_from_env_are_in_no_result_or_record(cli, backend):
+    env = {"CACHE": "redis://:hush-one@cache", "PW": "hush-{name}"}
+    path = scenario_file({"nodes": 2, "program": program(LEAKS, env=env, test=True)})
+    done = cli("run", str(path), "--allow-commands", "--on", backend, "--report=out", "--json=-")
+    record = Path("out/record.jsonl").read_text()
+    assert "hush" not in done.out + done.err
+    assert not [file for file in Path("out").rglob("*.*") if "hush-" in file.read_text()]
+    assert "ConnectionError: <redacted> <redacted>" in done.out
+    assert backend == "hosts" or "HELLO <redacted> <redacted>" in record
+
+
+@pytest.mark.parametrize(
+    ("variables", "text", "shown"),
+    [
+        ({"DB": "postgres://shop:a%40bcd@db"}, "shop a@bcd", "shop <redacted>"),
+        ({"DB": "host=db password=abcd"}, "db abcd", "db <redacted>"),
+        ({"TLS_KEY": "line-1\nline-2"}, "line-2", "<redacted>"),
+        ({"API_TOKEN": "ab" * 500}, "ab" * 32, "<redacted>"),
+        ({"USE_AUTH": "true", "TOKEN_TTL": "3600"}, "true 3600", "true 3600"),
+    ],
+)
+def test_known_secret_is_masked_without_its_name(variables, text, shown):
+    secrets = KnownSecrets(variables)
+    assert redact(text) == shown
+    del secrets
+    assert redact(text) == text

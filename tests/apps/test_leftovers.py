@@ -1,5 +1,9 @@
 """What a run of a program must not leave behind."""
 
+import os
+import signal
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -45,3 +49,22 @@ def test_known_secret_is_masked_without_its_name(variables, text, shown):
     assert redact(text) == shown
     del secrets
     assert redact(text) == text
+
+
+@pytest.mark.parametrize(
+    ("command", "sent"),
+    [(["run"], signal.SIGTERM), (["run", "--seeds=1..2", "--jobs=2"], signal.SIGINT)],
+)
+def test_signal_leaves_no_temporary_directory(tmp_path, command, sent):
+    (temporary := tmp_path / "temporary").mkdir()
+    os.mkfifo("started")
+    source = "import time\nopen('started', 'w').close()\nwhile True: time.sleep(0.001)"
+    path = scenario_file({"nodes": 1, "program": program(source)}, duration="24h")
+    words = [sys.executable, "-m", "swimnomad", *command, str(path), "--allow-commands"]
+    with subprocess.Popen(words, env={**os.environ, "TMPDIR": str(temporary)}) as process:
+        try:
+            Path("started").read_bytes()
+            assert list(temporary.glob("swimnomad-*"))
+        finally:
+            process.send_signal(sent)
+    assert not list(temporary.glob("swimnomad-*"))

@@ -5,13 +5,12 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-import tempfile
-from pathlib import Path
 from random import Random
 
 from swimnomad.products.launch import expand, placeholders_in
 from swimnomad.scenario.backends.sim.application import Application, NodeStart
 from swimnomad.sim.app.program.command import parse_command
+from swimnomad.sim.app.program.directories import create_directory, remove_directory
 from swimnomad.sim.app.program.messages import Start
 from swimnomad.sim.app.program.process import ChildProcess
 
@@ -25,7 +24,7 @@ class Programs(Application):
 
     def __init__(self, *, is_recorded: bool = False) -> None:
         super().__init__(is_recorded=is_recorded)
-        self._directory = Path(tempfile.mkdtemp(prefix="swimnomad-"))
+        self._directory = create_directory()
         self._clock_origins: dict[str, int] = {}
 
     def _start(self, start: NodeStart) -> ChildProcess:
@@ -64,4 +63,4 @@ class Programs(Application):
         try:
             super().close()
         finally:
-            shutil.rmtree(self._directory, ignore_errors=True)
+            remove_directory(self._directory)

@@ -122,9 +122,12 @@ class Template:
         """End the template and its children."""
         self.is_fit = False
         self._control.close()
+        self.kill()
+        self._process.wait()
+
+    def kill(self) -> None:
         if self._process.poll() is None:
             os.killpg(self._process.pid, signal.SIGKILL)
-        self._process.wait()
 
     def _ask(self, request: Start | Reap, descriptors: Sequence[int] = ()) -> int | None:
         try:
@@ -188,6 +191,12 @@ def fork_child(start: Start, pipes: Sequence[int]) -> tuple[Template, int]:
         _templates.remove(idle)
         idle.close()
     return kept, pid
+
+
+def kill_templates() -> None:
+    """Kill all programs without waiting, as a signal handler must."""
+    for template in _templates:
+        template.kill()
 
 
 @atexit.register

@@ -27,12 +27,12 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.raft import percentile
+from swimnomad.base.file_limit import lift_file_limit
 from swimnomad.base.names import Address
 from swimnomad.live.agent.client_node import NodeDriver, open_node, read_node
 from swimnomad.live.agent.rpc_ends import RpcEnds
 from swimnomad.live.agent.services import LiveServices, StopSwitch
 from swimnomad.live.logs.log import AgentLog, Level, LogLine
-from swimnomad.live.runtime.open_files import lift_file_limit
 from swimnomad.live.tls.contexts import AgentTls
 from swimnomad.nomad.agent import Agent
 from swimnomad.nomad.api.nodes import NodeUpdate, NodeUpdateStatus

@@ -24,7 +24,7 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.agents import SWIMNOMAD, Running, http_join, running, wait_until
-from swimnomad.live.runtime.open_files import lift_file_limit
+from swimnomad.base.file_limit import lift_file_limit
 
 AGENTS = 5
 MONITORS = 100

@@ -115,16 +115,21 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
         Raises:
             UsageError: If there is none.
         """
+        words = name.split()
+        is_command_line = len(words) > 1 and self.command == (name,)
+        list_hint = (
+            f"; write the command as a list: [{', '.join(words)}]" if is_command_line else ""
+        )
         if "/" not in name:
             for directories in (self.env.get("PATH"), scripts_directory()):
                 if path := shutil.which(name, path=directories):
                     return os.path.abspath(path)
             hint = f"; write ./{name}" if Path(self.directory, name).is_file() else ""
-            raise UsageError(printable(f"cannot find {name} on PATH{hint}"))
+            raise UsageError(printable(f"cannot find {name} on PATH{hint or list_hint}"))
         path = os.path.abspath(Path(self.directory, os.path.expanduser(name)))
         if not shutil.which(path):
             why = "not an executable file" if os.path.exists(path) else "no such file"
-            raise UsageError(printable(f"cannot run {path}: {why}"))
+            raise UsageError(printable(f"cannot run {path}: {why}{list_hint}"))
         return path
 
 

@@ -97,6 +97,8 @@ def test_command_gets_its_arguments_and_environment(command):
         ({"program": {"command": [sys.executable, "-I", "node.py"]}}, "option -I.*--on hosts"),
         ({"program": {"command": [sys.executable]}}, "expected a script"),
         ({"program": {"command": ["no-such-command"]}}, "cannot find no-such-command"),
+        ({"program": {"command": "python x.py"}}, r"as a list: \[python, x.py\]"),
+        ({"program": {"command": "python src/x.py"}}, r"as a list: \[python, src/x.py\]"),
         (
             {"programs": {"own": {"command": [sys.executable, "x"]}}, "kind": {"own": "node-1"}},
             "every node runs a command or none",
@@ -115,6 +117,14 @@ def test_other_programs_are_refused(cluster, complaint):
 def test_too_many_processes_are_refused():
     with pytest.raises(ConfigError, match=r"at most \d+ nodes with a program, got 1000"):
         Simulation(1000, program=program(""))
+
+
+@pytest.mark.parametrize(("limit", "status", "text"), [("-Sn", 0, "passed"), ("-n", 2, "ulimit")])
+def test_limit_on_open_files_is_raised_or_named(limit, status, text):
+    path = scenario_file({"nodes": 15, "program": program("")})
+    line = f'ulimit {limit} 40; exec "$0" -m swimnomad run {path} --allow-commands 2>&1'
+    done = subprocess.run(["sh", "-c", line, sys.executable], capture_output=True, text=True)
+    assert (done.returncode, text in done.stdout) == (status, True), done.stdout
 
 
 def test_interpreter_of_another_version_is_refused(tmp_path):

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Callable
 
 import trio
 
+from swimnomad.base.file_limit import lift_file_limit
 from swimnomad.errors import OperationError, SwimnomadError, UsageError
 from swimnomad.live.agent.agent import LiveAgent, open_agent
 from swimnomad.live.agent.console import Console
@@ -18,7 +19,6 @@ from swimnomad.live.logs.log_file import log_file_of
 from swimnomad.live.logs.log_output import writing_to
 from swimnomad.live.logs.logging_bridge import LoggingBridge
 from swimnomad.live.logs.syslog import syslog_of
-from swimnomad.live.runtime.open_files import lift_file_limit
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.schema import idle_keys
 

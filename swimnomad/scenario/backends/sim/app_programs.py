@@ -7,6 +7,7 @@ import shutil
 import signal
 from random import Random
 
+from swimnomad.base.file_limit import require_open_files
 from swimnomad.products.launch import expand, placeholders_in
 from swimnomad.scenario.backends.sim.application import Application, NodeStart
 from swimnomad.sim.app.program.command import parse_command
@@ -16,6 +17,8 @@ from swimnomad.sim.app.program.process import ChildProcess
 
 UPTIME_MAX = 100_000
 """Seconds for which a host may have been running when the simulation starts."""
+FILES_PER_NODE, SPARE_FILES = 3, 32
+"""Open files for the pipes and the output of each process, and for everything else."""
 _ENVIRONMENT = {"PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1"}
 
 
@@ -29,6 +32,8 @@ class Programs(Application):
 
     def _start(self, start: NodeStart) -> ChildProcess:
         name, program = start.name, start.program_of(start.name)
+        nodes = len(start.addresses)
+        require_open_files(nodes, nodes * FILES_PER_NODE + SPARE_FILES)
         data = self._directory / str(start.index + 1) / "data"
         if not start.keeps_data:
             shutil.rmtree(data, ignore_errors=True)

@@ -144,13 +144,14 @@ def test_interpreter_of_another_version_is_refused(tmp_path):
         "random.random()",
         "time.time()",
         "os.getpid()",
+        "tempfile.gettempdir()",
         "socket.gethostname()",
         "open(os.environ['FILE']).read()",
     ],
 )
 def test_top_level_code_of_installed_packages_runs_for_each_node(environment, value):
     python, packages = environment
-    imports = "import os, random, socket, sys, time, uuid"
+    imports = "import os, random, socket, sys, tempfile, time, uuid"
     (packages / "identity.py").write_text(f"{imports}\nVALUE = {value}")
     (packages / "framework.py").write_text("from identity import VALUE")
     source = """
@@ -160,7 +161,7 @@ def test_top_level_code_of_installed_packages_runs_for_each_node(environment, va
         import identity, framework
         print(framework.VALUE)
     """
-    keys = program(source, "{name}", env={"WHO": "{name}", "FILE": "who"})
+    keys = program(source, "{name}", env={"WHO": "{name}", "FILE": "who", "TMPDIR": "{data}"})
     with Simulation(3, program={**keys, "command": [python, *keys["command"][1:]]}) as sim:
         assert len({output(sim, node)[0] for node in sim.nodes}) == 3
 

@@ -11,6 +11,7 @@ import os
 import runpy
 import signal
 import sys
+import tempfile
 import threading
 import time
 import traceback
@@ -149,6 +150,7 @@ def serve_turns(start: Start, channel: Channel) -> None:
     os.environ.clear()
     os.environ.update(start.environment)
     tracker.environment, tracker.own_variables = start.environment, start.own_variables
+    tempfile.tempdir = None  # The template has cached its own.
     forget_randomness()
     process = ProgramProcess(start)
     with collected_rarely(), suppress(EOFError, ConnectionError):

@@ -13,7 +13,8 @@ import builtins
 import importlib.util
 import os
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+import tempfile
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from importlib import _bootstrap
 from importlib.machinery import ModuleSpec
@@ -24,6 +25,7 @@ from swimnomad.sim.app.process import Process, running
 from swimnomad.sim.app.program.messages import Preload
 
 _SYSTEM_FILES = ("/etc/", "/usr/", "/sys/", "/proc/cpuinfo", "/dev/null")
+_TEMPORARY_VARIABLES = ("TMPDIR", "TEMP", "TMP")
 _FILE_EVENTS = ("open", "os.mkdir", "sqlite3.connect")
 
 
@@ -44,11 +46,23 @@ class ImportTracker:
         """What each module has imported, in the order in which their imports started."""
         self._variables: dict[str, str | None] = {}
         self._real_load, self._real_import = vars(_bootstrap)["_load_unlocked"], builtins.__import__
+        self._real_temporary: Callable[[], str] = vars(tempfile)["_gettempdir"]
 
     def install(self) -> None:
         vars(_bootstrap)["_load_unlocked"] = self._load
         os.environ.__class__ = _Environment
+        vars(tempfile)["_gettempdir"] = self._temporary_directory
         sys.addaudithook(self._audit)
+
+    def _temporary_directory(self) -> str:
+        """Return `tempfile`'s directory, whose cache would hide the variables that select it."""
+        for name in _TEMPORARY_VARIABLES:
+            self.read_variable(name, os.environ.get(name))
+        loading, self._loading = self._loading, []  # Its trial file leaves nothing behind.
+        try:
+            return self._real_temporary()
+        finally:
+            self._loading = loading
 
     def take_shareable(self) -> Preload | None:
         """Return the shareable modules that were imported since the last call, if any."""

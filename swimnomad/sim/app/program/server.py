@@ -56,6 +56,7 @@ def _preload(request: Preload) -> bool:
         else:
             os.environ[name] = value
     tracker.environment = dict(os.environ)
+    tempfile.tempdir = None
     process = _Preloader(request.modules)
     turn = process.take_turn(Wakeup(0.0, (), (), {"template": "10.0.0.1"}, must_leave=False))
     tracker.take_shareable()

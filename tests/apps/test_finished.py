@@ -164,3 +164,13 @@ def test_function_finishes_by_returning():
         sim.expect(checks.finished("node-1"), within="10s")
         with pytest.raises(ExpectationFailed, match="node-2 is still running"):
             sim.expect(checks.finished("node-2"), within="10s")
+
+
+def test_unfinished_test_shows_its_last_output():
+    async def main(name):
+        print("one\ntwo\nthree\nwaiting for the lease")
+        await asyncio.Future()
+
+    shown = r"still running \(its last output: 'two', 'three', 'waiting for the lease'\)"
+    with Simulation(1, app=main) as sim, pytest.raises(ExpectationFailed, match=shown):
+        sim.expect(checks.finished("node-1"), within="1s")

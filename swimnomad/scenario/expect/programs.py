@@ -21,6 +21,9 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.targets import is_late, matching
 from swimnomad.scenario.spec.units import show_seconds
 
+OUTPUT_WIDTH = 120
+"""Characters that are shown of each of the last lines of a test."""
+
 
 class FinishedCheck(CheckKind, tag="finished"):
     """The test programs among the nodes `of` have exited with 0, or their `app` has returned.
@@ -82,9 +85,14 @@ class FinishedCheck(CheckKind, tag="finished"):
         states = {"running": "is still running", "paused": "is paused"}
         return "; ".join(
             f"{name} {states.get(facts.lives[name], 'was stopped by a step')}"
+            + self._output_of(name)
             for name in self._nodes
             if name not in facts.finished
         )
+
+    def _output_of(self, name: str) -> str:
+        lines = [repr(line[:OUTPUT_WIDTH]) for line in self.scene.facts.last_output[name] if line]
+        return f" (its last output: {', '.join(lines)})" if lines else ""
 
 
 def with_test_check(scenario: Scenario) -> Scenario:

@@ -15,7 +15,7 @@ members of its old one should eventually list it as failed.
 from __future__ import annotations
 
 import math
-from collections import Counter, defaultdict
+from collections import Counter, defaultdict, deque
 from collections.abc import (
     Callable,
     Container,
@@ -70,6 +70,7 @@ DEAD: Container[str] = frozenset(("failed", "left", "none"))
 ALIVE: Container[str] = frozenset(("alive",))
 FAULT_OF_LIFE: Mapping[Life, FaultKind] = {"paused": PAUSE, "killed": CRASH, "left": LEAVE}
 ERRORS_KEPT_MAX = 1000
+OUTPUT_LINES = 3
 Begun = TypeVar("Begun")
 
 
@@ -145,6 +146,8 @@ class Facts:
         """The nodes that run test programs. Globs and random picks do not stop them."""
         self.finished: dict[str, float] = {}
         """When the latest process of each node ended by itself, without an error."""
+        self.last_output: dict[str, deque[str]] = defaultdict(lambda: deque(maxlen=OUTPUT_LINES))
+        """The last lines that the user's code has printed on each node."""
         self.on_exit: Callable[[str, float], None] = lambda *_: None
         """Called with the node and the delay if a program with `restart-after` exits by itself."""
         self.exits: Counter[str] = Counter()

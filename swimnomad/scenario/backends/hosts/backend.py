@@ -59,6 +59,7 @@ class HostsBackend(AgentsBackend):
         """The latest `full` and `slow` of each node's disk."""
         for name, node in fleet.nodes.items():
             node.on_finished = partial(self._on_finished, name)
+            node.on_output = facts.last_output[name].append
             node.on_error = partial(self._on_error, name)
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:

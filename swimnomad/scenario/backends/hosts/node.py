@@ -16,7 +16,7 @@ import httpx
 import trio  # noqa: TID251 - real programs run in real time
 
 from swimnomad.base.children import RESTART_HINT, STDIN_HINT, exit_text, module_command
-from swimnomad.base.redaction import KnownSecrets
+from swimnomad.base.redaction import KnownSecrets, redact
 from swimnomad.clusters.api import read_all
 from swimnomad.clusters.program_node import (
     TAIL_LINES,
@@ -115,6 +115,8 @@ class HostNode(ProgramNode):
         """Called if the program exits by itself; if None, that is a `failure`."""
         self.on_restartable_exit: Callable[[float], None] = lambda _: None
         """Called instead, with the delay, if the program has `restart-after`."""
+        self.on_output: Callable[[str], None] = lambda _: None
+        """Called with each line that a test program prints."""
         self.on_finished: Callable[[], None] = lambda: None
         """Called if a test program exits with 0."""
         self.on_error: Callable[[str, ProgramFailed], None] = lambda *_: None
@@ -224,6 +226,8 @@ class HostNode(ProgramNode):
         async for line in self._log.follow(output):
             self.note_line(line)
             plain = without_colours(line) if self.program.command else ""
+            if self.program.test:
+                self.on_output(redact(plain))
             if found := _ASSERTION.fullmatch(plain):
                 self.on_error(found[1], self.error("logged a failed assertion"))
             elif has_thread_crashed and (found := _EXCEPTION.fullmatch(plain)):

@@ -222,6 +222,7 @@ class AppCluster(SimCluster):
                 if name in self._readers:
                     self._readers[name].read_output(text)
                 for line in redact(text).splitlines():
+                    facts.last_output[name].append(line)
                     facts.observer(AppLogged(now, name, level, f"{logger}: {line}"))
                     if self._logs is not None:
                         self._logs.note_app(name, level, f"{logger}: {line}")

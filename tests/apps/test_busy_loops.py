@@ -1,5 +1,6 @@
 """Loops that never block. While they use simulated time, everything that is due happens."""
 
+import signal
 import socket
 import threading
 import time
@@ -91,3 +92,16 @@ def test_signal_reaches_a_program_that_spins(call):
     with Simulation(1, program=program(source)) as sim:
         sim.leave("node-1", at=1.01)
         assert "stopping" in sim.logs()["node-1"]
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_signal_from_a_thread_is_handled_before_the_main_thread_continues(seed):
+    async def interrupt():
+        handled = []
+        signal.signal(signal.SIGINT, lambda *_: handled.append(True))
+        thread = threading.Thread(target=signal.raise_signal, args=[signal.SIGINT])
+        thread.start()
+        thread.join()
+        return list(handled)
+
+    assert value_of(interrupt, seed=seed) == [True]

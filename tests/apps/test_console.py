@@ -1,5 +1,7 @@
 """Programs as people run them in a terminal: standard streams, pipes and host names."""
 
+import sys
+
 import pytest
 
 from swimnomad import Simulation
@@ -55,6 +57,13 @@ def test_thread_that_crashes_at_the_end_of_input_fails_with_a_hint(cli, backend)
     done = cli("run", str(path), "--allow-commands", "--on", backend)
     words = " ".join(done.out.split())
     assert (done.status, "EOFError: EOF when" in words, "`stdin: open`" in words) == (1, True, True)
+
+
+@on_both
+@pytest.mark.skipif(sys.platform != "linux", reason="needs epoll")
+def test_epoll_rejects_empty_input(backend):
+    (error,) = run_test("import select; select.epoll().register(0)", backend).app_errors
+    assert "PermissionError" in error.traceback
 
 
 def test_loop_at_the_end_of_input_lets_time_pass_and_gets_a_hint():

@@ -265,6 +265,7 @@ class Scheduler:
         if self.current is not None and len(self.threads) > 1 and not self.is_closing:
             self._preempted.append(self.current)
             self._suspend(_always, math.inf)
+            self._handle_interruptions()
 
     def wait(self, seconds: float, condition: Condition = bool) -> bool:
         """Block until `condition()` is true or for `seconds`, and return whether it is true."""

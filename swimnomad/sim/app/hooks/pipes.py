@@ -44,7 +44,7 @@ def check_epoll(process: Process, descriptor: int) -> None:
 
 
 def _is_ended_input(descriptor: int) -> bool:
-    return stat.S_ISCHR(os.fstat(descriptor).st_mode)
+    return os.path.samestat(os.fstat(descriptor), os.stat(os.devnull))
 
 
 def _wait(process: Process, descriptor: int, event: int) -> None:

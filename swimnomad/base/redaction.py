@@ -47,9 +47,11 @@ _KEY = re.compile(r"(?<![\w+/])(?P<secret>[A-Za-z\d+/]{22}==|[A-Za-z\d+/]{43}=)(
 """16 or 32 bytes in Base64, such as a gossip key."""
 _PADDING = re.compile(r"=(?<=[A-Za-z\d+/]{22}=)")
 _SECRET_VARIABLE = re.compile(
-    r"(pass(word|wd|phrase)|secret(_id)?|token|credentials?|apikey|requirepass"
-    r"|(\b|_)(pass|pwd?|auth)|_key(_base)?)(_?\d+)?$",
-    re.IGNORECASE,
+    r"""[^=]*? (?: pass(?:word|wd|phrase) | secret(?:_id|_key_base)? | token | credentials?
+      | (?<![a-z]) (?:pass|pwd?|auth) | (?:api|access|secret|private)_?key
+      | key (?=[_\d]*=.{16})                                          # not LOCK_KEY=lease
+    ) [_\d]* = (?!(?:true|false|none)$)""",
+    re.VERBOSE | re.IGNORECASE,
 )
 _PIECE = re.compile(r".{4,67}$|.{64}", re.MULTILINE)
 """Part of a secret, which is still found in one line or in a truncated message."""
@@ -69,7 +71,7 @@ _known = WeakSet[KnownSecrets]()
 
 def _secrets_in(variables: Mapping[str, str]) -> Iterator[str]:
     for name, value in variables.items():
-        if _SECRET_VARIABLE.search(name) and value.lower() not in ("true", "false", "none"):
+        if _SECRET_VARIABLE.match(f"{name}={value}"):
             yield value
         for pattern in (_NAMED, _HEADER):
             yield from (found["secret"] for found in pattern.finditer(value))

@@ -39,8 +39,9 @@ def test_secrets_from_env_are_in_no_result_or_record(cli, backend):
     [
         ({"DB": "postgres://shop:a%40bcd@db"}, "shop a@bcd", "shop <redacted>"),
         ({"DB": "host=db password=abcd"}, "db abcd", "db <redacted>"),
-        ({"TLS_KEY": "line-1\nline-2"}, "line-2", "<redacted>"),
+        ({"PRIVATE_KEY": "line-1\nline-2"}, "line-2", "<redacted>"),
         ({"API_TOKEN": "ab" * 500}, "ab" * 32, "<redacted>"),
+        ({"LOCK_KEY": "lease", "MAIL_KEY": "x" * 16}, "lease " + "x" * 16, "lease <redacted>"),
         ({"USE_AUTH": "true", "TOKEN_TTL": "3600"}, "true 3600", "true 3600"),
     ],
 )

@@ -73,6 +73,7 @@ def _secrets_in(variables: Mapping[str, str]) -> Iterator[str]:
     for name, value in variables.items():
         if _SECRET_VARIABLE.match(f"{name}={value}"):
             yield value
+            yield from re.split(r"""[\s"'\\]""", value)  # A pattern masks only its first word.
         for pattern in (_NAMED, _HEADER):
             yield from (found["secret"] for found in pattern.finditer(value))
         for found in _USER.finditer(value):

@@ -42,14 +42,16 @@ def test_secrets_from_env_are_in_no_result_or_record(cli, backend):
         ({"PRIVATE_KEY": "line-1\nline-2"}, "line-2", "<redacted>"),
         ({"API_TOKEN": "ab" * 500}, "ab" * 32, "<redacted>"),
         ({"LOCK_KEY": "lease", "MAIL_KEY": "x" * 16}, "lease " + "x" * 16, "lease <redacted>"),
+        ({"PW": "blue heron"}, "password=blue heron", "password=<redacted> <redacted>"),
         ({"USE_AUTH": "true", "TOKEN_TTL": "3600"}, "true 3600", "true 3600"),
     ],
 )
 def test_known_secret_is_masked_without_its_name(variables, text, shown):
+    by_patterns = redact(text)
     secrets = KnownSecrets(variables)
     assert redact(text) == shown
     del secrets
-    assert redact(text) == text
+    assert redact(text) == by_patterns
 
 
 @pytest.mark.parametrize(

@@ -172,6 +172,7 @@ def test_package_is_imported_once_in_the_template_and_its_state_is_not_shared(
 ):
     python, packages = environment
     (packages / "counter.py").write_text(
+        "import tempfile\ntempfile.gettempdir()\n"
         "calls = []\nwith open(__file__ + '.log', 'a') as log:\n    log.write('imported\\n')"
     )
     program("import counter\ncounter.calls.append(1)\nprint(counter.calls)")

@@ -20,6 +20,7 @@ from importlib import _bootstrap
 from importlib.machinery import ModuleSpec
 from typing import Any
 
+from swimnomad.sim.app.hooks.redirect import outside
 from swimnomad.sim.app.installation import is_installed
 from swimnomad.sim.app.process import Process, running
 from swimnomad.sim.app.program.messages import Preload
@@ -60,7 +61,8 @@ class ImportTracker:
             self.read_variable(name, os.environ.get(name))
         loading, self._loading = self._loading, []  # Its trial file leaves nothing behind.
         try:
-            return self._real_temporary()
+            with outside():
+                return self._real_temporary()
         finally:
             self._loading = loading
 

@@ -28,6 +28,7 @@ BENCHMARKS = (
 BY_NAME_ONLY = (
     "large",
     "diagnose",
+    "explore",
     "joins",
     "protocols",
 )

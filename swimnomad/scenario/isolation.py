@@ -40,10 +40,7 @@ def isolated(cluster: ScenarioCluster, run: Callable[[], T], *, preloads: bool =
     """
     if not (cluster.app and CAN_ISOLATE):
         return run()
-    from swimnomad.sim.app.hooks.install import install_hooks
-
-    import_module("swimnomad.scenario.backends.sim.app_function")
-    install_hooks()
+    import_module("swimnomad.scenario.backends.sim.app_function").prepare_interpreter()
     sys.stdout.flush()
     sys.stderr.flush()
     reading, writing = os.pipe()
@@ -79,13 +76,18 @@ def _answer(run: Callable[[], object], descriptor: int) -> NoReturn:
         modules = [
             name
             for name, module in list(sys.modules.items())
-            if name not in before and is_installed(str(getattr(module, "__file__", "")))
+            if name not in before and _is_library(name, module)
         ]
         with open(descriptor, "wb") as pipe:
             pipe.write(pickle.dumps((ending, modules)))
         status = 0
     finally:
         os._exit(status)
+
+
+def _is_library(name: str, module: object) -> bool:
+    """Return whether a module is not the user's. Ours may run from a checkout."""
+    return name.startswith("swimnomad.") or is_installed(str(getattr(module, "__file__", "")))
 
 
 def _preload(modules: Iterable[str]) -> None:

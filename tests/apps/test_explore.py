@@ -10,7 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.isolation import CAN_ISOLATE
+from swimnomad.scenario.run import expects_invariants
+from swimnomad.tools.explore.search import schedule_of
 from tests.apps.hash_seeds import ROOT
 from tests.apps.support import scenario_file
 
@@ -77,6 +80,11 @@ def test_no_run_ends_early_on_a_step_that_needs_a_member(explore):
     assert injected(done)["kill"] > 0
     assert injected(done).keys().isdisjoint({"event", "tags", "force-leave", "corrupt"})
     assert "not checked: that the application still works after a fault" in done.out
+
+
+def test_search_of_an_app_spends_no_time_on_the_invariants_of_the_protocol():
+    base = load_scenario(ROOT / "examples/cache/buggy.yaml")
+    assert not expects_invariants(schedule_of(base, seed=1, number=1))
 
 
 def test_node_without_a_role_starts_only_on_request(explore):

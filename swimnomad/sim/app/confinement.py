@@ -59,7 +59,7 @@ def forbid_sockets() -> bool:
 
 
 @cache
-def _empty_namespace() -> int | None:
+def empty_namespace() -> int | None:
     """Return a descriptor of a network namespace without any interface, if one can be used."""
     created: list[int] = []
 
@@ -82,7 +82,7 @@ def enter_empty_network() -> Callable[[], None]:
     Unlike `forbid_sockets`, this can be undone, so it suits code in the simulator's own process.
     Without `CAP_SYS_ADMIN`, it does nothing.
     """
-    if (empty := _empty_namespace()) is None:
+    if (empty := empty_namespace()) is None:
         return lambda: None
     own = os.open(_OWN_NETWORK, os.O_RDONLY)
     _libc().setns(empty, _NEW_NETWORK)

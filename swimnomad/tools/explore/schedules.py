@@ -343,7 +343,7 @@ def random_scenario(
 
 
 def _expected(cluster: ScenarioCluster) -> tuple[Expectation, ...]:
-    if cluster.declares_members:
+    if cluster.declares_members or cluster.app:
         return (CONVERGES,)
     return () if cluster.runs_commands else EXPECTED
 

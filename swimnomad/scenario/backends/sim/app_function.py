@@ -17,7 +17,9 @@ from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.backends.sim.application import Application, NodeStart
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.sim.app.confinement import empty_namespace
 from swimnomad.sim.app.function.environment import install_environment
+from swimnomad.sim.app.function.loop_state import thread_locals
 from swimnomad.sim.app.function.output import CapturedStream
 from swimnomad.sim.app.function.process import AppFunction, FunctionProcess
 from swimnomad.sim.app.hooks.install import install_hooks
@@ -66,6 +68,13 @@ class FunctionApp(Application):
     def _start(self, start: NodeStart) -> FunctionProcess:
         numbers = self._member_numbers.setdefault(start.name, count(1))
         return FunctionProcess(self._function, start.name, start.seed, numbers)
+
+
+def prepare_interpreter() -> None:
+    """Do the work that is needed once in each interpreter, so that forked runs inherit it."""
+    install_hooks()
+    thread_locals()
+    empty_namespace()
 
 
 def _import(names: list[str], directories: list[str], *, is_new_copy: bool) -> dict[str, Any]:

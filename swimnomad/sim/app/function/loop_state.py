@@ -12,7 +12,7 @@ _PACKAGES = ("trio", "sniffio")
 
 
 @cache
-def _thread_locals() -> tuple[threading.local, ...]:
+def thread_locals() -> tuple[threading.local, ...]:
     """Return the objects in which trio and sniffio keep the running loop."""
     found = {
         id(value): value
@@ -35,7 +35,7 @@ class LoopState:
         self._generator_hooks: tuple[Any, ...] = (None, None)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._task: asyncio.Task[Any] | None = None
-        self._attributes = tuple(map(vars, _thread_locals()))
+        self._attributes = tuple(map(vars, thread_locals()))
         """This thread's attributes of each thread-local object."""
         self._kept: tuple[dict[str, object], ...] = ()
         """The attributes that they are exchanged for; empty if there are none."""

@@ -137,3 +137,13 @@ def test_third_party_protocol_gives_one_result_for_any_hash_seed(adapter, scenar
     assert first == second
     assert [check["name"] for check in first["checks"] if not check["passed"]] == []
     assert len((ROOT / f"examples/gossip/{adapter}.py").read_text().splitlines()) <= 25
+
+
+def test_lists_converge_after_an_unnoticed_restart_at_a_new_address():
+    async def main(name):
+        await asyncio.Future()
+
+    with Simulation(2, app=main, members=lambda _: ["node-1", "node-2"]) as sim:
+        sim.restart("node-2", address="new", after="1s")
+        sim.run("1s")
+        assert sim.result().convergence_s is not None

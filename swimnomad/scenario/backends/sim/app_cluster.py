@@ -155,7 +155,10 @@ class AppCluster(SimCluster):
         if self.app.has_members:
             self._views.lists[name] = {}
         if self.app.has_members or program.command:
-            self._facts.wrong_addresses.pop(name, None)  # Its lists need not have addresses.
+            # Its lists need not have addresses, so none of them counts as outdated.
+            for observer in sorted(self._facts.wrong_addresses.get(name, ())):
+                self._facts.saw_address(self.world.now, observer, name, is_right=True)
+            self._facts.wrong_addresses.pop(name, None)
         self._nodes[name] = node = TurnScheduler(self, interface, self.app.process(start))
         if program.command and not program.test:
             self._readers[name] = MemberReader(

@@ -51,6 +51,14 @@ def test_run_ends_although_a_program_keeps_exiting():
     assert "exited by itself 3 times" in str(run_file(path, allow_commands=True).summary)
 
 
+@on_both
+def test_summary_does_not_deny_an_exit(backend):
+    path = scenario_file({"nodes": 1, "program": restarted("exit(3)", "100ms")}, duration="3s")
+    summary = str(run_file(path, on=backend, allow_commands=True).summary).lower()
+    assert "the program on node-1 exited by itself" in summary
+    assert "no program exited" not in summary
+
+
 def test_steps_take_precedence_and_the_run_can_be_replayed():
     source = "import time; print('started'); time.sleep(1); exit()"
     with Simulation(1, program=restarted(source)) as sim:

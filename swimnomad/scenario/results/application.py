@@ -31,7 +31,7 @@ def traffic(run: ObservedRun) -> Clauses:
     """Describe an application that has no membership to report on."""
     if run.result.app_bytes is not None:
         yield Topic.TRAFFIC, f"the nodes sent each other {run.result.app_bytes:,} bytes"
-    elif not run.facts.tests:
+    elif not (run.facts.tests or run.facts.exits):
         yield Topic.TRAFFIC, "no program exited by itself; nothing else was observed"
 
 

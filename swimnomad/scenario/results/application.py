@@ -31,8 +31,10 @@ def traffic(run: ObservedRun) -> Clauses:
     """Describe an application that has no membership to report on."""
     if run.result.app_bytes is not None:
         yield Topic.TRAFFIC, f"the nodes sent each other {run.result.app_bytes:,} bytes"
-    elif not (run.facts.tests or run.facts.exits):
-        yield Topic.TRAFFIC, "no program exited by itself; nothing else was observed"
+    elif not run.facts.tests:
+        exits = run.facts.exits
+        who = f"{plural(len(exits), 'program')} exited" if exits else "no program exited by itself"
+        yield Topic.TRAFFIC, f"{who}; nothing else was observed"
 
 
 def logged_errors(run: ObservedRun) -> Clauses:

@@ -49,7 +49,6 @@ from swimnomad.scenario.step_log import StepFailed, StepLog
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
-from swimnomad.scenario.supervisor import plan_restart
 
 ELECTION_TIME = 5.0
 """Seconds for which a step on real agents waits for the leader that it needs."""
@@ -115,7 +114,10 @@ class Run(Generic[B_co]):
             calm_since=self.origin,
             restarts=Agenda(self._agenda.snap),
         )
-        facts.on_exit = partial(plan_restart, self._context, self._pacer.restarts)
+        if scenario.cluster.runs_commands or scenario.cluster.programs:
+            from swimnomad.scenario.supervisor import plan_restart
+
+            facts.on_exit = partial(plan_restart, self._context, self._pacer.restarts)
         self._recurring = RecurringFaults(self._context, self._log, self._execute)
         self._aftermath = Aftermath(
             scenario, self._context, self._pacer, self._node_count, self._converged_since

@@ -64,7 +64,7 @@ def test_unread_server_prevents_an_all_clear_whatever_autopilot_says(swimnomad):
         text = words(swimnomad("diagnose", apis.url("n1")))
     assert text.startswith("Unknown. No lasting fault was found, but not everything could be")
     assert "could not be verified" in text
-    assert "Could not read n3: cannot connect." in text
+    assert f"Could not read n3: cannot connect (port {apis.port})." in text
     assert "`client_addr`" in text
 
 

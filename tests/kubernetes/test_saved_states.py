@@ -103,7 +103,7 @@ def test_every_repair_becomes_kubectl_without_a_shell_or_is_manual():
             verb, *arguments = shlex.split(command)[3:]
             verbs.add(verb)
             if verb == "exec":
-                assert arguments[3] in ("consul", "nomad"), path
+                assert arguments[3] == json.loads(path.read_text())["product"], path
                 assert "//127.0.0.1:" in step.command, path
                 assert not arguments[-1].startswith("@"), path
     assert verbs == {"exec", "scale", "delete", "create"}

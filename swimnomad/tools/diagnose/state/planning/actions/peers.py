@@ -13,7 +13,7 @@ from swimnomad.tools.diagnose.state.model.cluster import Cluster
 from swimnomad.tools.diagnose.state.model.node import Node, Process, keys_of
 from swimnomad.tools.diagnose.state.planning.actions.action import Action
 from swimnomad.tools.diagnose.state.planning.actions.processes import restarted
-from swimnomad.tools.diagnose.state.planning.obstacles import OBSTACLES
+from swimnomad.tools.diagnose.state.planning.obstacles.obstacle import OBSTACLES
 from swimnomad.tools.diagnose.state.wording import named, subject
 
 

@@ -30,6 +30,7 @@ BY_NAME_ONLY = (
     "diagnose",
     "explore",
     "joins",
+    "outside",
     "protocols",
 )
 """These take too long to run with the others."""

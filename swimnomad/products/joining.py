@@ -27,6 +27,7 @@ class Fact(enum.StrEnum):
     ADVERTISE = enum.auto()
     PORT = enum.auto()
     JOIN = enum.auto()
+    DEPRECATED_JOIN = enum.auto()
     ROLE = enum.auto()
     BOOTSTRAP = enum.auto()
     BOOTSTRAP_EXPECT = enum.auto()
@@ -79,6 +80,8 @@ class Joining(Value, frozen=True, kw_only=True):
     """The configuration keys of the facts that have no field above."""
     rejoins_since: tuple[int, ...] = ()
     """The first version in which members look for a lost peer again, if not all do."""
+    deprecated_join_removed_in: tuple[int, ...] = ()
+    """The first version without the settings of `Fact.DEPRECATED_JOIN`."""
 
     def places(self) -> dict[Fact, Places]:
         """Return the places of all that a node's configuration says about it."""

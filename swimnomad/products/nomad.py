@@ -132,7 +132,12 @@ _JOINING = Joining(
         Fact.ADVERTISE: ("advertise.serf",),
         Fact.BIND: ("bind_addr", "addresses.serf", "-bind"),
         Fact.DISCOVERY: ("consul.address", "-consul-address", "consul_http_addr"),
+        Fact.DEPRECATED_JOIN: (
+            *("server.retry_join", "server.start_join"),
+            *("server.retry_max", "server.retry_interval"),
+        ),
     },
+    deprecated_join_removed_in=(2, 1),
     token=("NOMAD_TOKEN", "X-Nomad-Token"),
     key_at=("server.encrypt", "-encrypt"),
     keyring_at=("data_dir", "-data-dir"),

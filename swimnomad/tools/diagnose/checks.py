@@ -175,6 +175,15 @@ def _join_port(nodes: Nodes) -> Problems:
             yield [node], f"joins port {min(ports)}, which by default is for {uses[min(ports)]}"
 
 
+def _removed_join(nodes: Nodes) -> Problems:
+    product = BY_NAME[nodes[0].product]
+    removed_in = product.joining.deprecated_join_removed_in
+    release = f"{product.title} {'.'.join(map(str, removed_in))}"
+    for node in nodes:
+        if node.deprecated_join and node.version >= removed_in:
+            yield [node], f"sets {abbreviated(node.deprecated_join)}, which {release} has removed"
+
+
 def _is_zone_aware(node: NodeFacts) -> bool:
     if node.zone_aware is not None:
         return node.zone_aware
@@ -287,6 +296,9 @@ CHECKS = (
     Check("join addresses", _no_join, [Fact.JOIN, Fact.BOOTSTRAP_EXPECT, Fact.VERSION],
           "List its peers in {join}, unless it already has a leader and data of its own.", "low"),
     Check("join addresses", _join_port, [Fact.JOIN], "In {join}, use {port}.", cause="join-failed"),
+    Check("join addresses", _removed_join, [Fact.DEPRECATED_JOIN, Fact.VERSION],
+          "Move each of these settings into the block `server_join`, inside `server`.",
+          decide="Check that this configuration is in effect."),
     Check("replicas", _replicas, [Fact.REPLICAS, Fact.REPLICATION_FACTOR],
           "Add replicas. A lower factor works too, but then one lost disk can lose data."),
     Check("member lists", _separate_lists, [Fact.LISTED_IN], "{reunite}.", cause="split-view",

@@ -30,6 +30,11 @@ def files(*texts):
     return {f"consul{number}.hcl": f"server = true\n{text}" for number, text in enumerate(texts)}
 
 
+def nomad(version, settings):
+    service = compose("agent", image=f"hashicorp/nomad:{version}", volumes=["./nomad.hcl:/n.hcl"])
+    return service | {"nomad.hcl": f"server {{\n  enabled = true\n  {settings}\n}}"}
+
+
 def values(replicas):
     common = "loki:\n  commonConfig: {replication_factor: 3}\n"
     return {"values.yaml": f"{common}write: {{replicas: {replicas}}}"}
@@ -57,6 +62,9 @@ def values(replicas):
         (compose(SERVER, f"{SERVER} -join s1", SERVER), "s3 has no join address"),
         ({"a.yml": "a: {image: consul, ports: [8301], command: -join b -advertise $IP}"}, "UDP"),
         (values(1), "too few"),
+        (nomad("2.1", 'retry_join = ["a", "b"]'), "sets server.retry_join, which Nomad 2.1 has"),
+        (nomad("2.10.1", 'start_join = ["${SEED}"]'), "sets server.start_join, which"),
+        (nomad("3.0.0", "retry_max = 3"), "sets server.retry_max, which"),
     ],
 )
 def test_mistake_is_found_with_file_and_line(texts, phrase):
@@ -80,6 +88,8 @@ def test_mistake_is_found_with_file_and_line(texts, phrase):
         files(*['node_id = "${ID}"\nbootstrap_expect = 3'] * 2),
         files('advertise_addr = "172.31.0.5"\nretry_join = ["10.0.0.1"]'),
         values(2),
+        nomad("2.0.9", 'retry_join = ["a"]'),
+        nomad("2.1.0", 'server_join { retry_join = ["a"] }'),
         files("bootstrap = true")
         | {"members": "Node Address Status Tags\na ::1 alive bootstrap=1\nb ::2 alive dc=dc1"},
     ],

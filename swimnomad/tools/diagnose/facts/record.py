@@ -93,6 +93,8 @@ class NodeFacts(msgspec.Struct, eq=False):
     port: int = 0
     join: tuple[str, ...] = ()
     """The join addresses as written, so they may be templates."""
+    deprecated_join: tuple[str, ...] = ()
+    """The keys of its join settings that later versions no longer have."""
     role: Role | None = None
     bootstrap: bool = False
     bootstrap_expect: int = 0
@@ -181,6 +183,8 @@ def _parse(fact: Fact, statements: Sequence[Statement]) -> object:
             return tuple(map(int, re.findall(r"\d+", text)[:3]))
         case Fact.JOIN | Fact.VOTERS | Fact.PROFILES:
             return list_items(statements)
+        case Fact.DEPRECATED_JOIN:
+            return tuple(dict.fromkeys(source.text.partition(" = ")[0] for source in statements))
         case Fact.LISTED_IN:
             return tuple(source.value for source in statements)
         case Fact.REPLICAS:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -28,7 +29,12 @@ def _try(name: str, *, save: Path | None, is_verbose: bool) -> bool:
     )
     text = f"\n{result['text']}" if is_verbose or result["problem"] else ""
     print(f"{name}: {outcome}; diagnosed in {result['seconds']} s{text}", flush=True)
-    if save is not None and not result["problem"]:
+    if result["problem"]:
+        # Timing varies, so building the state again may not show the problem.
+        path = Path(tempfile.mkdtemp(prefix="swimnomad-repairs-")) / f"{name}.json"
+        path.write_text(result["saved"])
+        print(f"{name}: its readings are in {path}", flush=True)
+    elif save is not None:
         _save(result, saved_path(save, name))
     return not result["problem"]
 

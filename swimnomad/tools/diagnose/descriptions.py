@@ -139,7 +139,7 @@ def invariant_texts(assessment: Assessment) -> list[str]:
 def repair_title(repair: Repair) -> str:
     """Say when a repair applies, and what it can lose."""
     if ". " in repair.risk:
-        return f"If {repair.condition}: {repair.risk}"
+        return f"If {repair.condition}, take these steps. {repair.risk}"
     return f"If {repair.condition} ({repair.risk[:1].lower()}{repair.risk[1:].rstrip('.')}):"
 
 

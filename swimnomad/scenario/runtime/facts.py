@@ -344,6 +344,8 @@ class Facts:
     def _note_life(self, now: float, name: str, life: Life) -> None:
         """Update the faults, flaps and leadership of a node whose process changes state."""
         self._note_life_fault(now, name, life)
+        if life == "killed":  # A leader that leaves keeps leading until it has handed over.
+            self.leadership.stepped_down(now, name, was_killed=True)
         self.leadership.set_paused(now, name, is_paused=life == "paused")
         if life == "paused":
             self._flap_tracker.paused(now, name)
@@ -353,8 +355,6 @@ class Facts:
                 if name in observers:
                     observers.remove(name)
                     self.timeline.forget()
-        if life == "killed":  # A leader that leaves keeps leading until it has handed over.
-            self.leadership.stepped_down(now, name)
 
     def moves(self, name: str) -> None:
         """Note that a dead node is about to restart at a new address."""

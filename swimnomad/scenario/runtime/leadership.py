@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+STEP_DOWN_TIME = 0.5
+"""Seconds within which a resumed leader is seen to step down, if its lease expired in the pause."""
+
 
 @dataclass(eq=False)
 class RegionLeadership:
@@ -22,6 +25,13 @@ class RegionLeadership:
     """The latest winner, until it steps down or exits."""
     led_since: float = 0.0
     """End of the latest leaderless period."""
+    has_resumed: bool = False
+    """Whether that period ended because the claimant resumed, and not with an election."""
+
+    def reopen_gap(self) -> None:
+        """Continue the latest leaderless period, which only seemed to end."""
+        self.gaps.pop()
+        self.leaderless_since = self.gap_starts.pop()
 
     def longest_gap(self, now: float) -> float:
         """Return the longest leaderless period in seconds, including one that has not ended."""
@@ -32,8 +42,9 @@ class RegionLeadership:
 class Leadership:
     """Tracks leaders from each server's self-reported state.
 
-    A paused leader does not count. A leader in a minority claims to lead until its lease expires,
-    but commits nothing, so its region has been leaderless since the partition started.
+    A paused leader does not count, nor does one that resumes only to step down. A leader in a
+    minority claims to lead until its lease expires, but commits nothing, so its region has been
+    leaderless since the partition started.
 
     Args:
         cut_off_since: Returns when a server was partitioned from a quorum, or None if it is not.
@@ -62,19 +73,22 @@ class Leadership:
                 self.stepped_down(now, predecessor)
             self._deposed.add(predecessor)
         self._deposed.discard(node)
-        its.claimant = node
+        its.claimant, its.has_resumed = node, False
         its.leaders.append(node)
         its.elected_at.append(now)
         if self.first_election is None:
             self.first_election = now
         self._update(now, its)
 
-    def stepped_down(self, now: float, node: str) -> None:
+    def stepped_down(self, now: float, node: str, *, was_killed: bool = False) -> None:
         """Record that a server is not the leader, or that its process has exited."""
         self._deposed.discard(node)
         for region in self.regions.values():
             if region.claimant == node:
                 region.claimant = None
+                has_just_resumed = region.has_resumed and now - region.led_since < STEP_DOWN_TIME
+                if has_just_resumed and not was_killed:
+                    region.reopen_gap()
                 since = self._cut_off_since(node)
                 self._update(now if since is None else max(since, region.led_since), region)
 
@@ -85,6 +99,8 @@ class Leadership:
         else:
             self._paused.discard(node)
         for region in self.regions.values():
+            if region.claimant == node:
+                region.has_resumed = not is_paused and region.leaderless_since is not None
             self._update(now, region)
 
     def _update(self, now: float, region: RegionLeadership) -> None:

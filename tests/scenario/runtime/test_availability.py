@@ -48,6 +48,25 @@ def test_leaderless_period_starts_when_leader_is_partitioned():
     assert result.leaderless_s == pytest.approx(second.time - 5, abs=1e-5)
 
 
+def with_paused_leader(product, steps):
+    cluster = f"cluster: {{nodes: 3, raft: true, product: {product}, start: ready}}"
+    return run(f"{cluster}\nsteps: [{{write: {{rate: 20, for: 25s}}}}, {steps}]")
+
+
+@pytest.mark.parametrize(("product", "seconds"), [("nomad", 0.8), ("consul", 4)])
+def test_leader_that_resumes_only_to_step_down_does_not_end_the_outage(product, seconds):
+    result = with_paused_leader(product, f"{{at: 2s, pause: {{target: leader, for: {seconds}s}}}}")
+    assert result.leader_changes == 1
+    assert result.leaderless_s == pytest.approx(result.write_outage_s, abs=0.3)
+
+
+@pytest.mark.parametrize("pause", ["for: 1s", "for: 1m"], ids=["resumed", "paused"])
+def test_kill_continues_the_outage_only_if_the_leader_is_still_paused(pause):
+    steps = f"{{at: 2s, pause: {{target: leader, {pause}}}, id: p}}, {{at: 3.3s, kill: of p}}"
+    result = with_paused_leader("consul", steps)
+    assert result.leaderless_s == pytest.approx(result.write_outage_s, abs=0.3)
+
+
 def test_partitioned_follower_causes_no_leaderless_period():
     result = run(RAFT + "steps: [{at: 5s, partition: node-3}]\nduration: 12s")
     assert "node-3 remained" not in " ".join(result.summary)

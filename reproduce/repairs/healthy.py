@@ -10,6 +10,7 @@ from reproduce.repairs.states import (
     form_with_acls,
     form_with_two_networks,
     state,
+    wait_registered,
 )
 
 
@@ -23,6 +24,8 @@ def healthy(cluster: Cluster) -> None:
     cluster.stop("n4")
     if leaves:
         cluster.launch("c7")
+    if cluster.product == "consul":
+        wait_registered(cluster)
     cluster.until(cluster.is_healthy)
 
 

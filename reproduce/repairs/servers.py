@@ -19,6 +19,7 @@ from reproduce.repairs.states import (
     state,
     wait_leaderless,
     wait_out_of_contact,
+    wait_registered,
 )
 
 _RESTART_TIME = 60.0
@@ -135,6 +136,7 @@ def dead_and_cloned(cluster: Cluster) -> None:
 def dead_and_cloned_follower(cluster: Cluster) -> None:
     """The same with the other follower's ID. The leader removes that one, and loses its quorum."""
     cluster.form_three(autopilot=KEEP_DEAD_SERVERS)
+    wait_registered(cluster)  # Without a leader, a pending registration blocks the agent's API.
     leader, follower, dead = leader_and_followers(cluster)
     _replace_with_clone(cluster, dead, follower)
     cluster.wait_listed(leader, "failed", dead)

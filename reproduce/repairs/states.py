@@ -77,6 +77,16 @@ def wait_leaderless(cluster: Cluster, *names: str) -> None:
     cluster.until(lambda: not any(cluster.call(name, "/v1/status/leader?stale") for name in names))
 
 
+def wait_registered(cluster: Cluster) -> None:
+    """Wait until each Consul agent has registered itself, which adds its tagged addresses."""
+
+    def registered() -> set[str]:
+        nodes = cluster.call(cluster.leader(), "/v1/catalog/nodes")
+        return {node["Node"] for node in nodes if node["TaggedAddresses"]}
+
+    cluster.until(lambda: registered() >= cluster.running)
+
+
 def wait_out_of_contact(cluster: Cluster, name: str, seconds: float) -> None:
     cluster.until(lambda: parse_duration(cluster.raft(name)["last_contact"]) > seconds)
 

@@ -11,7 +11,7 @@ from swimnomad.products.state.views import Gap, NodeView
 from swimnomad.tools.diagnose.descriptions import verdict_text
 from swimnomad.tools.diagnose.state.assessment import assess
 from swimnomad.tools.diagnose.state.wording import NOTHING_LOST
-from tests.tools.diagnose.state.saved import edited, reported, saved
+from tests.tools.diagnose.state.saved import edited, peers_files, reported, saved
 
 SAMPLES = 6
 DENIED = (Gap("/path", "status 403", "agent:read"),)
@@ -105,3 +105,11 @@ def test_killed_server_that_is_still_listed_as_alive_is_started_too():
     assert "s2 and s3 do not respond" in finding.summary
     steps = [(step.action, step.node) for step in finding.repairs[0].steps]
     assert steps == [("start", "s2"), ("start", "s3")]
+
+
+def test_hung_server_prevents_peers_json_and_gets_a_next_step():
+    (finding,) = reported("consul-hung-beside-clone").findings
+    assert not peers_files(finding)
+    advice = " ".join(finding.advice)
+    assert "Run this command again. If n1 still hangs then, resume it, or restart" in advice
+    assert "A restart does not help" not in advice

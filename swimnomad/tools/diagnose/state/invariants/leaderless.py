@@ -116,7 +116,14 @@ class Leaderless(Violation):
                 f"Do not write peers.json yet: {either(names_of(cluster.unread_servers))} may be"
                 " running with a newer log, which could not be read."
             )
-        yield f"A restart does not help. {acls}"
+        if hung := [node for node in cluster.unread_servers if node.view.contact == "hung"]:
+            # Consul's `agent/self` waits for a registration that is pending without a leader.
+            yield (
+                f"Run this command again. If {either(names_of(hung))} still hangs then, resume it,"
+                f" or restart it with its data. {acls}"
+            )
+        else:
+            yield f"A restart does not help. {acls}"
 
 
 class NoQuorum(Leaderless):

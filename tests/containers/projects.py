@@ -70,13 +70,19 @@ class Project:
         assert done.returncode == 0, done.stderr
         return done.stdout
 
+    @contextmanager
     def start(self, *words, option="--attach"):
-        """Start a swimnomad command that is attached to the project."""
+        """Start a swimnomad command that is attached to the project. Kill it if the test fails."""
         command = [sys.executable, "-m", "swimnomad", *map(str, words), option, self.name]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-        return subprocess.Popen(
+        with subprocess.Popen(
             command, cwd=self.directory, env=self.environment, text=True, **pipes
-        )
+        ) as process:
+            try:
+                yield process
+            except BaseException:
+                process.kill()
+                raise
 
     def run(self, *words, status=0, option="--attach"):
         """Run such a command, and return its output on one line."""

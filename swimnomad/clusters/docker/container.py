@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
+from msgspec.structs import replace
+
 from swimnomad.base.names import Value
 from swimnomad.live.cluster.local import Condition
 
@@ -51,6 +53,10 @@ class Container(Value, frozen=True, kw_only=True):
     def process(self) -> str:
         """A mark that changes with each start."""
         return f"{self.id} {self.started_at}"
+
+    def as_removed(self) -> Container:
+        """Return its state after a removal, which the engine no longer reports."""
+        return replace(self, condition="stopped", is_restarting=False, addresses={}, published={})
 
     def shares_network_of(self, owner: Container) -> bool:
         """Return whether it joins that container's own network namespace when it starts."""

@@ -135,7 +135,9 @@ class ContainerEngine(Value, frozen=True):
 
 
 async def inspect(*containers: str) -> list[Container]:
-    output = await _docker("container", "inspect", *containers)
+    """Return the state of these containers, without those that have been removed."""
+    command = ["docker", "container", "inspect", *containers]
+    output = await run_command(command, ignored_error=b"no such container")
     return list(map(parse_container, msgspec.json.decode(output)))
 
 
@@ -157,9 +159,10 @@ async def is_any_running(label_filter: str) -> bool:
 
 
 async def command_lines(container: Container) -> list[str]:
-    """Return the command lines of a container's processes, parents first."""
+    """Return the command lines of a container's live processes, parents first."""
     rows = (await _docker("top", container.id, "-ww", "-o", "pid,args")).splitlines()[1:]
-    return [row.split(None, 1)[-1] for row in rows]
+    lines = [row.split(None, 1)[-1] for row in rows]
+    return [line for line in lines if not line.startswith("[")]  # An exiting one shows `[name]`.
 
 
 async def read_files(container: Container, path: str) -> dict[str, str]:
@@ -341,13 +344,22 @@ async def _docker(*words: str) -> str:
 
 
 async def run_command(
-    command: Sequence[str], stdin: bytes = b"", timeout: float = COMMAND_TIMEOUT
+    command: Sequence[str],
+    stdin: bytes = b"",
+    timeout: float = COMMAND_TIMEOUT,
+    *,
+    ignored_error: bytes = b"",
 ) -> bytes:
-    """Run a command to its end, and return its output."""
-    return await run_shielded(partial(_run_to_end, command, stdin, timeout))
+    """Run a command to its end, and return its output.
+
+    A failure is ignored if every error message, in lower case, contains `ignored_error`.
+    """
+    return await run_shielded(partial(_run_to_end, command, stdin, timeout, ignored_error))
 
 
-async def _run_to_end(command: Sequence[str], stdin: bytes, timeout: float) -> bytes:
+async def _run_to_end(
+    command: Sequence[str], stdin: bytes, timeout: float, ignored_error: bytes
+) -> bytes:
     shown = f"`{' '.join(command[:6])}`"
     run = partial(
         trio.run_process,
@@ -360,7 +372,9 @@ async def _run_to_end(command: Sequence[str], stdin: bytes, timeout: float) -> b
     )
     with trio.move_on_after(timeout):
         done = await run()
-        if done.returncode == 0:
+        errors = [line for line in done.stderr.lower().splitlines() if b"error" in line]
+        is_ignored = ignored_error and errors and all(ignored_error in line for line in errors)
+        if done.returncode == 0 or is_ignored:
             return bytes(done.stdout)
         raise OperationError(f"{shown} failed: {error_line(done.stderr)}", may_have_happened=True)
     raise OperationError(f"{shown} timed out after {timeout:g} s", may_have_happened=True)

@@ -132,8 +132,8 @@ async def _command_lines(container: Container) -> list[str]:
     """Return the command lines of its processes, children first, or else the likely ones."""
     if container.condition != "stopped":
         with suppress(OperationError):  # The engine may have no `ps`.
-            lines = await engine.command_lines(container)
-            return [without_emulator(line) for line in reversed(lines)]
+            if lines := await engine.command_lines(container):
+                return [without_emulator(line) for line in reversed(lines)]
     words = container.start_command.split()
     starts = reversed(range(min(len(words), _WRAPPER_WORDS_MAX)))
     # An entrypoint script usually runs the program that the image is named after.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import time
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -33,9 +33,9 @@ START_TIME = 60.0
 """Seconds to wait for a restarted node to respond."""
 LEAVE_TIME = 30.0
 EXIT_TIME = 5.0
-"""Seconds that the helpers of a killed run may take to exit."""
+"""Seconds until the engine reports the exit of a container, or of a killed run's helpers."""
 EXIT_POLL = 1.0
-"""Seconds between two checks that a starting container has not exited."""
+"""Seconds between two checks whether a container has exited."""
 _LOOPBACK = "127.0.0.1"
 
 logger = logging.getLogger(__name__)
@@ -76,7 +76,16 @@ class ContainerPlace(ControlledPlace):
     async def refresh(self) -> None:
         nodes = self.roster.nodes.values()
         names = {node.container for node in nodes} | {self._owner(node).name for node in nodes}
-        self._update(await engine.inspect(*names))
+        if not await self._reread(*names):
+            text = f"all nodes of {self.title} have been removed"
+            raise OperationError(text, may_have_happened=False)
+
+    async def _reread(self, *names: str) -> list[Container]:
+        """Read these containers again, and return those that exist. The others count as stopped."""
+        existing = await engine.inspect(*names)
+        removed = set(names) - {container.name for container in existing}
+        self._update([*existing, *(self._containers[name].as_removed() for name in removed)])
+        return existing
 
     async def container_states(self) -> dict[str, ContainerState]:
         containers = await self._read_project()
@@ -152,19 +161,52 @@ class ContainerPlace(ControlledPlace):
         nodes = self.roster.nodes.values()
         clients = [node for node in nodes if node.is_client and host in node.hosts]
         for node in (member, *clients):
-            if node is not None and node.condition != "stopped":
+            if node is not None and "stopped" not in (node.condition, self._owner(node).condition):
                 return self._helper_of(node), list(dict.fromkeys([host, _LOOPBACK]))
         raise ConnectionRefusedError(f"no container is running at {host}")
 
     def _helper_of(self, node: AttachedNode) -> Helper:
         return self._helpers.inside(self._owner(node))
 
+    async def _in_network_of(
+        self, node: AttachedNode, work: Callable[[Container], Awaitable[None]]
+    ) -> None:
+        """Call `work` with the owner of a node's network namespace, unless that has stopped.
+
+        A container can exit at any time, and no helper can then join its namespace. If it has
+        restarted since, the work is repeated in its new namespace.
+        """
+        while (owner := self._owner(node)).condition != "stopped":
+            try:
+                await work(owner)
+                return
+            except OperationError:
+                if not await self._has_exited(owner):
+                    raise
+
+    async def _has_exited(self, container: Container) -> bool:
+        """Return whether a container's process has ended, which the engine may report late."""
+        deadline = trio.current_time() + EXIT_TIME
+        while trio.current_time() < deadline:
+            await self._reread(container.name)
+            current = self._containers[container.name]
+            if current.condition == "stopped" or current.process != container.process:
+                return True
+            await trio.sleep(EXIT_POLL)
+        return False
+
     async def connect(self) -> None:
         """Start the helper of every running member, and read the member lists that are logged."""
-        members = running(self.roster.members)
+
+        async def start_helper(node: AttachedNode) -> None:
+            await self._in_network_of(
+                node, lambda owner: self._helpers.inside(owner).wait_started()
+            )
+
         await self._helpers.find_image()
-        await run_for_each(lambda node: self._helper_of(node).wait_started(), members)
-        await run_for_each(self._replay_log, [node for node in members if node.logs_members])
+        await run_for_each(start_helper, running(self.roster.members))
+        logging_members = [node for node in running(self.roster.members) if node.logs_members]
+        await run_for_each(self._replay_log, logging_members)
 
     async def join_network(self, members: Collection[AttachedNode]) -> None:
         """Open this event loop's sockets at a new address in the network with the most members."""
@@ -210,7 +252,7 @@ class ContainerPlace(ControlledPlace):
 
     async def kill(self, node: AttachedNode) -> None:
         await engine.kill(node.container)
-        self._update(await engine.inspect(node.container))
+        await self._reread(node.container)
 
     async def leave(self, node: AttachedNode) -> None:
         launcher = node.program.launcher
@@ -222,7 +264,7 @@ class ContainerPlace(ControlledPlace):
         else:
             await engine.send_signal(node.container, node.program.leave_signal)
         await engine.wait(node.container, LEAVE_TIME)
-        self._update(await engine.inspect(node.container))
+        await self._reread(node.container)
 
     async def pause(self, node: AttachedNode) -> None:
         await engine.pause(node.container)
@@ -242,7 +284,7 @@ class ContainerPlace(ControlledPlace):
         is_network_up = bool(self._owner(node).addresses)
         async with self._helpers.reserving({} if is_network_up else previous):
             await engine.start(node.container)
-        self._update(await engine.inspect(node.container))
+        await self._reread(node.container)
         if previous and previous != node.networks:
             logger.warning("note: Docker restarted %s at a new address, %s", node.name, node.host)
         if node.name in self.roster.members:
@@ -292,7 +334,7 @@ class ContainerPlace(ControlledPlace):
             if has_exited or any(map(guest.has_lost_network_of, self._containers.values())):
                 logger.warning("restarting %s, which shares %s's network", guest.name, node.name)
                 await engine.restart(guest.name)
-                self._update(await engine.inspect(guest.name))
+                await self._reread(guest.name)
 
     # --- links ------------------------------------------------------------------------------------
 
@@ -305,10 +347,10 @@ class ContainerPlace(ControlledPlace):
         addresses = {node.name: list(node.networks.values()) for node in nodes}
 
         async def install(node: AttachedNode) -> None:
-            owner = self._owner(node)
-            if owner.condition != "stopped" and not self._why_no_firewall(node):
+            if not self._why_no_firewall(node):
                 rules = node_rules(node.name, addresses, faults)
-                await self._helpers.set_rules(owner, rules, is_forced=is_forced)
+                set_rules = partial(self._helpers.set_rules, rules=rules, is_forced=is_forced)
+                await self._in_network_of(node, set_rules)
 
         await run_for_each(install, nodes)
 
@@ -374,7 +416,9 @@ async def _wait_for_shim(client: AttachedNode) -> None:
 
 async def _check_running(name: str) -> None:
     """Raise `OperationError` if a container has exited, and Docker will not restart it."""
-    (container,) = await engine.inspect(name)
+    container = next(iter(await engine.inspect(name)), None)
+    if container is None:
+        raise OperationError(f"container {name} was removed", may_have_happened=False)
     if container.condition == "stopped" and not container.is_restarting:
         text = f"container {name} exited with status {container.exit_status} after its start"
         raise OperationError(f"{text} (see `docker logs {name}`)", may_have_happened=False)

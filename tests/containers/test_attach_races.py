@@ -81,6 +81,17 @@ def test_status_omits_a_container_that_is_removed_after_the_listing(project, vic
         assert conditions(project) == {"a": "running"}
 
 
+def test_replacement_container_is_not_taken_for_a_replica(project, victim):
+    config = project.containers()["b-1"]["Config"]
+    labels = [f"--label={name}={value}" for name, value in config["Labels"].items()]
+    name = f"{victim}_{project.name}-b-1"
+    docker("create", f"--name={name}", *labels, config["Image"], *config["Cmd"])
+    try:
+        assert conditions(project) == {"a": "running", "b": "running"}
+    finally:
+        docker("rm", name)
+
+
 def test_status_reads_the_new_process_of_a_restarted_container(project, victim):
     restart = f'{{ docker kill {victim}; docker "$@"; docker start {victim}; }} >/dev/null; exit 1'
     with before_call(project, f"run*{victim}*", restart):

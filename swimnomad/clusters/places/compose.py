@@ -49,7 +49,7 @@ async def open_compose(
     digest = hashlib.sha256(f"{address} {project}".encode()).hexdigest()[:16]
     processes = [container.process for container in containers]
     ledger = Ledger(state_home() / "attached" / digest, processes)
-    by_name, killed = _by_node_name(containers), ledger.read().killed
+    by_name, killed = _by_node_name(_one_per_replica(containers)), ledger.read().killed
     lines: dict[str, list[str]] = {}
 
     async def read_command_lines(name: str) -> None:
@@ -111,6 +111,22 @@ async def find_project(target: str) -> tuple[str, list[Container]]:
         f"no Compose project is up for {target!r}: start it with `docker compose up -d`, "
         f"or pass local for the cluster of `cluster up`; projects on this engine: {known}"
     )
+
+
+def _one_per_replica(containers: Sequence[Container]) -> list[Container]:
+    """Omit the second container that a replica has while Compose recreates it.
+
+    The running one is kept, or else the one whose name has no temporary prefix.
+    """
+    by_replica: dict[tuple[str, str], list[Container]] = {}
+    for container in containers:
+        service = container.labels.get(f"{_LABEL}.service", "")
+        number = container.labels.get(f"{_LABEL}.container-number", "")
+        by_replica.setdefault((service, number), []).append(container)
+    return [
+        min(copies, key=lambda copy: (copy.condition == "stopped", len(copy.name)))
+        for copies in by_replica.values()
+    ]
 
 
 def _by_node_name(containers: Sequence[Container]) -> dict[str, Container]:

@@ -64,8 +64,11 @@ class Project:
         state = str(directory / "state")
         self.environment = {**os.environ, **images, "XDG_STATE_HOME": state, "COLUMNS": "200"}
 
+    def compose_command(self, *words):
+        return [*ContainerEngine.find().compose, "-p", self.name, *self.files, *words]
+
     def compose(self, *words):
-        command = [*ContainerEngine.find().compose, "-p", self.name, *self.files, *words]
+        command = self.compose_command(*words)
         done = subprocess.run(command, env=self.environment, capture_output=True, text=True)
         assert done.returncode == 0, done.stderr
         return done.stdout

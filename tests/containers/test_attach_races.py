@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 from contextlib import contextmanager
 
@@ -79,6 +80,12 @@ def test_status_recognizes_a_program_that_is_exiting(project, victim):
 def test_status_omits_a_container_that_is_removed_after_the_listing(project, victim):
     with before_call(project, "container?inspect*", f"docker rm -f {victim} >/dev/null"):
         assert conditions(project) == {"a": "running"}
+
+
+def test_status_finds_a_container_that_is_recreated_after_the_listing(project, victim):
+    recreate = project.compose_command("up", "--detach", "--force-recreate", "--timeout=0", "b")
+    with before_call(project, "container?inspect*", f"{shlex.join(recreate)} >/dev/null 2>&1"):
+        assert conditions(project) == {"a": "running", "b": "running"}
 
 
 def test_replacement_container_is_not_taken_for_a_replica(project, victim):

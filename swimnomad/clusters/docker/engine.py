@@ -141,6 +141,20 @@ async def inspect(*containers: str) -> list[Container]:
     return list(map(parse_container, msgspec.json.decode(output)))
 
 
+async def inspect_project(project: str) -> list[Container]:
+    """Return the containers of a Compose project, except those of `docker compose run`."""
+    labels = f"project={project}", "oneoff=False"
+    filters = [f"--filter=label=com.docker.compose.{label}" for label in labels]
+    previous_ids = None
+    while True:
+        ids = (await _docker("ps", "--all", "--quiet", *filters)).split()
+        containers = await inspect(*ids) if ids else []
+        # A container that was removed after the listing may have a replacement by now.
+        if len(containers) == len(ids) or ids == previous_ids:
+            return containers
+        previous_ids = ids
+
+
 async def labels_of_containers(label_filter: str, labels: Sequence[str]) -> dict[str, list[str]]:
     """Return the values of `labels` by ID, for all containers that match `NAME=VALUE`."""
     columns = "\t".join(["{{.ID}}", *map(_label_column, labels)])

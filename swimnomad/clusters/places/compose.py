@@ -92,11 +92,10 @@ async def find_project(target: str) -> tuple[str, list[Container]]:
         UsageError: If there are several.
     """
     labels = [f"{_LABEL}.project{suffix}" for suffix in ("", ".working_dir", ".config_files")]
-    ids_by_project: dict[str, list[str]] = {}
-    at_target = set()
+    projects, at_target = set(), set()
     rows = await engine.labels_of_containers(f"{_LABEL}.oneoff=False", labels)
-    for container_id, (project, directory, files) in rows.items():
-        ids_by_project.setdefault(project, []).append(container_id)
+    for project, directory, files in rows.values():
+        projects.add(project)
         paths = [Path(directory, file) for file in ("", *files.split(","))]
         if directory and os.path.realpath(target) in map(os.path.realpath, paths):  # noqa: ASYNC240
             at_target.add(project)
@@ -104,9 +103,9 @@ async def find_project(target: str) -> tuple[str, list[Container]]:
         names = ", ".join(sorted(at_target))
         raise UsageError(f"{target} has the projects {names}; pass one of these names")
     project = at_target.pop() if at_target else target
-    if project in ids_by_project:
-        return project, await engine.inspect(*ids_by_project[project])
-    known = choices(target, sorted(ids_by_project), "none")
+    if project in projects:
+        return project, await engine.inspect_project(project)
+    known = choices(target, sorted(projects), "none")
     raise ClusterRefusal(
         f"no Compose project is up for {target!r}: start it with `docker compose up -d`, "
         f"or pass local for the cluster of `cluster up`; projects on this engine: {known}"

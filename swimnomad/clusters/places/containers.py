@@ -100,12 +100,8 @@ class ContainerPlace(ControlledPlace):
         }
 
     async def _read_project(self) -> list[Container]:
-        """Read all containers of the project, except those of `docker compose run`."""
-        rows = await engine.labels_of_containers(
-            f"com.docker.compose.project={self.target}", ["com.docker.compose.oneoff"]
-        )
-        ids = [container_id for container_id, (oneoff,) in rows.items() if oneoff == "False"]
-        containers = await engine.inspect(*ids) if ids else []
+        """Read all containers of the project, including those that are not nodes."""
+        containers = await engine.inspect_project(self.target)
         self._update(containers)
         return containers
 

@@ -363,7 +363,7 @@ def _finding(check: Check, nodes: Nodes, problem: str) -> Finding:
         LogEvent(time=0, writer=node.name, kind=MessageKind.OTHER, file=file, line=line, text=text)
         for fact in check.cites
         for node in nodes
-        for _, text, file, line in node.statements.get(fact, ())
+        for _value, text, file, line, _key in node.statements.get(fact, ())
     ]
     advice = check.advice.format_map(BY_NAME[nodes[0].product].hints._asdict())
     return Finding(

@@ -102,7 +102,7 @@ def _settings(entries: Iterable[ConfigEntry], path: Path) -> Iterator[_Setting]:
 
     def setting(key: str, value: str, line: int) -> _Setting:
         value = value.lower() if value.lower() in ("true", "false") else redact(value)[:500]
-        return key.lower(), Statement(value, f"{key} = {value}", str(path), line)
+        return key.lower(), Statement(value, f"{key} = {value}", str(path), line, key)
 
     def inline(text: str, line: int) -> list[_Setting]:
         try:

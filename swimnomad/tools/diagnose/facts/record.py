@@ -58,6 +58,8 @@ class Statement(NamedTuple):
     text: str
     file: str = ""
     line: int = 0
+    key: str = ""
+    """The key, variable or flag, if the value is from a configuration."""
 
 
 Statements = Mapping[Fact, Sequence[Statement]]
@@ -184,7 +186,7 @@ def _parse(fact: Fact, statements: Sequence[Statement]) -> object:
         case Fact.JOIN | Fact.VOTERS | Fact.PROFILES:
             return list_items(statements)
         case Fact.DEPRECATED_JOIN:
-            return tuple(dict.fromkeys(source.text.partition(" = ")[0] for source in statements))
+            return tuple(dict.fromkeys(source.key for source in statements))
         case Fact.LISTED_IN:
             return tuple(source.value for source in statements)
         case Fact.REPLICAS:

@@ -100,7 +100,13 @@ def test_replacement_container_is_not_taken_for_a_replica(project, victim):
 
 
 def test_status_reads_the_new_process_of_a_restarted_container(project, victim):
-    restart = f'{{ docker kill {victim}; docker "$@"; docker start {victim}; }} >/dev/null; exit 1'
+    restart = f"""
+        exec >/dev/null
+        docker kill {victim}
+        docker "$@"
+        docker start {victim}
+        timeout 60 sh -c 'until docker exec {victim} serf members; do :; done'
+        exit 1"""
     with before_call(project, f"run*{victim}*", restart):
         _, node = project.status()["nodes"]
     assert node["state"] == "running"

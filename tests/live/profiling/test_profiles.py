@@ -192,21 +192,24 @@ async def test_cpu_profiling_requires_main_thread() -> None:
     assert (await trio.to_thread.run_sync(elsewhere)).startswith("RPC Error:: 500,")
 
 
-def test_identical_functions_are_merged() -> None:
-    def made_of(source: str) -> Callable[[], int]:
-        found: dict[str, Callable[[], int]] = {}
-        exec(f"def spin():\n    for _ in range(20_000): {source}\n    return 0", found)
-        return found["spin"]
+def test_identical_functions_are_merged(monkeypatch: pytest.MonkeyPatch) -> None:
+    def sampled_function(result: int) -> Callable[[], int]:
+        scope = {"signal": signal}
+        exec(f"def sampled(): signal.raise_signal(signal.SIGPROF); return {result}", scope)
+        return scope["sampled"]
 
-    functions = [made_of("1 + _"), made_of("2 + _")]
-    begin = time.thread_time()
+    # The functions trigger the only samples, because the timer's could fall anywhere.
+    monkeypatch.setattr("swimnomad.live.profiling.profiler.SAMPLING_PERIOD", 3600.0)
+    functions, work_ns = [sampled_function(1), sampled_function(2)], 10_000_000
     with CpuSampler() as sampler:
-        while time.thread_time() - begin < 0.2:
-            for function in functions:
-                function()
-    stacks = sampler.samples().stacks
-    spinning = [spent for stack, (_, spent) in stacks.items() if stack[0].function == "spin"]
-    assert sum(spinning) > 0.1e9
+        for function in functions:
+            end = time.thread_time_ns() + work_ns
+            while time.thread_time_ns() < end:
+                pass
+            function()
+    ((stack, (count, spent)),) = sampler.samples().stacks.items()
+    assert (stack[0].function, count) == ("sampled", 2)
+    assert spent >= 2 * work_ns
 
 
 @pytest.mark.usefixtures("shallow_allocation_stacks")

@@ -208,7 +208,9 @@ def test_identical_functions_are_merged(monkeypatch: pytest.MonkeyPatch) -> None
                 pass
             function()
     ((stack, (count, spent)),) = sampler.samples().stacks.items()
-    assert (stack[0].function, count) == ("sampled", 2)
+    # After a simulation in this process, its wrapper of `raise_signal` is the top frame.
+    assert "sampled" in [frame.function for frame in stack]
+    assert count == 2
     assert spent >= 2 * work_ns
 
 

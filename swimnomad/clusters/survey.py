@@ -57,7 +57,10 @@ class Survey:
                     problems.append(str(error))
             node.has_api, node.problem = True, "; ".join(problems)
 
-        await run_for_each(examine, running(members))
+        asked = running(members)
+        await run_for_each(examine, asked)
+        if any(node.name not in alive_by_node and node.view is None for node in asked):
+            await self._place.refresh()  # It may have stopped since its condition was read.
         # Assume that the other members can be observed like the first that responded.
         model = next((members[name] for name in alive_by_node), None)
         problem = "no member can be observed" if model is None and running(members) else ""
@@ -92,6 +95,7 @@ class Survey:
             if node.problem and (name in listed or not listed):
                 raise ClusterRefusal(
                     printable(f"cannot read the member list of {name}: {node.problem}. ")
+                    + "If it is starting or stopping, try again. "
                     + f"If gossip is encrypted, pass the key with --key-file or in {KEY_VARIABLE}"
                 )
             if node.problem:

@@ -40,6 +40,8 @@ def project(tmp_path_factory):
 @pytest.fixture
 def victim(project):
     """The short ID of b's container, which is running."""
+    if paused := project.compose("ps", "--quiet", "--status=paused").split():
+        docker("unpause", *paused)
     project.compose("up", "--detach")
     return project.containers()["b-1"]["Id"][:12]
 
@@ -58,6 +60,15 @@ def before_call(project, pattern, action):
     finally:
         project.environment["PATH"] = os.environ["PATH"]
         shutil.rmtree(directory)
+
+
+def after_connecting_to_victim(project, action):
+    """Run shell code once b has a helper, and before any member list is read."""
+    project.wait_until_healthy(2)
+    peer = project.containers()["a-1"]["Id"]
+    has_helper = f"docker ps --format {{{{.Labels}}}} | grep -q swimnomad.helper={project.name}"
+    wait = f"timeout 60 sh -c 'until {has_helper}; do :; done'"
+    return before_call(project, f"run*{peer}*", f"{wait}; {action} >/dev/null")
 
 
 def conditions(project):
@@ -111,6 +122,25 @@ def test_status_reads_the_new_process_of_a_restarted_container(project, victim):
         _, node = project.status()["nodes"]
     assert node["state"] == "running"
     assert node["alive_seen"] >= 1
+
+
+@pytest.mark.parametrize(("change", "condition"), [("kill", "stopped"), ("pause", "paused")])
+def test_status_reads_the_state_of_an_unresponsive_member_again(project, victim, change, condition):
+    with after_connecting_to_victim(project, f"docker {change} {victim}"):
+        assert conditions(project) == {"a": "running", "b": condition}
+
+
+def test_record_starts_if_a_member_exits_before_its_list_is_read(project, victim, tmp_path):
+    path = tmp_path / "record.jsonl"
+    with after_connecting_to_victim(project, f"docker kill {victim}"):
+        project.run("record", "-o", path, "--for", "3s")
+    lives = {line.node: line.life for line in read_record(path).lines if isinstance(line, LifeLine)}
+    assert lives == {0: "running", 1: "killed"}
+
+
+def test_run_refuses_a_member_that_is_paused_before_its_list_is_read(project, victim):
+    with after_connecting_to_victim(project, f"docker pause {victim}"):
+        assert "b is paused" in project.run("run", "drill", status=1)
 
 
 def test_heal_skips_the_firewall_of_a_paused_container_that_stops_meanwhile(project, victim):

@@ -120,11 +120,11 @@ async def _describe(running: RunningCluster) -> AttachedCluster:
 
 async def _keep_running_members(running: RunningCluster) -> None:
     running.faults.check_none_active()
+    await running.survey.drop_non_members()
     members = running.roster.members
     for name, node in members.items():
         if node.condition == "paused":
             raise ClusterRefusal(f"{name} is paused; resume it with `swimnomad cluster resume`")
-    await running.survey.drop_non_members()
     if note := await running.keep_one_datacenter():
         logger.warning("%s", note)
     for name in [name for name, node in members.items() if node.condition != "running"]:

@@ -29,7 +29,9 @@ class Cpu:
 
 
 @pytest.fixture
-def cpu(monkeypatch, autojump_clock):
+async def cpu(monkeypatch, autojump_clock):
+    # pytest-trio installs a clock only if the test itself has it as an argument.
+    assert trio.lowlevel.current_clock() is autojump_clock
     simulated = Cpu()
     monkeypatch.setattr(timeslices, "perf_counter", lambda: trio.current_time() + simulated.used)
     return simulated
@@ -48,7 +50,7 @@ def test_collect_omits_only_none():
     assert run_now(collect([0, 1, 2], lambda one: None if one == 1 else one)) == (0, 2)
 
 
-async def test_concurrent_computations_share_one_slice_per_turn(cpu):
+async def test_concurrent_computations_share_one_slice_per_turn(cpu, autojump_clock):
     with measure_stalls(lambda: cpu.used) as stalls:
         async with trio.open_nursery() as nursery:
             for _ in range(10):
@@ -58,7 +60,7 @@ async def test_concurrent_computations_share_one_slice_per_turn(cpu):
     assert SLICE <= stalls.longest < 2 * SLICE + STEP
 
 
-async def test_concurrent_atomic_calls_run_in_separate_turns(cpu):
+async def test_concurrent_atomic_calls_run_in_separate_turns(cpu, autojump_clock):
     with measure_stalls(lambda: cpu.used) as stalls:
         async with trio.open_nursery() as nursery:
             for _ in range(20):
@@ -66,7 +68,7 @@ async def test_concurrent_atomic_calls_run_in_separate_turns(cpu):
     assert stalls.longest == pytest.approx(0.01)
 
 
-async def test_short_computation_is_not_blocked_by_queued_long_one(cpu):
+async def test_short_computation_is_not_blocked_by_queued_long_one(cpu, autojump_clock):
     async with trio.open_nursery() as nursery:
         nursery.start_soon(run_sliced, cpu.spin(60))
         await trio.sleep(0.05)
@@ -75,14 +77,14 @@ async def test_short_computation_is_not_blocked_by_queued_long_one(cpu):
         nursery.cancel_scope.cancel()
 
 
-async def test_cancelled_computation_releases_the_queue(cpu):
+async def test_cancelled_computation_releases_the_queue(cpu, autojump_clock):
     with trio.move_on_after(0.02) as scope:
         await run_sliced(cpu.spin(60))
     assert scope.cancelled_caught
     assert await run_sliced(cpu.spin(0.01)) == 0.01
 
 
-async def test_error_propagates_to_caller(cpu):
+async def test_error_propagates_to_caller(cpu, autojump_clock):
     def fail():
         yield from cpu.spin(0.01)
         raise KeyError("late")

@@ -16,7 +16,7 @@ import trio
 
 from swimnomad.live.agent.agent import LiveAgent, open_agent
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.config.blocks import AclConfig, ServerConfig
+from swimnomad.nomad.config.blocks import AclConfig, GossipConfig, ServerConfig
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.serf.inputs import SerfInput
@@ -31,6 +31,9 @@ FOREIGN = {
     "server.raft_multiplier": 0.2,
     "autopilot.cleanup_dead_servers": False,
 }
+# The profile sends a leave intent only twice. If one peer gets both copies, the other can learn of
+# the departure first, and never lists the member as leaving.
+GOSSIP = GossipConfig(profile="local", retransmit_mult=8)
 
 
 class Server:
@@ -146,6 +149,7 @@ async def region(data_dir: Path) -> AsyncIterator[Region]:
                 server=ServerConfig(enabled=True, bootstrap_expect=EXPECTED),
                 data_dir=str(data_dir / name),
                 foreign=FOREIGN,
+                gossip=GOSSIP,
                 acl=AclConfig(enabled=True, enforced=False),
             )
         )

@@ -28,6 +28,7 @@ IMAGES = {
 }
 """The program on PATH and its name in the image, by the variable that Compose files use."""
 NO_ROUTE_OUT = "networks: {default: {internal: true}}\n"
+FETCH = "import sys, urllib.request as u; print(u.urlopen(sys.argv[1]).read().decode())"
 
 
 @cache
@@ -122,6 +123,11 @@ class Project:
         return docker(
             "run", "--rm", *options, "--entrypoint", command[0], "swimnomad", *command[1:]
         )
+
+    def fetch(self, service, url):
+        """Return the JSON at a URL, requested from a service's network namespace."""
+        container = self.containers()[f"{service}-1"]["Id"]
+        return json.loads(self.inside(container, "python3", "-c", FETCH, url))
 
     def firewall(self, container):
         """Return the rules, without the ports that Docker's DNS server picks at each start."""

@@ -1,11 +1,8 @@
-"""`--attach` on `docker-compose.yml`, and on projects with real programs."""
+"""`--attach` on Compose projects: faults, their removal, and the helper containers."""
 
 from __future__ import annotations
 
-import json
 import signal
-import subprocess
-import sys
 
 import pytest
 import trio
@@ -17,7 +14,7 @@ from swimnomad.clusters.docker.helper import Helper
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import LifeLine, NodeLine, OverLine, SeesLine, StepLine
 from tests.containers.containers_support import ROOT, docker, wait_for
-from tests.containers.projects import NO_ROUTE_OUT, our_cluster, project_up
+from tests.containers.projects import NO_ROUTE_OUT, project_up
 
 pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
 EXAMPLES = ROOT / "examples"
@@ -29,32 +26,6 @@ steps:
   - pause: node-2
   - kill: [node-4, node-5]
 """
-FETCH = "import sys, urllib.request as u; print(u.urlopen(sys.argv[1]).read().decode())"
-
-
-def fetch(project, service, url):
-    container = project.containers()[f"{service}-1"]["Id"]
-    return json.loads(project.inside(container, "python3", "-c", FETCH, url))
-
-
-def test_built_in_scenarios_leave_our_compose_file_as_it_was(tmp_path):
-    with our_cluster(tmp_path) as project:
-        before = project.state()
-        for name in ("leader-killed", "kill-one", "drill"):
-            output = project.run("run", name, "--report", "out")
-            assert "5 nodes running swimnomad (s1, s2, s3, s4 and s5)" in output
-        assert project.state() == before
-        assert project.helpers() == []
-        assert fetch(project, "s1", "http://127.0.0.1:4646/v1/acl/tokens") == []
-        assert (tmp_path / "out" / "report.html").exists()
-        assert "EventMemberFailed" in (tmp_path / "out" / "agents" / "s2.log").read_text()
-        inside = docker("exec", project.containers()["s1-1"]["Id"], "swimnomad", "probe", "s2")
-        assert "Assumed port 4648" in inside
-        assert "No findings" in inside
-        (tmp_path / "all.log").write_text(project.compose("logs"))
-        command = [sys.executable, "-m", "swimnomad", "diagnose", tmp_path / "all.log"]
-        diagnosis = subprocess.run(command, capture_output=True, text=True, check=True).stdout
-        assert "from 7 nodes (c1, c2, s1.global," in diagnosis
 
 
 @pytest.mark.needs("consul")
@@ -85,7 +56,7 @@ def test_interrupted_and_killed_runs_are_undone(tmp_path):
                 assert "Undone: partition client-1" in project.run("cluster", "heal")
             assert project.state() == before
             project.wait_until_healthy(5, has_leader=True)
-            assert fetch(project, "server-1", keys) == ["mine"]
+            assert project.fetch("server-1", keys) == ["mine"]
             assert project.status()["faults"] == project.helpers() == []
 
 

@@ -102,7 +102,7 @@ def pytest_balance_workers(config: pytest.Config, items: list[pytest.Item]) -> N
 def pytest_collection_finish() -> None:
     """Call gc.freeze() on collected tests, which otherwise add 0.2 s to each GC pass."""
     gc.freeze()
-    gc.set_threshold(50_000, 50, 100)  # Same GC thresholds as agents.
+    gc.set_threshold(50_000, 50, 100)  # As in agents, full collections are very rare.
     gc.enable()
 
 

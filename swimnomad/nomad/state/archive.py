@@ -28,6 +28,7 @@ import msgspec
 from swimnomad.base.names import Value
 from swimnomad.errors import SwimnomadError
 from swimnomad.nomad.interfaces.raft_api import RaftPeer, SavedSnapshot
+from swimnomad.nomad.state.chunks import CHUNK_BYTES, ChunkWriter, split
 from swimnomad.nomad.state.snapshot import MAGIC, SNAPSHOT_BYTES_MAX
 
 ARCHIVE_BYTES_MAX: Final = 128 * 1024 * 1024
@@ -41,7 +42,6 @@ _SLACK: Final = 1024 * 1024
 """Allowance in bytes for tar headers and padding. Real archives need only a few blocks."""
 _SUM_LINE: Final = re.compile(r"([0-9a-fA-F]{64})\s+\*?(\S+)")
 _GZIP_LEVEL: Final = 6
-_READ_BYTES: Final = 1024 * 1024
 _VERSION: Final = 1
 
 
@@ -99,19 +99,20 @@ def pack(saved: SavedSnapshot, unix_time: float) -> bytes:
     )
     files = {META: msgspec.json.encode(description) + b"\n", STATE: saved.data}
     sums = "".join(f"{hashlib.sha256(data).hexdigest()}  {name}\n" for name, data in files.items())
-    packed = io.BytesIO()
+    packed = ChunkWriter()
     with gzip.GzipFile("", "wb", _GZIP_LEVEL, packed, mtime=unix_time) as compressed:
         for name, data in {**files, SUMS: sums.encode()}.items():
             entry = tarfile.TarInfo(name)
             entry.size, entry.mode, entry.mtime = len(data), 0o600, int(unix_time)
             compressed.write(entry.tobuf(tarfile.USTAR_FORMAT))
-            compressed.write(data)
+            compressed.writelines(split(data))
             compressed.write(bytes(-len(data) % tarfile.BLOCKSIZE))
         # `tarfile` would pad the archive to a multiple of 10 KiB, which Nomad rejects as corrupt.
         compressed.write(bytes(2 * tarfile.BLOCKSIZE))
-    if packed.tell() > ARCHIVE_BYTES_MAX:
+    chunks = packed.chunks()
+    if sum(map(len, chunks)) > ARCHIVE_BYTES_MAX:
         raise _too_large()
-    return packed.getvalue()
+    return b"".join(chunks)
 
 
 def _server_of(peer: RaftPeer) -> _Server:
@@ -175,7 +176,7 @@ def _files_in(archive: bytes) -> Mapping[str, bytes]:
                 file = entries.extractfile(entry)
                 assert file is not None  # of a regular file
                 # One large read would copy the state several times while it holds the GIL.
-                data = b"".join(iter(partial(file.read, _READ_BYTES), b""))
+                data = b"".join(iter(partial(file.read, CHUNK_BYTES), b""))
                 if len(data) != entry.size:
                     raise EOFError
                 files[entry.name] = data

@@ -22,6 +22,7 @@ from typing import Any, Final
 
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.nomad.interfaces.raft_api import RaftPeer, SavedSnapshot
+from swimnomad.nomad.state.chunks import split
 from swimnomad.nomad.state.snapshot import DamagedSnapshot, replacement
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
@@ -187,8 +188,7 @@ class Applier:
                 raise DamagedSnapshot("the state snapshot is damaged: truncated data")
             _, ahead = _AHEAD.unpack_from(contents)
             # One slice would hold the GIL for the whole copy.
-            starts = range(_AHEAD.size, len(contents), PIECE_BYTES)
-            contents = b"".join([contents[start : start + PIECE_BYTES] for start in starts])
+            contents = b"".join(split(contents, _AHEAD.size))
         return ahead, self.machine.read(contents)
 
     def adopt(self, found: tuple[int, Any], snapshot: Snapshot) -> None:

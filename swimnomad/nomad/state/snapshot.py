@@ -11,7 +11,6 @@ A snapshot is loaded completely or not at all: any invalid record rejects the wh
 from __future__ import annotations
 
 import hashlib
-import io
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final, Protocol
 
@@ -25,6 +24,7 @@ from swimnomad.nomad.api.fields import Index
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operators import AutopilotConfig, SchedulerConfig
 from swimnomad.nomad.interfaces.identifiers import key_of
+from swimnomad.nomad.state.chunks import ChunkWriter
 from swimnomad.nomad.state.limits import node_problem, policy_problem, token_problem
 from swimnomad.nomad.state.records import (
     NODES_MAX,
@@ -125,15 +125,13 @@ _WORK_LISTS: Final = dict(zip(WorkRecords.__struct_fields__, TABLE_OF, strict=Tr
 
 def write_image(image: Image) -> bytes:
     """Encode an image as a snapshot."""
-    file = io.BytesIO()
-    file.write(MAGIC + bytes((VERSION,)) + bytes(_DIGEST_BYTES))
+    file = ChunkWriter()
     _write_value(file, image)
-    with file.getbuffer() as view:
-        view[len(MAGIC) + 1 : _HEAD_BYTES] = _digest(view[_HEAD_BYTES:])
-    return file.getvalue()
+    body = file.chunks()
+    return b"".join([MAGIC, bytes((VERSION,)), _digest(*body), *body])
 
 
-def _write_value(file: io.BytesIO, value: object) -> None:
+def _write_value(file: ChunkWriter, value: object) -> None:
     if isinstance(value, Image | LaterTables | WorkRecords):
         fields = msgspec.structs.asdict(value).items()
         present = {name: one for name, one in fields if one is not msgspec.UNSET}
@@ -249,8 +247,11 @@ def _damaged(reason: str) -> DamagedSnapshot:
     return DamagedSnapshot(f"the state snapshot is damaged: {reason}")
 
 
-def _digest(body: memoryview) -> bytes:
-    return hashlib.blake2b(body, digest_size=_DIGEST_BYTES).digest()
+def _digest(*chunks: bytes | memoryview) -> bytes:
+    digest = hashlib.blake2b(digest_size=_DIGEST_BYTES)
+    for chunk in chunks:
+        digest.update(chunk)
+    return digest.digest()
 
 
 def _problem(image: Image) -> str:

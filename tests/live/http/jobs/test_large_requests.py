@@ -1,6 +1,7 @@
 """Large requests return correct responses without starving heartbeats."""
 
 import json
+import random
 import zlib
 from urllib.parse import quote
 
@@ -18,7 +19,7 @@ from swimnomad.nomad.api.operations import OPERATIONS
 from swimnomad.nomad.interfaces.raft_api import SavedSnapshot
 from swimnomad.nomad.jobs import reads
 from swimnomad.nomad.jobs.specs import JOBS_MAX, TASKS_MAX
-from swimnomad.nomad.state.archive import pack, unpack
+from swimnomad.nomad.state.archive import ARCHIVE_BYTES_MAX, pack, unpack
 from swimnomad.nomad.state.commands import DeleteTokens, UpsertTokens, encode_command
 from swimnomad.nomad.state.records import NODES_MAX, POLICIES_MAX, TOKENS_MAX
 from swimnomad.nomad.state.snapshot import MAGIC, LoadedState, read_image, write_image
@@ -312,3 +313,14 @@ async def test_backup_save_and_load_at_job_limit_do_not_hold_gil():
         encode = None  # Frees the previous state.
     assert stalls.longest < STALL_MAX
     assert len(site.state.work.job_ids()) == JOBS_MAX
+
+
+@pytest.mark.needs("time")
+async def test_packing_archive_at_size_limit_does_not_hold_gil():
+    # The block is larger than gzip's window, so repeating it does not make it compressible.
+    block = random.Random(1).randbytes(1 << 20)
+    state = MAGIC + block * (ARCHIVE_BYTES_MAX // len(block) - 1)
+    archive, longest_call = await longest_gil_hold(lambda: pack(SavedSnapshot(1, 1, (), state), 0))
+    assert longest_call < STALL_MAX
+    assert len(archive) > len(state)
+    assert unpack(archive).state == state

@@ -6,14 +6,17 @@ journal_hashes() {
 }
 
 check_compiled_core() {
-  local folder
+  local folder plain plain_job
   folder=$(mktemp -d)
+  plain=$(mktemp)
+  journal_hashes "$PWD" >"$plain" & # The compiler uses only one core.
+  plain_job=$!
   SWIMNOMAD_COMPILE=all .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --target "$folder" .
   PYTHONPATH=$folder .venv/bin/python -P -c 'import swimnomad.protocol.swim.probe as probe; assert probe.__file__.endswith(".so")'
   PYTHONPATH=$folder .venv/bin/python -P -c 'import swimnomad.live.agent.program'
   journal_hashes "$folder" >"$folder/compiled"
-  journal_hashes "$PWD" >"$folder/plain"
-  diff "$folder/plain" "$folder/compiled"
-  echo "$(wc -l <"$folder/plain") journals are the same"
-  rm -rf "$folder"
+  wait "$plain_job"
+  diff "$plain" "$folder/compiled"
+  echo "$(wc -l <"$plain") journals are the same"
+  rm -rf "$folder" "$plain"
 }

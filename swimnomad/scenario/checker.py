@@ -259,9 +259,19 @@ class Checker:
 
     async def _supersede(self, pending: Pending) -> None:
         if pending.is_open and pending.step_done < math.inf:
-            if pending.is_unconfirmed:
+            if pending.is_unconfirmed or self._may_have_passed(pending):
                 await self._judge_within(pending, self._now, is_final=True)
-            pending.is_superseded = True
+            pending.superseded_at = self._now
+
+    def _may_have_passed(self, pending: Pending) -> bool:
+        """Return whether a `within` check may have passed since it was last evaluated.
+
+        A step's condition is polled separately, so the step can be due before the check has seen
+        the same state. Checks are also not polled while a step is in progress.
+        """
+        if pending.check is None or pending.expectation.within is None:
+            return False
+        return self._now > max(pending.start, pending.judged_at, pending.superseded_at) + EPSILON
 
     def _decide(
         self, pending: Pending, passed: bool, when: str, after: float | None = None, hint: str = ""

@@ -225,7 +225,7 @@ class LateChecker(Checker):
     async def _start_at(self, mark: _Mark, pending: Pending, execution: _Execution | None) -> None:
         """Start a check in the past. `execution` is its step, if that had not returned by then."""
         expectation, check = pending.expectation, pending.expectation.args
-        has_missed_polls = self._polls > mark.polls
+        has_missed_polls = self._polls > mark.polls or self._disturbed_at > mark.time + EPSILON
         if isinstance(check, LoadCheck) and mark.scene.usage is None:
             raise PastNotKept("the traffic counters were not read when it should have started")
         if check.KIND == "count":
@@ -301,6 +301,11 @@ class LateChecker(Checker):
     @property
     def _now(self) -> float:
         return self._past[0] if self._past else self._backend.now
+
+    def _may_have_passed(self, pending: Pending) -> bool:
+        if self._past and not pending.expectation.args.HAS_HISTORY:
+            return False  # It would query the nodes, which know only the present.
+        return super()._may_have_passed(pending)
 
     def _recent_faults(self) -> Sequence[Fault]:
         if self._past is None:

@@ -1,9 +1,11 @@
-"""Pre-fault state never satisfies a `within` check that follows a fault."""
+"""A `within` check sees the state after its step, and is never satisfied by the state before."""
 
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
+from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
 
@@ -114,3 +116,39 @@ def test_effect_of_a_later_step_is_not_attributed_to_an_earlier_one():
     expect = "{status: {of: node-3, as: alive}, within: 1s, of: first}"
     (check,) = run(steps, expect, "{nodes: 3}").checks
     assert (check.passed, check.after_s) == (True, 0)
+
+
+@pytest.mark.parametrize("duration", ["40s", "40.5s"])
+def test_check_sees_the_state_that_made_the_next_step_due(duration):
+    # The condition polls half a second after the check, so in one case it sees the recovery first.
+    steps = (
+        f"{{after: peers, partition: node-3}}, {{after: {duration}, heal: , id: healed}},"
+        "{after: 0.5s, event: hello}, {after: peers, kill: node-2}"
+    )
+    (check,) = run(steps, "{peers: , within: 60s, of: healed}").checks
+    assert check.passed, check
+
+
+def test_check_sees_the_state_that_was_reached_during_a_step():
+    steps = "{after: peers, leave: leader, id: gone}, {partition: {side: leader}}"
+    (check,) = run(steps, "{leader: , within: 20s, of: gone}", "{nodes: 5, raft: true}").checks
+    assert check.passed, check
+
+
+def test_check_sees_an_election_that_ends_between_its_query_and_that_of_a_condition(monkeypatch):
+    raft_views, hidden = SimBackend.raft_views, []
+
+    async def slow_and_once_outdated(backend, names):
+        await backend.wait_until(backend.now + 0.001)
+        views = await raft_views(backend, names)
+        leaders = {view.leader for view in views.values()}
+        if len(names) == 2 and len(leaders) == 1 and leaders <= set(names) and not hidden:
+            hidden.append(views)
+            return {name: replace(view, leader=None) for name, view in views.items()}
+        return views
+
+    monkeypatch.setattr(SimBackend, "raft_views", slow_and_once_outdated)
+    steps = "{after: peers, kill: leader, id: crash}, {after: leader, kill: leader}"
+    (check,) = run(steps, "{leader: , within: 10s, of: crash}").checks
+    assert hidden
+    assert check.passed, check

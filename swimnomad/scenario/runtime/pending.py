@@ -40,8 +40,8 @@ class Pending:
         """Whether the checked state has changed since the check started."""
         self.is_unconfirmed = False
         """Whether the check last passed, but possibly before its step took effect."""
-        self.is_superseded = False
-        """Whether a later step has disturbed the cluster again."""
+        self.superseded_at = -math.inf
+        """When a later step last disturbed the cluster."""
         self.result: CheckResult | None = None
         self._latest = Judgement(False)
         self._first_since: float | None = None
@@ -51,6 +51,11 @@ class Pending:
         """Whether the run must wait for this check."""
         timed = self.expectation.within is not None or self.expectation.at is not None
         return timed and self.result is None
+
+    @property
+    def is_superseded(self) -> bool:
+        """Whether a later step has disturbed the cluster again."""
+        return self.superseded_at > -math.inf
 
     @property
     def due(self) -> float:

@@ -74,6 +74,14 @@ def test_check_that_queries_the_nodes_replays_only_after_a_wait(runs, tmp_path):
     assert_replays(sim, 1, tmp_path)
 
 
+def test_state_before_the_next_fault_counts_as_in_a_file(tmp_path):
+    sim = Simulation(5, raft=True, start="ready")
+    sim.leave("leader", id="gone")
+    sim.partition("leader")
+    assert sim.expect(checks.leader(), within=20, of="gone").passed
+    assert_replays(sim, 1, tmp_path)
+
+
 def test_deadline_between_two_nanoseconds_does_not_stop_the_time():
     sim = Simulation(4, start="converged")
     sim.kill("node-4")

@@ -39,7 +39,9 @@ SAMPLE_INTERVAL = 0.1
 def measure(directory: Path) -> dict[str, dict[str, Any]]:
     """Replay all steps in an isolated network, and return the measurements of each."""
     command = isolated("tests.deploy.statefulset", str(directory))
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=ROOT) as run:
+    with subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=ROOT, start_new_session=True
+    ) as run:
         return json.loads(run.stdout.read())
 
 
@@ -100,7 +102,12 @@ class StatefulSet:
         environment = {**os.environ, "RESOLV_MULTI": "on"}
         with (home / "log").open("ab") as log:
             process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=environment,
+                start_new_session=True,  # Gives it its own CPU weight, as a pod's cgroup does.
             )
         self._pods[ordinal] = Pod(host, process, trio.current_time())
         self._publish()

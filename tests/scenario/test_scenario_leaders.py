@@ -310,6 +310,7 @@ expect:
 @pytest.mark.needs("time")
 @pytest.mark.long
 def test_real_agents_fail_over_without_losing_writes() -> None:
+    # The limits only detect a hang. The container tests time an election, on idle CPUs.
     text = (
         THREE
         + """
@@ -318,11 +319,12 @@ steps:
   - {after: 2s, kill: leader, id: crash}
   - {after: {leader: }, restart: of crash, id: back}
   - {after: {peers: }, partition: {side: leader}, id: cut}
+  - {after: {leader: {seen-by: not of cut}}, write: {rate: 10, for: 5s}}
   - {after: 5s, heal: cut, id: healed}
 expect:
-  - {leader: , within: 10s, of: crash}
-  - {leader: {seen-by: not of cut}, within: 10s, of: cut}
-  - {leader: {seen-by: of cut, none: true}, within: 10s, of: cut}
+  - {leader: , within: 60s, of: crash}
+  - {leader: {seen-by: not of cut}, within: 60s, of: cut}
+  - {leader: {seen-by: of cut, none: true}, within: 60s, of: cut}
   - {peers: , within: bound, of: healed}
   - {linearizable: }
   - {no-lost-writes: }

@@ -12,6 +12,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+import httpx
 import yaml
 
 from reproduce.kubernetes.cluster import (
@@ -29,6 +30,7 @@ from reproduce.kubernetes.rollouts import apply_commands, predict, tune
 REPAIRS = ("consul-scaled-down", "consul-wrong-selector", "dskit-missing-image")
 RELEASES = ("one-server-out-of-memory", "bad-value", "two-volumes-lost")
 SEEDS = "1..5"
+SERVER_PODS = tuple(f"swimnomad-server-{number}" for number in range(3))
 _IMAGE = "docker.io/library/swimnomad:latest"
 _SERVERS = "statefulset/swimnomad-server"
 
@@ -67,11 +69,39 @@ def try_deployment(image: Path) -> dict[str, Any]:
             namespace.kubectl("rollout", "status", resource, "--timeout=5m")
         record = Path(directory, "record.jsonl")
         return {
-            "diagnosis": namespace.json_of("diagnose", "--attach", namespace.target),
+            "diagnosis": _diagnose_within_one_term(namespace),
             "prediction": namespace.json_of("run", "rollout", "--like", namespace.target),
             "lives": _record_rollout(namespace, record),
             "report_status": namespace.swimnomad("report", str(record)).returncode,
         }
+
+
+def _diagnose_within_one_term(namespace: Namespace) -> Any:
+    """Return the first diagnosis during which the servers kept their leader.
+
+    A leader steps down if the other trials delay it for half a second, and the right verdict is
+    then "unknown". The servers' terms alone decide whether a diagnosis counts, never its result.
+    """
+    diagnoses = []
+
+    def diagnose_undisturbed() -> bool:
+        if (term := _common_term(namespace)) is None:
+            return False
+        diagnoses.append(namespace.json_of("diagnose", "--attach", namespace.target))
+        return _common_term(namespace) == term
+
+    wait_until(diagnose_undisturbed)
+    return diagnoses[-1]
+
+
+def _common_term(namespace: Namespace) -> int | None:
+    """Return the Raft term if all servers have the same one and know its leader."""
+    addresses, terms = namespace.addresses(), set()
+    for pod in SERVER_PODS:
+        reply = httpx.get(f"http://{addresses[pod]}:4646/v1/agent/self", trust_env=False)
+        stats = reply.raise_for_status().json()["stats"]
+        terms.add(int(stats["raft"]["term"]) if stats["nomad"]["leader_addr"] else None)
+    return terms.pop() if len(terms) == 1 else None
 
 
 def _record_rollout(namespace: Namespace, record: Path) -> dict[str, list[str]]:

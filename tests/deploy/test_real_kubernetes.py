@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from reproduce.kubernetes.cluster import ROOT
-from tests.deploy.kubernetes_trials import RELEASES, REPAIRS
+from tests.deploy.kubernetes_trials import RELEASES, REPAIRS, SERVER_PODS
 from tests.needs import why_missing
 
 pytestmark = [
@@ -49,7 +49,7 @@ def result_of(tmp_path_factory):
 def test_healthy_consul_is_read_completely(result_of):
     result = result_of("consul")
     state = result["diagnosis"]["state"]
-    assert (state["healthy"], state["unread"]) == (True, []), result["diagnosis"]
+    assert (state["healthy"], state["unread"]) == (True, []), json.dumps(state)
     assert state["clusters"][0]["voters"] == ["consul-0", "consul-1", "consul-2"]
     assert result["status"]["context"] == "test"
     assert [pod["is_ready"] for pod in result["status"]["pods"]] == [True] * 3
@@ -89,7 +89,7 @@ def test_printed_commands_repair_a_helm_release(result_of, name):
 @pytest.mark.needs("engine")
 def test_shipped_manifests_form_a_healthy_cluster(result_of):
     result = result_of("deployment")
-    assert result["diagnosis"]["state"]["healthy"], result["diagnosis"]
+    assert result["diagnosis"]["state"]["healthy"], json.dumps(result["diagnosis"]["state"])
     assert result["prediction"]["passed"]
     assert result["prediction"]["write_outage_s"] < 5
 
@@ -97,6 +97,5 @@ def test_shipped_manifests_form_a_healthy_cluster(result_of):
 @pytest.mark.needs("engine")
 def test_record_follows_pods_across_a_rollout(result_of):
     result = result_of("deployment")
-    servers = [f"swimnomad-server-{number}" for number in range(3)]
-    assert result["lives"] == {name: ["running", "left", "running"] for name in servers}
+    assert result["lives"] == {name: ["running", "left", "running"] for name in SERVER_PODS}
     assert result["report_status"] == 0

@@ -69,8 +69,9 @@ def pytest_collection(session: pytest.Session) -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Run the quick async tests on a `SteadyClock`. Some of the others measure real time."""
-    if inspect.iscoroutinefunction(getattr(item, "obj", None)) and not needs_of(item):
+    """Run async tests on a `SteadyClock`. Those with `needs` opt in, as some measure real time."""
+    is_steady = not needs_of(item) or item.get_closest_marker("steady_clock")
+    if is_steady and inspect.iscoroutinefunction(getattr(item, "obj", None)):
         item.add_marker(pytest.mark.trio(run=run_steadily))
 
 

@@ -152,11 +152,12 @@ def test_run_without_attach_says_that_it_starts_a_cluster(tmp_path):
 
 def test_clients_take_part_only_in_a_scenario_that_has_clients(cluster_at, tmp_path):
     path = tmp_path / "s.yaml"
-    with cluster_at("127.62.9.1", "-n", "3", "--clients", "2"):
+    # A single server cannot lose its leadership. A new leader would give c2 five more minutes.
+    with cluster_at("127.62.9.1", "-n", "1", "--clients", "2"):
         path.write_text("duration: 1s")
         assert "the scenario has no clients: c1 and c2." in run("run", path, "--attach", "local")
         path.write_text("""
-            cluster: {product: nomad, zones: {a: 3, b: 0}, clients: 60}
+            cluster: {product: nomad, zones: {a: 1, b: 0}, clients: 60}
             steps: [{block: {target: b, for: 35s}}]
             duration: 36s
         """)
@@ -167,7 +168,7 @@ def test_clients_take_part_only_in_a_scenario_that_has_clients(cluster_at, tmp_p
         assert cluster_status()["faults"] == []
         path.write_text("cluster: {product: nomad, clients: 1}\nsteps: [block: c1]\nduration: 1s")
         run("run", path, "--attach", "local", "--keep-faults")
-        faults = "http://127.62.9.4:4646/v1/swimnomad/faults"
+        faults = "http://127.62.9.2:4646/v1/swimnomad/faults"
         assert httpx.get(faults, trust_env=False).json() != {}
         run("cluster", "heal")
         assert httpx.get(faults, trust_env=False).json() == {}

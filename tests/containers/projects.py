@@ -173,11 +173,17 @@ def succeeds(command):
 
 
 @contextmanager
-def our_cluster(directory):
-    """Start `docker-compose.yml`. On an internal network, Docker publishes no port."""
+def our_cluster(directory, settings=""):
+    """Start `docker-compose.yml`, with these extra agent settings in HCL.
+
+    On an internal network, Docker publishes no port.
+    """
     # Health checks would take more CPU time than the agents.
-    services = {name: {"healthcheck": {"disable": True}} for name in PORTS}
-    text = f"services: {json.dumps(services)}\n{NO_ROUTE_OUT}"
+    service = {"healthcheck": {"disable": True}}
+    if settings:
+        (directory / "test.hcl").write_text(settings)
+        service["volumes"] = [f"{directory / 'test.hcl'}:/etc/swimnomad/test.hcl:ro"]
+    text = f"services: {json.dumps(dict.fromkeys(PORTS, service))}\n{NO_ROUTE_OUT}"
     with project_up(directory, ROOT / "docker-compose.yml", text=text) as project:
         for name in PORTS:
             check = ["docker", "exec", f"{project.name}-{name}-1", "compose-ready"]

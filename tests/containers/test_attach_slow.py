@@ -108,7 +108,8 @@ def test_consul_with_enforced_acls_and_inline_settings(tmp_path):
 
 
 def test_our_client_is_marked_down_while_it_is_partitioned(tmp_path):
-    with our_cluster(tmp_path) as project:
+    # A stall must not cause an election: the new leader would give c1 five more minutes.
+    with our_cluster(tmp_path, "server { raft_multiplier = 5 }") as project:
         before = project.state()
         scenario = project.scenario("""
             cluster: {product: nomad, nodes: 3, clients: 10}

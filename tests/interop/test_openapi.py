@@ -36,6 +36,7 @@ def test_openapi_details_refer_to_existing_routes() -> None:
 
 
 @pytest.mark.needs("time")
+@pytest.mark.steady_clock
 async def test_read_responses_match_openapi_schema() -> None:
     """Writes are skipped: they could join a randomly generated address."""
     async with (

@@ -101,6 +101,10 @@ def test_closed_simulation_is_freed():
     assert [loop() for loop in loops] == [None] * 3
 
 
+@pytest.mark.skipif(
+    not hasattr(asyncio.StreamWriter, "__del__"),
+    reason="this Python's asyncio does not close a StreamWriter that is garbage collected",
+)
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
 def test_forgotten_connection_is_closed_at_the_same_time_in_every_run(monkeypatch):
     def closing_time(garbage):

@@ -11,14 +11,11 @@ WHOLE := $(VENV)/.whole
 # Many tests wait for processes and sockets, so more workers than cores keep two cores busy.
 # More than four add little throughput, and starve the tests that run in real time.
 TEST_WORKERS ?= 4
-NEEDED_WORKERS ?= 4
-# What `make test` runs: the protocol, the simulator, convergence, and every command end to end.
-QUICK_TESTS := $(addprefix tests/,protocol vectors nomad journal sim clusters cli \
-  scenario/builtin scenario/runtime) \
-  $(wildcard tests/properties/test_*_cluster.py tests/tools/*/test_*command.py) \
-  tests/properties/test_convergence.py tests/properties/test_serf_pool.py
-# Paths or options that limit `make test-needed`.
+# Paths or options that limit the tests of a stage, or of `make fuzz`.
 TESTS ?=
+# Time limit of `make fuzz`.
+TIME ?= 10m
+PYTEST := $(BIN)/python -m pytest -q
 # Random seed of `make test-properties`.
 SEED ?= 1
 
@@ -41,7 +38,9 @@ define install  # $(1): the lock, of which $@ is a copy afterwards; $(2): megaby
 @touch $@
 endef
 
-.PHONY: setup demo test test-integration test-needed test-oldest test-properties test-containers test-attach test-kubernetes test-nomad-api check format docs bench reproduce lock clean
+.PHONY: setup demo test fuzz check format generate screenshots docs bench reproduce lock clean \
+  $(addprefix test-,integration slow smoke compose real-time long containers attach kubernetes \
+  nomad-api needed oldest properties)
 
 setup: $(DEV)
 
@@ -65,14 +64,23 @@ $(DOCS): requirements/docs.txt $(RUNTIME)
 demo: $(CHECKOUT)  ## five agents on loopback: kill, force-leave, leave, return
 	@$(BIN)/swimnomad demo
 
-test: $(DEV)  ## the quick tests; those that need more than Python are listed as skipped
-	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --quick $(QUICK_TESTS)
+# tests/stages.py defines the stages, and tests/README.md describes them.
+test: $(DEV)  ## the quick tests; those that need more are listed as skipped
+	$(PYTEST) -n $(TEST_WORKERS) --dist worksteal --stage quick $(TESTS)
 
-test-integration: $(DEV)  ## all other tests that need only Python
-	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --quick $(addprefix --ignore=,$(QUICK_TESTS))
+# These need only CPU time.
+test-slow test-long: TEST_WORKERS = 2
 
-test-needed: $(DEV)  ## what those two skip; a missing program is an error
-	$(BIN)/python -m pytest -n $(NEEDED_WORKERS) --dist worksteal -q --needed $(TESTS)
+test-integration test-slow test-smoke test-real-time test-long: test-%: $(DEV)
+	$(PYTEST) -n $(TEST_WORKERS) --dist worksteal --stage $* $(TESTS)
+
+test-compose test-containers test-kubernetes test-nomad-api: test-%: $(DEV)
+	$(PYTEST) --stage $* $(TESTS)
+
+test-attach: $(DEV)
+	$(PYTEST) -n 4 --dist loadfile --stage attach $(TESTS)
+
+test-needed: test-slow test-smoke test-real-time test-long  ## what `make test` can skip
 
 # The tests' locked FastAPI needs a newer Starlette, so it is replaced with a release of the same age.
 test-oldest:  ## `make test test-integration` with each dependency at its lower bound
@@ -82,19 +90,10 @@ test-oldest:  ## `make test test-integration` with each dependency at its lower 
 	$(MAKE) test test-integration VENV=build/oldest
 
 test-properties: $(DEV)  ## convergence of 3 to 30 nodes under random settings and faults; three minutes
-	$(BIN)/python -m pytest tests/properties/test_convergence.py -q --hypothesis-profile deep --hypothesis-seed $(SEED)
+	$(PYTEST) tests/properties/test_convergence.py --hypothesis-profile deep --hypothesis-seed $(SEED)
 
-test-containers: $(DEV)  ## real clusters in containers; the image must have been built
-	$(BIN)/python -m pytest tests/containers --ignore-glob '*/test_attach*' -m containers -q --needed
-
-test-attach: $(DEV)  ## `--attach` on Compose projects; needs the image and the real products
-	$(BIN)/python -m pytest tests/containers/test_attach*.py -m containers -n 4 --dist loadfile -q --needed
-
-test-kubernetes: $(DEV)  ## the commands and deploy/kubernetes on a real Kubernetes; needs root and the image
-	$(BIN)/python -m pytest tests/deploy/test_real_kubernetes.py -m kubernetes -q --needed
-
-test-nomad-api: $(DEV)  ## HashiCorp's tests of its Go client against our agents; needs Go and root
-	$(BIN)/python -m pytest tests/interop/test_nomad_api.py -m nomad_api -q --needed
+fuzz: $(DEV)  ## the random searches with fresh seeds, for TIME
+	$(BIN)/python -m tests.fuzz $(TIME) -n auto --dist worksteal -rfE $(TESTS)
 
 check: $(DEV) docs
 	$(BIN)/ruff format --check .
@@ -108,6 +107,22 @@ check: $(DEV) docs
 format: $(DEV)
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
+
+generate: $(DEV)  ## update all generated code, reference pages and golden files
+	$(BIN)/python scripts/python_api.py
+	$(BIN)/python -m swimnomad.scenario.files.reference
+	$(BIN)/python scripts/commands.py
+	$(BIN)/python scripts/log_messages.py
+	$(BIN)/python scripts/openapi.py
+	$(BIN)/python -m tests.cli.transcripts
+	$(BIN)/python -m tests.live.http.role_table
+	$(BIN)/python -m tests.doc_examples
+	$(BIN)/python scripts/conformance.py
+
+# Not part of `generate`, because the pixels depend on the machine's Chromium and fonts.
+screenshots: $(DEV)  ## update the images of reports and the lab; needs Chromium
+	$(BIN)/python scripts/report_images.py
+	$(BIN)/python scripts/lab_pictures.py
 
 docs: $(DOCS)  ## build the manual into build/site; fails on a broken link
 	$(BIN)/python -m mkdocs build

@@ -13,7 +13,7 @@ on_bare_machine() {
 # A folder with the programs of Debian's smallest system, make and git, and one with a clone.
 make_bare_machine() {
   bare=$(mktemp -d)
-  trap remove_bare_machine EXIT
+  trap 'as_root rm -rf "$bare"' EXIT # Each stage has its own subshell.
   mkdir -p "$bare/bin" "$bare/home/.config/pip"
   local packages program file
   mapfile -t packages < <(dpkg-query --show --showformat '${Priority} ${Package}\n' | sed -n 's/^required //p')
@@ -27,9 +27,10 @@ make_bare_machine() {
   put_python || { install_packages python3 python3-venv && put_python; }
 }
 
-remove_bare_machine() {
-  as_root rm -rf "$bare"
-  trap - EXIT
+test_on_bare_machine() {
+  make_bare_machine
+  on_bare_machine make demo
+  on_bare_machine make test
 }
 
 # The first Python that the ordinary user can use: root's own may be in a home that is closed.

@@ -14,6 +14,7 @@ install_compose() {
 # Make sure that an engine answers; one that we start ends with the shell. Where none can run,
 # SWIMNOMAD_NO_ENGINE says why, and the tests that need one are skipped with that reason.
 start_engine() {
+  [ -z "${SWIMNOMAD_NO_ENGINE:-}" ] || return 0
   local missing=()
   engine_answers || command -v dockerd >/dev/null || missing+=(docker.io)
   command -v mmdebstrap >/dev/null || missing+=(mmdebstrap)
@@ -24,7 +25,8 @@ start_engine() {
   engine_answers && return
   echo "== starting a Docker engine"
   engine=$(mktemp -d)
-  trap end_engine EXIT
+  # `run` has its own trap, which calls `end_engine`.
+  [ -n "$(trap -p EXIT)" ] || trap end_engine EXIT
   as_root dockerd --data-root "$engine/data" --exec-root "$engine/run" --pidfile "$engine/pid" >"$engine/log" 2>&1 &
   for _ in $(seq 60); do
     if engine_answers; then return; fi
@@ -35,22 +37,23 @@ start_engine() {
   export SWIMNOMAD_NO_ENGINE
 }
 
-# Build the image beside what comes next: most of the time it waits for the network.
+# Build the image in the background, because it mostly waits for the network. The build holds a
+# lock, since the subshell of a stage cannot wait for its parent's job.
 begin_image() {
-  [ -z "${SWIMNOMAD_NO_ENGINE:-}" ] || return 0
-  image_log=$(mktemp)
-  containers/build >"$image_log" 2>&1 &
-  image=$!
+  if [ -n "${SWIMNOMAD_NO_ENGINE:-}" ] || [ -f "$work/image.log" ]; then return; fi
+  {
+    flock 9
+    { containers/build 9>&- || touch "$work/image.failed"; } >&9 2>&1 &
+  } 9>"$work/image.log"
 }
 
 wait_for_image() {
-  [ -n "${image:-}" ] || return 0
-  wait "$image" || { cat "$image_log"; return 1; }
-  rm "$image_log"
-  image=
+  [ -z "${SWIMNOMAD_NO_ENGINE:-}" ] || return 0
+  flock "$work/image.log" test ! -f "$work/image.failed" || { cat "$work/image.log"; return 1; }
 }
 
 end_engine() {
+  [ -n "${engine:-}" ] || return 0
   if [ -f "$engine/pid" ]; then
     as_root kill "$(cat "$engine/pid")" || true
     wait || true

@@ -34,9 +34,11 @@ install_dskit_node() {
   export PATH="$bin:$PATH"
 }
 
+install_nomad() { install_from_conda nomad 1.11.3; }
+
 install_products() {
   install_from_conda consul 1.7.3
-  install_from_conda nomad 1.11.3
+  install_nomad
   install_alertmanager
   install_dskit_node
 }

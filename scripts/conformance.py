@@ -56,7 +56,7 @@ def main() -> int:
         print(f"{TABLE.name}: no test shows {row}")
     if "--check" in sys.argv[1:]:
         if after != before:
-            print(f"{TABLE.name} is stale: run python scripts/conformance.py")
+            print(f"{TABLE.name} is stale: run `make generate`")
         return int(bool(missing) or after != before)
     TABLE.write_text(after)
     return int(bool(missing))

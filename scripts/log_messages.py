@@ -61,7 +61,7 @@ def main() -> int:
     if "--check" not in sys.argv[1:]:
         PAGE.write_text(page(), encoding="utf-8")
     elif PAGE.read_text(encoding="utf-8") != page():
-        print(f"{PAGE.name} is stale: run python scripts/log_messages.py")
+        print(f"{PAGE.name} is stale: run `make generate`")
         return 1
     return 0
 

@@ -18,7 +18,7 @@ def main() -> int:
     if "--check" not in sys.argv[1:]:
         FILE.write_text(text)
     elif not FILE.exists() or FILE.read_text() != text:
-        print(f"{FILE.name} is stale: run python scripts/openapi.py")
+        print(f"{FILE.name} is stale: run `make generate`")
         return 1
     return 0
 

@@ -250,7 +250,7 @@ def main() -> int:
         if "--check" not in sys.argv[1:]:
             path.write_text(text, encoding="utf-8")
         elif not path.exists() or path.read_text(encoding="utf-8") != text:
-            print(f"{path.name} is stale: run python scripts/python_api.py")
+            print(f"{path.name} is stale: run `make generate`")
             return 1
     return 0
 

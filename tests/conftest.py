@@ -10,36 +10,13 @@ import zlib
 from contextlib import suppress
 
 import pytest
-from hypothesis import HealthCheck, settings
-from hypothesis.internal.conjecture import providers
 
 from tests.loopback import stay_on_loopback
-from tests.needs import (  # noqa: F401 - pytest finds hooks by their names
-    needs_of,
-    pytest_addoption,
-    pytest_collection_modifyitems,
-    pytest_runtest_setup,
-)
 from tests.steady_clock import run_steadily
 
+pytest_plugins = ["tests.needs", "tests.seeds", "tests.stages"]
+
 stay_on_loopback()
-
-# Hypothesis would parse every imported module for constants to use in examples. That costs each
-# worker five seconds, and makes the examples depend on unrelated code. There is no setting for it.
-providers.is_local_module_file = lambda _path: False
-
-# Disable deadlines, which are flaky under load. The benchmarks cover performance.
-settings.register_profile("swimnomad", deadline=None, derandomize=True)
-settings.load_profile("swimnomad")
-# For `make test-properties`, which also fixes the random seed.
-settings.register_profile(
-    "deep",
-    deadline=None,
-    max_examples=300,
-    derandomize=False,
-    database=None,
-    suppress_health_check=[HealthCheck.too_slow],
-)
 
 # Background shell jobs ignore SIGINT. Child processes would inherit that,
 # and tests could not interrupt them.
@@ -69,8 +46,8 @@ def pytest_collection(session: pytest.Session) -> None:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Run async tests on a `SteadyClock`. Those with `needs` opt in, as some measure real time."""
-    is_steady = not needs_of(item) or item.get_closest_marker("steady_clock")
+    """Run async tests on a `SteadyClock`, unless they are marked `real_clock`."""
+    is_steady = not item.get_closest_marker("real_clock")
     if is_steady and inspect.iscoroutinefunction(getattr(item, "obj", None)):
         item.add_marker(pytest.mark.trio(run=run_steadily))
 

@@ -1,8 +1,7 @@
 """Test requirements besides Python, make and git: `@pytest.mark.needs("serf", "namespaces")`.
 
-A test with a missing requirement is skipped, with the reason. `pytest --needed` runs only the tests
-that have requirements, and treats a missing one as an error. `--quick` skips them all. A test that
-takes seconds, or that measures real time, needs "time", which is never missing.
+A test with a missing requirement is skipped, with the reason. With `--stage`, which CI uses, it
+fails instead.
 """
 
 from __future__ import annotations
@@ -97,30 +96,13 @@ def needs_of(item: pytest.Item) -> list[str]:
     return [need for mark in item.iter_markers("needs") for need in mark.args]
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    text = "run only the tests that need more than Python; an error if what they need is missing"
-    parser.addoption("--needed", action="store_true", help=text)
-    text = "skip the tests that need more than Python, even if what they need is installed"
-    parser.addoption("--quick", action="store_true", help=text)
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if config.option.needed:
-        config.hook.pytest_deselected(items=[item for item in items if not needs_of(item)])
-        items[:] = [item for item in items if needs_of(item)]
-
-
-@pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    needs = needs_of(item)
-    if needs and item.config.option.quick:
-        pytest.skip(f"needs {', '.join(dict.fromkeys(needs))}: run `make test-needed`")
-    missing = {need: why for need in needs if need != "time" and (why := why_missing(need))}
+    missing = {need: why for need in needs_of(item) if (why := why_missing(need))}
     if not missing:
         return
     # CI sets this variable to the reason if it cannot start a Docker engine.
     if "engine" in missing and (reason := os.environ.get("SWIMNOMAD_NO_ENGINE")):
         pytest.skip(reason)
-    if item.config.option.needed:
+    if item.config.option.stage:
         pytest.fail("; ".join(missing.values()), pytrace=False)
     pytest.skip("; ".join(missing.values()))

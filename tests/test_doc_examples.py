@@ -8,8 +8,9 @@ from tests.doc_examples import PAGES, VARIES, Example, comparable, examples, run
 
 
 def marks(example: Example) -> list[pytest.MarkDecorator]:
-    slow = [pytest.mark.needs("time"), pytest.mark.long] if example.is_slow else []
-    return [pytest.mark.live, *slow]
+    slow = [pytest.mark.long] if example.is_slow else []
+    real = [pytest.mark.real_clock] if "--on live" in example.command else []
+    return [pytest.mark.live, *slow, *real]
 
 
 @pytest.mark.parametrize(
@@ -24,7 +25,7 @@ def test_command_output_matches_the_docs(example, tmp_path):
     done = run(example.page, example.command, tmp_path)
     assert done.returncode == example.status, done.stdout + done.stderr
     if example.output != VARIES:
-        hint = "update the page with: python -m tests.doc_examples"
+        hint = "update the page with `make generate`"
         assert comparable(done.stdout) == comparable(example.output), hint
 
 

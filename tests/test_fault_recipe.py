@@ -18,6 +18,8 @@ SOURCE_FILES_MAX = 3
 RECIPE = (ROOT / "CONTRIBUTING.md").read_text().split("### Add a fault\n")[1].split("\n### ")[0]
 PATCHES = re.findall(r"`(swimnomad/\S+\.py)`(?:(?!\n\n).)*\n\n```diff\n(.*?)```", RECIPE, re.DOTALL)
 """Each patch, with the file that the paragraph before it names."""
+GENERATORS = ("scripts/python_api.py", "-m swimnomad.scenario.files.reference")
+"""The parts of `make generate` that a new step affects."""
 SCENARIO = """
 cluster: {nodes: 4, profile: lan, start: converged}
 duration: 300s
@@ -62,7 +64,8 @@ def project(tmp_path_factory) -> Path:
         shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns("__pycache__"))
     for name, patch in PATCHES:
         (copy / name).write_text(patched((copy / name).read_text(), patch))
-    for command in re.findall(r"^python (.+)$", RECIPE, re.MULTILINE):
+    for command in GENERATORS:
+        assert f"/python {command}\n" in (ROOT / "Makefile").read_text()
         python(copy, *shlex.split(command))
     (copy / "deaf.yaml").write_text(SCENARIO)
     return copy
@@ -75,7 +78,7 @@ def test_recipe_applies_and_touches_at_most_three_source_files() -> None:
         compile(patched((ROOT / name).read_text(), patch), name, "exec")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [(), ("--skip-idle",)])
 def test_new_fault_is_applied_undone_and_described(project, options) -> None:
     run = ("-m", "swimnomad", "run", "deaf.yaml", "--report", "out", *options)
@@ -94,13 +97,13 @@ def test_new_fault_is_applied_undone_and_described(project, options) -> None:
     python(project, "-m", "swimnomad", "replay", str(journal), "--node", "node-2")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_new_fault_is_refused_on_a_backend_without_its_protocol(project) -> None:
     output = python(project, "-m", "swimnomad", "run", "deaf.yaml", "--on", "model", status=2)
     assert "not supported on model" in output
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_new_fault_reaches_the_library_the_pages_and_the_reference(project) -> None:
     script = "from swimnomad import Simulation\nwith Simulation(3) as sim: sim.deafen('node-2')"
     python(project, "-c", script)

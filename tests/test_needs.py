@@ -1,4 +1,4 @@
-"""A test with a missing requirement is skipped with the reason, or fails under `--needed`."""
+"""A test with a missing requirement is skipped with the reason, or fails under `--stage`."""
 
 from __future__ import annotations
 
@@ -26,10 +26,11 @@ def run(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch):
     (pytester.path / "curl").touch(mode=0o755)
     monkeypatch.setenv("PATH", str(pytester.path))
     pytester.makeini("[pytest]\nmarkers = needs: what a test needs")
-    pytester.makepyfile(TESTS)
+    pytester.makepyfile(**{"tests/sim/test_needing": TESTS})
     why_missing.cache_clear()
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
-    options = ("-rs", "-p", "tests.needs", "-p", "no:unraisableexception")  # avoids slow GC passes
+    # The last option avoids slow GC passes.
+    options = ("-rs", "-p", "tests.needs", "-p", "tests.stages", "-p", "no:unraisableexception")
     yield lambda *words: pytester.runpytest_inprocess(*options, *words)
     why_missing.cache_clear()
 
@@ -41,21 +42,12 @@ def test_skip_reason_includes_the_missing_requirement(run) -> None:
 
 
 def test_quick_skips_tests_with_requirements(run) -> None:
-    result = run("--quick", "-k", "test_with_programs")
+    result = run("--stage=quick", "-k", "test_with_programs")
     result.assert_outcomes(skipped=1, deselected=1)
-    result.stdout.fnmatch_lines("*needs *: run `make test-needed`")
+    result.stdout.fnmatch_lines("*needs *: run `make test-real-time`")
 
 
-def test_missing_requirement_fails_with_needed_flag(run) -> None:
-    result = run("--needed")
+def test_missing_requirement_fails_in_its_stage(run) -> None:
+    result = run("--stage=real-time")
     result.assert_outcomes(errors=1, deselected=1)
     result.stdout.fnmatch_lines("*the program serf is missing: install the Debian package serf")
-
-
-def test_slow_test_runs_unless_quick_is_given(run, pytester) -> None:
-    pytester.makepyfile("import pytest\n@pytest.mark.needs('time')\ndef test_slow(): pass")
-    run("-k", "test_slow").assert_outcomes(passed=1)
-    skipped = run("--quick", "-k", "test_slow")
-    skipped.assert_outcomes(skipped=1)
-    skipped.stdout.fnmatch_lines("*needs time: run `make test-needed`")
-    run("--needed", "-k", "test_slow").assert_outcomes(passed=1)

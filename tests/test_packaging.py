@@ -72,7 +72,7 @@ def swimnomad(tmp_path_factory: pytest.TempPathFactory) -> Installed:
     return install(tmp_path_factory.mktemp("pip"), "--no-index", str(ROOT))  # This builds a wheel.
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_wheel_contains_all_scenarios_and_the_schema(swimnomad: Installed) -> None:
     listed = json.loads(swimnomad("scenarios", "--json"))
     assert [one["name"] for one in listed if one["topic"] == "bad networks"]
@@ -84,7 +84,7 @@ def test_wheel_contains_all_scenarios_and_the_schema(swimnomad: Installed) -> No
     assert schema == (ROOT / "docs" / "scenario.schema.json").read_text()
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_installed_scenario_runs_by_name_and_finds_its_trace(swimnomad: Installed) -> None:
     assert json.loads(swimnomad("run", "kill-one", "--json", "-"))["passed"]
     swimnomad("scenarios", "copy", "filling-buffer", "copied.yaml")
@@ -95,7 +95,7 @@ def test_installed_scenario_runs_by_name_and_finds_its_trace(swimnomad: Installe
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_installed_agent_serves_the_web_ui(swimnomad: Installed) -> None:
     swimnomad("cluster", "up", "-n", "1", "--detach", "--base", "127.0.111.1")
     try:
@@ -105,14 +105,14 @@ def test_installed_agent_serves_the_web_ui(swimnomad: Installed) -> None:
         swimnomad("cluster", "down")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_editable_install_reads_files_from_the_checkout(tmp_path: Path) -> None:
     editable = install(tmp_path, "--no-index", "--editable", str(ROOT))
     listed = json.loads(editable("scenarios", "--json"))
     assert {Path(one["path"]).is_relative_to(ROOT / "scenarios") for one in listed} == {True}
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_command_installed_by_make_supports_parallel_jobs(tmp_path: Path) -> None:
     environment = tmp_path / "venv"
     venv.create(environment, with_pip=False, symlinks=True)
@@ -135,14 +135,16 @@ def assert_same_journals(installed: Installed, *names: str) -> None:
         assert found == run_file(ROOT / "scenarios" / f"{name}.yaml").journal_sha256, name
 
 
-@pytest.mark.needs("compiler", "time")
+@pytest.mark.slow
+@pytest.mark.needs("compiler")
 def test_c_modules_are_built_when_a_compiler_is_available(swimnomad: Installed) -> None:
     assert sorted(compiled_files(swimnomad)) == sorted(
         one.stem for one in ROOT.glob("swimnomad/**/*.c")
     )
 
 
-@pytest.mark.needs("compiler", "time")
+@pytest.mark.slow
+@pytest.mark.needs("compiler")
 def test_binary_wheel_is_tagged_for_all_later_python_versions(swimnomad: Installed) -> None:
     (wheel,) = (swimnomad.home / "venv" / "lib").rglob("WHEEL")
     assert "Tag: cp311-abi3-" in wheel.read_text()
@@ -160,7 +162,7 @@ def test_plugin(request):
 
 
 @pytest.mark.parametrize("conftest", ["", 'pytest_plugins = ["swimnomad.testing.plugin"]'])
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_pytest_loads_plugin_once_without_importing_the_agent(
     swimnomad, tmp_path, conftest
 ) -> None:
@@ -179,7 +181,7 @@ def test_re2_is_imported_only_for_a_tag_filter() -> None:
 
 
 @pytest.mark.parametrize("setting", [("CC", "no-such-compiler"), ("SWIMNOMAD_COMPILE", "none")])
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_pure_python_wheel_produces_identical_journals(tmp_path, monkeypatch, setting) -> None:
     monkeypatch.setenv(*setting)
     installed = install(tmp_path, "--no-index", str(ROOT))
@@ -189,7 +191,7 @@ def test_pure_python_wheel_produces_identical_journals(tmp_path, monkeypatch, se
     assert_same_journals(installed, "kill-one")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_library_runs_from_the_wheel_and_is_marked_as_typed(swimnomad: Installed) -> None:
     code = """
 import pathlib, runpy, sys, swimnomad
@@ -210,7 +212,7 @@ def test_cli_version_matches_package_and_changelog():
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_join_example_runs_from_the_wheel(swimnomad: Installed) -> None:
     guide = (ROOT / "docs" / "how-to" / "embed.md").read_text()
     example = re.findall(r"```python\n(.*?)```", guide, re.DOTALL)[0]

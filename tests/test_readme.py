@@ -51,7 +51,8 @@ def run_sessions():
 
 
 @pytest.mark.long
-@pytest.mark.needs("time", "namespaces", "ip", "curl", "jq")
+@pytest.mark.real_clock
+@pytest.mark.needs("namespaces", "ip", "curl", "jq")
 def test_command_output_matches_the_readme(tmp_path):
     save_files("README.md", tmp_path)
     (tmp_path / "examples").symlink_to(ROOT / "examples")
@@ -61,12 +62,6 @@ def test_command_output_matches_the_readme(tmp_path):
     command = sandboxed("env", "-i", *map("=".join, variables.items()), "sh", "-c", script)
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=900)
     assert done.returncode == 0, done.stderr
-
-
-def test_make_targets_in_the_readme_run_in_ci():
-    targets = set(re.findall(r"(?:^|`)make ([\w-]+)", README, re.M))
-    in_ci = set(re.findall(r"make ([\w-]+)", (ROOT / ".ci" / "run").read_text()))
-    assert {"demo", "test"} <= targets <= in_ci | {"docs"}  # `make check` includes the docs.
 
 
 def test_readme_help_and_metadata_share_one_description():

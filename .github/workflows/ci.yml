@@ -3,13 +3,17 @@ name: CI
 on:
   push:
     branches: [main]
+    tags: ["**"]
   pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -40,7 +44,7 @@ jobs:
         run: swimnomad run kill-one
       - name: Test the protocol and the simulator
         if: runner.os != 'Linux'
-        run: python -m pytest -n auto -q -m "not needs and not live" tests/protocol tests/sim
+        run: python -m pytest -n auto -q -m "not (needs or slow or long or real_clock or live)" tests/protocol tests/sim
       - name: Run real agents
         if: runner.os != 'Windows'
         run: swimnomad demo
@@ -48,9 +52,11 @@ jobs:
         if: runner.os == 'Linux'
         run: make test test-integration
 
-  full:
+  stages:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 150
+    env:
+      IS_FULL: ${{ github.ref_type == 'tag' || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
     steps:
       - uses: actions/checkout@v7
         with:
@@ -65,3 +71,18 @@ jobs:
       - name: Allow user namespaces, which the hosts backend uses without root
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
+        if: env.IS_FULL != 'true'
+        timeout-minutes: 45
+      - run: .ci/run full
+        if: env.IS_FULL == 'true'
+
+  fuzz:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.11"
+      - run: make fuzz TIME=30m

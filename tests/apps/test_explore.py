@@ -195,7 +195,7 @@ def test_outcome_is_unknown_if_a_seed_gives_two_runs(explore):
     assert done.out.splitlines()[-1] == "outcome unknown: two runs with the same seed differed"
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_bug_of_the_example_is_found_and_its_fix_passes_the_same_faults(cli):
     shutil.copytree(ROOT / "examples/shop", ".", dirs_exist_ok=True)
     assert cli("run", "shop.yaml", "--allow-commands").status == 0
@@ -206,7 +206,7 @@ def test_bug_of_the_example_is_found_and_its_fix_passes_the_same_faults(cli):
     assert cli(*repeat_command(done), "--set=cluster.program.env.REMEMBER_IN=database").status == 0
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_tests_of_the_example_pass():
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "examples/shop"]
     done = subprocess.run(

@@ -126,7 +126,7 @@ def hanging(monkeypatch, function):
     return hang
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 @pytest.mark.parametrize("function", [spin, spin_and_catch, deadlock, deadlock_in_c])
 def test_hang_fails_with_the_traceback(monkeypatch, library, function):
     error = failure_of(hanging(monkeypatch, function), app_loop=library)
@@ -134,7 +134,7 @@ def test_hang_fails_with_the_traceback(monkeypatch, library, function):
     assert f"in {function.__name__}" in error.traceback
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_hang_in_a_worker_thread_fails_with_its_traceback(monkeypatch):
     async def main(name):
         await asyncio.to_thread(int)  # Starting the first thread may take a while.
@@ -148,7 +148,7 @@ def test_hang_in_a_worker_thread_fails_with_its_traceback(monkeypatch):
         assert "in spin" in sim.result().app_errors[0].traceback
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_hang_is_found_outside_the_main_thread(monkeypatch):
     with ThreadPoolExecutor() as pool:
         assert "in spin" in pool.submit(failure_of, hanging(monkeypatch, spin)).result().traceback

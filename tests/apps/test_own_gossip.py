@@ -115,7 +115,7 @@ async def test_lab_shows_the_lists(cli):
     assert [row.name for row in details.table if row.status == "failed"] == ["node-5"]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_explore_finds_lists_that_never_converge(cli):
     Path("case.yaml").write_text("{cluster: {nodes: 3, scale: 0.3}, duration: 1s}")
     app = "--app", "heartbeats:unforgiving", *APP[2:]

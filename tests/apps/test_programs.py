@@ -345,7 +345,7 @@ def test_sweep_runs_a_program(cli):
     assert [row["passed"] for row in csv.DictReader(done.out.splitlines())] == ["False"] * 4
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_explore_finds_a_restart_bug_and_its_saved_scenario_repeats_it(cli):
     scenario_file({"nodes": 2, "program": program(FRAGILE, "{data}")})
     found = cli("explore", "case.yaml", "--allow-commands", "--runs", "20", "--jobs", "1")
@@ -391,7 +391,7 @@ def guide_scenario(heading):
     return Path("case.yaml")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_first_scenario_of_the_guide_runs(cli):
     shutil.copy(ROOT / "examples/shop/shop.py", ".")
     path = guide_scenario("# Test my own program")
@@ -402,14 +402,14 @@ def test_first_scenario_of_the_guide_runs(cli):
     assert "Serf" not in log
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_customer_of_the_guide_finishes_after_the_fault(cli):
     shutil.copytree(ROOT / "examples/shop", ".", dirs_exist_ok=True)
     done = cli("run", str(guide_scenario("## State what must be true")), "--allow-commands")
     assert (done.status, "customer finished after" in done.out) == (0, True)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_requests_of_the_guide_succeed():
     shutil.copy(ROOT / "examples/shop/shop.py", ".")
     cluster = yaml.safe_load(guide_scenario("# Test my own program").read_text())["cluster"]
@@ -419,7 +419,7 @@ def test_requests_of_the_guide_succeed():
     assert names["sim"].now > 5
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_redis_of_the_guide_grants_a_lease_to_one_worker(cli):
     source = """
         import os, redis

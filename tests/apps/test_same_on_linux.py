@@ -157,7 +157,6 @@ def test_outcome_is_that_of_linux(tmp_path, backend, name, pem):
 
 @pytest.mark.live
 @pytest.mark.long
-@pytest.mark.needs("time")
 @pytest.mark.parametrize("name", ["ledger", "flask_with_tls", "redis_lease"])
 def test_one_seed_gives_the_same_run_twenty_times(tmp_path, name, pem):
     path, outcomes = write_scenario(tmp_path, name, pem)

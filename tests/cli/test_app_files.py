@@ -99,7 +99,7 @@ async def test_lab_rewinds_and_saves_an_app(swimnomad):
     session.stage.close()
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_explore_finds_and_shrinks_the_missed_invalidation(swimnomad):
     assert swimnomad("run", "app/buggy.yaml", ALLOW).status == 0
     found = swimnomad("explore", "app/buggy.yaml", ALLOW, "--runs", "60", "--jobs", "2")
@@ -110,13 +110,13 @@ def test_explore_finds_and_shrinks_the_missed_invalidation(swimnomad):
     assert "assert age < STALE_SECONDS_MAX" in repeated.out
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_example_passes_its_own_tests(swimnomad):
     done = subprocess.run([sys.executable, "-m", "pytest", "app"], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 @pytest.mark.live
 def test_example_runs_on_real_sockets(swimnomad):
     def start(*seeds):

@@ -18,7 +18,7 @@ from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import CutLine, NodeLine, StepLine
 from tests.containers.containers_support import wait_for
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("time"), pytest.mark.long]
+pytestmark = [pytest.mark.live, pytest.mark.real_clock, pytest.mark.long]
 NAMED_DRILL = """\
 cluster: {nodes: [s1, s2, s3, s4, s5], raft: true}
 steps:

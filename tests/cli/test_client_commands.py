@@ -115,7 +115,7 @@ def test_long_rows_are_not_wrapped_or_truncated_when_piped(swimnomad: CommandLin
     assert len(outcome.out.splitlines()) == 2
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_long_rows_are_not_wrapped_in_a_narrow_terminal() -> None:
     terminal, its_end = os.openpty()
     environment = {**os.environ, "COLUMNS": "30", "NO_COLOR": "1", "TERM": "xterm"}

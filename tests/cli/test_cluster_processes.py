@@ -66,13 +66,13 @@ def cluster(
     machine.kill_agents()
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_up_returns_only_once_there_is_a_leader(cluster: Commands) -> None:
     cluster.done("up -n 3 --profile lan --base 127.0.121.101 --detach")
     assert len(json.loads(cluster.done("status --json"))["leaders"]) == 1
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
     up = cluster.done("up -n 2 --clients 1 --base 127.0.121.1 --detach")
     assert "http://127.0.121.3:4646  ready" in up
@@ -120,7 +120,7 @@ def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
     assert cluster.machine.agents() == []
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_logs_command_tails_the_log(cluster: Commands) -> None:
     cluster.done("up -n 1 --clients 1 --base 127.0.122.1 --detach")
     [log] = (cluster.machine.home / "state").glob("**/s1/log")
@@ -146,7 +146,7 @@ def test_logs_command_tails_the_log(cluster: Commands) -> None:
         assert follower.returncode == 0
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_multiple_clusters_run_concurrently(cluster: Commands) -> None:
     one, other = "--base 127.0.123.1", "--base 127.0.124.1"
     cluster.done(f"up -n 2 {one} --detach")
@@ -173,7 +173,7 @@ def test_multiple_clusters_run_concurrently(cluster: Commands) -> None:
     assert cluster.machine.agents() == []
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_cluster_started_by_older_version_is_found(cluster: Commands) -> None:
     """Uses a version 0.1.0 state file, with the node's command and process replaced."""
     directory = cluster.machine.home / "state" / "swimnomad" / "cluster"
@@ -207,7 +207,7 @@ def test_cluster_started_by_older_version_is_found(cluster: Commands) -> None:
     assert cluster.machine.agents() == []
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_ctrl_c_also_stops_restarted_agents(cluster: Commands) -> None:
     with cluster.machine.running("cluster", "up", "-n", "1", "--base", "127.0.128.1") as process:
         lines_until(process, "Ctrl-C")
@@ -220,7 +220,7 @@ def test_ctrl_c_also_stops_restarted_agents(cluster: Commands) -> None:
     assert cluster.machine.agents() == []
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_foreground_cluster_exits_on_cluster_down(
     cluster: Commands,
 ) -> None:
@@ -231,7 +231,7 @@ def test_foreground_cluster_exits_on_cluster_down(
         assert (process.returncode, output) == (0, "The cluster was stopped by another command\n")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_failed_start_leaks_no_processes(cluster: Commands) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.130.2", 7373))

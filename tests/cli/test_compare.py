@@ -47,7 +47,7 @@ def scenario(tmp_path: Path, text: str) -> str:
     return str(path)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_matching_runs_exit_with_0(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -64,7 +64,7 @@ def test_matching_runs_exit_with_0(
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_real_cluster_is_compared_with_the_simulator(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:

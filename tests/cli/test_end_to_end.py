@@ -155,7 +155,7 @@ def lines_until(process: subprocess.Popen[str], text: str) -> str:
 
 
 @pytest.mark.long
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_cluster_survives_a_crash_and_a_force_leave(machine: Machine) -> None:
     hosts = {f"s{number}.global": f"127.0.101.{number}" for number in range(1, 6)}
     up = machine.run("cluster", "up", "-n", "5", "--base", "127.0.101.1", "--detach")
@@ -196,7 +196,7 @@ def test_cluster_survives_a_crash_and_a_force_leave(machine: Machine) -> None:
     assert "no cluster is up" in again.stderr
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_foreground_cluster_stops_on_sigterm(machine: Machine) -> None:
     with machine.running("cluster", "up", "-n", "2", "--base", "127.0.104.1") as process:
         lines_until(process, "Ctrl-C")
@@ -208,7 +208,7 @@ def test_foreground_cluster_stops_on_sigterm(machine: Machine) -> None:
     assert machine.agents() == []
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_agent_leaves_on_http_request(machine: Machine) -> None:
     words = ("agent", "--server", "--profile", "local", "--node")
     first = (*words, "a1", "--bind", "127.0.106.1")
@@ -224,7 +224,7 @@ def test_agent_leaves_on_http_request(machine: Machine) -> None:
         wait_for_status("127.0.106.1", "a2.global", "left", SPREAD_SECONDS)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_agent_retries_joining_until_its_peer_is_up(machine: Machine) -> None:
     """agent-14"""
     words = ("agent", "--server", "--profile", "local", "--node")
@@ -237,7 +237,7 @@ def test_agent_retries_joining_until_its_peer_is_up(machine: Machine) -> None:
             assert statuses("127.0.113.1") == {"a1.global": "alive", "a2.global": "alive"}
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_single_server_becomes_leader_and_stores_writes(machine: Machine, run: CommandLine) -> None:
     """self-17, health-1, status-1, status-2, status-6, status-11, status-13"""
     config = machine.home / "acl.hcl"
@@ -307,7 +307,7 @@ def test_single_server_becomes_leader_and_stores_writes(machine: Machine, run: C
         assert made["AccessorID"] in output_of("acl", "token", "list")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_demo_runs_without_leaking_processes(machine: Machine) -> None:
     begin = time.monotonic()
     demo = machine.run("demo", "--base", "127.0.109.1", seconds=90)
@@ -336,7 +336,7 @@ def test_demo_runs_without_leaking_processes(machine: Machine) -> None:
     assert machine.agents() == []
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_interrupted_demo_cleans_up_and_exits_with_1(machine: Machine) -> None:
     with machine.running("demo", "--base", "127.0.110.1") as process:
         lines_until(process, "sees s3 as suspect")
@@ -349,7 +349,7 @@ def test_interrupted_demo_cleans_up_and_exits_with_1(machine: Machine) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_interrupted_scenario_cleans_up_and_exits_with_1(
     machine: Machine, number: signal.Signals
 ) -> None:
@@ -370,7 +370,7 @@ def test_interrupted_scenario_cleans_up_and_exits_with_1(
     assert machine.agents() == []
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_demo_reports_an_address_in_use(machine: Machine) -> None:
     words = ("agent", "--server", "--node", "a1", "--bind", "127.0.112.3")
     with machine.running(*words) as process:

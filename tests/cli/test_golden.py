@@ -13,12 +13,12 @@ from tests.cli.transcripts import GOLDEN, TRANSCRIPTS
 @pytest.mark.parametrize("name", TRANSCRIPTS)
 def test_output_matches_golden_file(name: str) -> None:
     expected = (GOLDEN / name).read_text(encoding="utf-8")
-    remedy = "run `python -m tests.cli.transcripts` and review the diff"
+    remedy = "run `make generate` and review the diff"
     assert TRANSCRIPTS[name]().splitlines() == expected.splitlines(), remedy
 
 
 def test_command_reference_is_up_to_date() -> None:
     script = runpy.run_path(str(Path(__file__).parents[2] / "scripts" / "commands.py"))
     expected = script["FILE"].read_text(encoding="utf-8")
-    remedy = "run `python scripts/commands.py`"
+    remedy = "run `make generate`"
     assert script["render"]().splitlines() == expected.splitlines(), remedy

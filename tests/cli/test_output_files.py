@@ -148,7 +148,7 @@ def run_with_size_limit(limit, *words):
     )
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 @pytest.mark.parametrize("words", [(), ("--seeds", "1..2", "--jobs", "2")])
 def test_full_disk_during_journal_write_keeps_result_and_report(words):
     Path("s.yaml").write_text(HOUR.replace("60m", "15s"))
@@ -161,7 +161,7 @@ def test_full_disk_during_journal_write_keeps_result_and_report(words):
     assert json.loads(Path("out.json").read_text())
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_thousand_node_run_without_journal_fits_on_small_disk():
     Path("s.yaml").write_text(THOUSAND)
     done = run_with_size_limit(5_000_000, "--no-journal")
@@ -243,7 +243,7 @@ def run_without_reader(directory: Path, *words: str) -> int:
         )
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [

@@ -233,7 +233,7 @@ def test_aborted_run_still_writes_its_report(
     assert '"end"' not in (folder / "record.jsonl").read_text()
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_seeds_are_summarized_in_order(swimnomad: CommandLine, tmp_path: Path) -> None:
     folder = tmp_path / "report"
     outcome = swimnomad(
@@ -297,7 +297,7 @@ def test_repro_command_is_printed_for_lowest_failing_seed(
     assert swimnomad(*words[1:]).status == 1
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_results_are_independent_of_process_count(swimnomad: CommandLine, tmp_path: Path) -> None:
     path = scenario(tmp_path, DEPENDS)
 
@@ -308,7 +308,7 @@ def test_results_are_independent_of_process_count(swimnomad: CommandLine, tmp_pa
     assert hashes("--jobs", "1") == hashes("--jobs", "3")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_multi_file_results_are_labelled(swimnomad: CommandLine, tmp_path: Path) -> None:
     good, bad = scenario(tmp_path, HOLDS, "good.yaml"), scenario(tmp_path, FAILS, "bad.yaml")
     folder = tmp_path / "report"
@@ -405,7 +405,7 @@ expect:
 """
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_ctrl_c_prints_partial_results_and_leaks_no_processes(tmp_path: Path) -> None:
     short, long = scenario(tmp_path, HOLDS, "short.yaml"), scenario(tmp_path, ENDLESS, "long.yaml")
     target = tmp_path / "out.json"

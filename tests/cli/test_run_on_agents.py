@@ -41,7 +41,7 @@ def swimnomad(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatc
     "backend",
     ["live", pytest.param("hosts", marks=pytest.mark.needs("namespaces", "ip", "nft"))],
 )
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_live_run_shows_its_steps_and_keeps_agent_files(
     swimnomad: CommandLine, tmp_path: Path, backend: str
 ) -> None:

@@ -50,6 +50,7 @@ def cluster() -> Iterator[None]:
 
 
 # Keep this test first: it needs the ports that `cluster` publishes.
+@pytest.mark.smoke
 def test_readme_compose_example_runs_from_an_installed_wheel(tmp_path):
     readme = (ROOT / "README.md").read_text()
     example = re.search(r"^```sh\n(docker compose .*?)^```", readme, re.M | re.S)[1]
@@ -84,17 +85,20 @@ def test_readme_compose_example_runs_from_an_installed_wheel(tmp_path):
 
 @pytest.mark.parametrize("service", PORTS)
 @pytest.mark.usefixtures("cluster")
+@pytest.mark.smoke
 def test_every_published_port_reports_all_members_alive(service: str) -> None:
     wait_until_seen(service, ALL_ALIVE)
 
 
 @pytest.mark.usefixtures("cluster")
+@pytest.mark.smoke
 def test_image_includes_c_extensions() -> None:
     code = "import swimnomad.protocol.wire._lzw, swimnomad.sim._schedule as c; print(c.__file__)"
     assert docker("exec", container_of("s1"), "python3", "-c", code).strip().endswith(".abi3.so")
 
 
 @pytest.mark.usefixtures("cluster")
+@pytest.mark.smoke
 def test_clients_register_with_the_servers() -> None:
     wait_for(
         "both clients are ready",
@@ -106,6 +110,7 @@ def test_clients_register_with_the_servers() -> None:
 
 
 @pytest.mark.usefixtures("cluster")
+@pytest.mark.smoke
 def test_killed_server_is_marked_failed_until_it_restarts() -> None:
     composed("kill", "s3")
     others = [service for service in PORTS if service != "s3"]
@@ -130,6 +135,7 @@ def test_agent_exits_promptly_on_sigterm() -> None:
 
 
 @pytest.mark.usefixtures("cluster")
+@pytest.mark.smoke
 def test_only_faults_profile_can_change_the_network() -> None:
     refused = compose("exec", "-T", "--user", "root", "s2", "nft", "list", "ruleset")
     assert refused.returncode != 0
@@ -145,6 +151,7 @@ def test_only_faults_profile_can_change_the_network() -> None:
 
 
 @pytest.mark.usefixtures("cluster")
+@pytest.mark.smoke
 def test_image_has_no_compiler_root_user_or_build_host_settings() -> None:
     look = "id -u; command -v cc gcc c++ make; cat /etc/pip.conf; env | grep PIP"
     shown = compose("exec", "-T", "s1", "sh", "-c", look).stdout

@@ -32,7 +32,7 @@ def command_lines() -> Iterator[tuple[list[str], list[str]]]:
         yield service["entrypoint"], service["command"]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_dask_accepts_the_command_lines() -> None:
     from distributed.cli import dask_scheduler, dask_worker  # slow import
 

@@ -8,7 +8,11 @@ import pytest
 
 from tests.deploy.statefulset import measure
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("time", "namespaces", "ip", "nft")]
+pytestmark = [
+    pytest.mark.live,
+    pytest.mark.needs("namespaces", "ip", "nft"),
+    pytest.mark.real_clock,
+]
 
 WITHOUT_LEADER_MAX = 5.0
 READY_MAX = 45.0

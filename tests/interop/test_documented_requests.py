@@ -16,7 +16,7 @@ import trio
 
 from tests.interop.region import Place, region
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("curl"), pytest.mark.steady_clock]
+pytestmark = [pytest.mark.live, pytest.mark.needs("curl"), pytest.mark.smoke]
 
 LINES = """
 curl https://localhost:4646/v1/agent/members

@@ -9,7 +9,7 @@ import swimnomad
 from swimnomad import BroadcastEvent, MembershipEvent, QueryEvent
 from tests.interop.pools import PATIENCE, fresh_host, mixed_pool, until, until_seen
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("serf")]
+pytestmark = [pytest.mark.live, pytest.mark.needs("serf"), pytest.mark.real_clock]
 
 KEY = bytes(range(32))
 NEW_KEY = base64.b64encode(bytes(range(16))).decode()

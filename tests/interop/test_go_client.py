@@ -13,7 +13,7 @@ from swimnomad.nomad.state.snapshot import read_image
 from tests.interop.conftest import Ask
 from tests.interop.region import Place, region
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("go"), pytest.mark.steady_clock]
+pytestmark = [pytest.mark.live, pytest.mark.needs("go")]
 
 GZIP = b"\x1f\x8b"
 

@@ -23,7 +23,8 @@ DEADLINE = 0.95
 
 
 @pytest.mark.live
-@pytest.mark.needs("time", "namespaces", "ip", "nft")
+@pytest.mark.real_clock
+@pytest.mark.needs("namespaces", "ip", "nft")
 def test_tcp_ping_success_rate_matches_kernel():
     root = Path(__file__).resolve().parents[2]
     with subprocess.Popen(

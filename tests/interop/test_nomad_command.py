@@ -107,6 +107,8 @@ def test_node_commands_on_simulated_nodes(tmp_path):
 
 
 @pytest.mark.parametrize("on", ["live", "sim"])
+@pytest.mark.smoke
+@pytest.mark.usefixtures("steady_threads")
 def test_server_and_operator_commands(tmp_path, on):
     with command_for(tmp_path, 3, on=on) as nomad:
         cluster = nomad.cluster
@@ -145,6 +147,8 @@ def test_server_and_operator_commands(tmp_path, on):
         cluster.wait_until(lambda: follower not in cluster.statuses())
 
 
+@pytest.mark.smoke
+@pytest.mark.usefixtures("steady_threads")
 def test_node_commands(tmp_path):
     with command_for(tmp_path, 1, clients=2) as nomad:
         node = nomad.json("node status -json")[0]["ID"]
@@ -218,6 +222,8 @@ def short_lifetimes(config):
     return msgspec.structs.replace(config, acl=acl)
 
 
+@pytest.mark.smoke
+@pytest.mark.usefixtures("steady_threads")
 def test_acl_commands(tmp_path):
     with command_for(tmp_path, 1, clients=1, acl={}, config=short_lifetimes) as nomad:
         nomad("acl bootstrap", "ACL bootstrap already done", status=1)

@@ -35,8 +35,7 @@ def test_openapi_details_refer_to_existing_routes() -> None:
     assert set(DETAILS) <= routes
 
 
-@pytest.mark.needs("time")
-@pytest.mark.steady_clock
+@pytest.mark.slow
 async def test_read_responses_match_openapi_schema() -> None:
     """Writes are skipped: they could join a randomly generated address."""
     async with (

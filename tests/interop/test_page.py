@@ -17,7 +17,7 @@ from tests.interop.browser import open_tab
 from tests.live.ipc.ipc_client import config
 from tests.live.rpc_clusters import server_config
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("chromium"), pytest.mark.steady_clock]
+pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
 
 LIMIT = 60.0
 STATUS = """[...document.querySelectorAll("#members tbody tr")].some((row) =>

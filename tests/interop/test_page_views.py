@@ -15,7 +15,7 @@ from tests.interop.browser import LAPTOP, Tab, open_tab
 from tests.interop.test_page import BOOTSTRAP
 from tests.live.rpc_clusters import server_config
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("chromium"), pytest.mark.steady_clock]
+pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
 
 LIMIT = 60.0
 PHONE = {"width": 390, "height": 800, "deviceScaleFactor": 1, "mobile": True}

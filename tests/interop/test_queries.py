@@ -11,7 +11,7 @@ import trio
 
 from tests.interop.pools import MixedPool, Peer, all_of, mixed_pool, until, until_seen
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("serf")]
+pytestmark = [pytest.mark.live, pytest.mark.needs("serf"), pytest.mark.real_clock]
 
 OLD, NEW = bytes(range(32)), bytes(range(32, 48))
 NAMES = {"real-1", "real-2", "ours-1", "ours-2"}

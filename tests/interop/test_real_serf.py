@@ -146,11 +146,22 @@ async def prune_and_return(pool: MixedPool, peers: dict[str, Peer]) -> None:
     await until_seen(list(peers.values()), ALL_ALIVE)
 
 
+@pytest.mark.smoke
+async def test_encrypted_mixed_pool_joins_gossips_and_detects_failures(tmp_path: Path) -> None:
+    with trio.fail_after(300):
+        async with mixed_pool(tmp_path, key=bytes(range(32))) as pool:
+            peers = await start_all(pool)
+            await join_both_ways(peers)
+            await check_tags_and_events(peers)
+            await fail_and_force_leave(peers)
+
+
 @pytest.mark.parametrize(
     ("protocol", "key"),
     [(5, None), (5, bytes(range(32))), (4, None)],
     ids=["plain", "encrypted", "protocol 4"],
 )
+@pytest.mark.real_clock
 async def test_mixed_pool_converges_through_member_lifecycle(
     tmp_path: Path, protocol: int, key: bytes | None
 ) -> None:
@@ -164,6 +175,7 @@ async def test_mixed_pool_converges_through_member_lifecycle(
             await prune_and_return(pool, peers)
 
 
+@pytest.mark.real_clock
 async def test_node_without_key_cannot_join(tmp_path: Path) -> None:
     with trio.fail_after(60):
         async with mixed_pool(tmp_path, key=bytes(32)) as locked:
@@ -175,6 +187,7 @@ async def test_node_without_key_cannot_join(tmp_path: Path) -> None:
             assert list(await inside.members()) == ["inside"]
 
 
+@pytest.mark.real_clock
 async def test_snapshots_are_compatible_with_serf(tmp_path: Path) -> None:
     """serf-21"""
     file = tmp_path / "snapshot"
@@ -203,6 +216,7 @@ async def test_snapshots_are_compatible_with_serf(tmp_path: Path) -> None:
         assert again.log().count("Received event: user-event: old") == 1  # not replayed
 
 
+@pytest.mark.real_clock
 async def test_duplicate_name_shuts_down_newer_node_in_mixed_pool(tmp_path: Path) -> None:
     """serf-28: our node loses a name conflict to a real agent, and vice versa."""
     async with mixed_pool(tmp_path) as pool:

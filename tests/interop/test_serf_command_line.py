@@ -21,7 +21,7 @@ from tests.interop.pools import until
 from tests.live.ipc.ipc_client import ipc_port, pair
 from tests.live.live_support import fresh_hosts, local_processes
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("serf")]
+pytestmark = [pytest.mark.live, pytest.mark.needs("serf"), pytest.mark.real_clock]
 
 LIMIT = 60.0
 KEY, NEXT_KEY = (encode_key(bytes([number]) * 32) for number in (1, 2))

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-pytestmark = [pytest.mark.needs("time"), pytest.mark.live]
+pytestmark = [pytest.mark.real_clock, pytest.mark.live]
 
 FIXTURE_TEST = """
 import httpx, pytest

@@ -19,7 +19,7 @@ cluster: {nodes: 3, start: converged}
 steps: [{kill: node-1}]
 expect: [{detected: , within: 30s}]
 """
-slow = pytest.mark.needs("time")
+slow = pytest.mark.slow
 
 
 @pytest.fixture
@@ -127,6 +127,7 @@ def test_diagnose_works(machine, scenario):
 
 @slow
 @pytest.mark.live
+@pytest.mark.real_clock
 def test_probe_and_diagnose_read_a_running_cluster(machine, monkeypatch):
     monkeypatch.setattr("swimnomad.testing.cluster.loopback_base", lambda _: "127.0.0.1")
     with running_cluster(1) as cluster:

@@ -43,7 +43,7 @@ def detection(scenario):
     return median(run.detection.max_s for run in runs)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_tempo_detection_time_follows_its_fixed_timings(tmp_path):
     assert detection(load_scenario(INPUTS / "by-names.yaml")) == pytest.approx(6.4, abs=0.5)
     assert detection(load_scenario(INPUTS / "as-it-is.yaml")) == pytest.approx(28.7, abs=1)
@@ -126,7 +126,7 @@ def test_cluster_built_in_python_is_validated():
         product_named("alert manager")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_overrides_apply_on_top_of_a_configuration_file(tmp_path):
     (tmp_path / "a.hcl").write_text('gossip_wan { gossip_nodes = 5, probe_interval = "9s" }')
     scenario = load_file(tmp_path, "config: a.hcl, overrides: {gossip_nodes: 6}")

@@ -1,7 +1,7 @@
 """Random clusters under random faults keep every invariant, and converge once the faults end.
 
 `make test` runs a few small examples. `make test-properties` selects the Hypothesis profile `deep`,
-which runs hundreds with up to 30 nodes.
+which runs hundreds with up to 30 nodes. `make fuzz` runs fewer of those per round.
 """
 
 from __future__ import annotations
@@ -22,7 +22,11 @@ from tests.properties.random_scenarios import DELAY_MAX, scenarios
 
 DEEP_NODES_MAX = 30
 # --hypothesis-verbosity adds a suffix to the profile name.
-IS_DEEP = settings.get_current_profile_name().startswith("deep")
+PROFILE = settings.get_current_profile_name().partition("-")[0]
+EXAMPLES, NODES_MAX = {
+    "deep": (settings().max_examples, DEEP_NODES_MAX),
+    "fuzz": (30, DEEP_NODES_MAX),
+}.get(PROFILE, (6, 8))
 seeds = st.integers(1, 1000)
 
 
@@ -57,7 +61,7 @@ def check_convergence(document, seed):
     assert not invariants.violations, invariants.violations[0]
 
 
-@(settings() if IS_DEEP else settings(max_examples=6))
-@given(scenarios(DEEP_NODES_MAX if IS_DEEP else 8), seeds)
+@settings(max_examples=EXAMPLES)
+@given(scenarios(NODES_MAX), seeds)
 def test_clusters_converge_after_random_faults(document, seed):
     check_convergence(document, seed)

@@ -50,7 +50,7 @@ def engines():
         yield serial, parallel
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 @settings(max_examples=settings().max_examples // 4, deadline=None)
 @given(steps=steps(), seed=st.integers(1, 1000))
 def test_file_script_and_lab_have_the_same_events(engines, tmp_path_factory, steps, seed):

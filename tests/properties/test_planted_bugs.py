@@ -69,7 +69,7 @@ def obeys_a_force_leave(monkeypatch):
     monkeypatch.setattr(SerfMembership, "on_leave_intent", wrong)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("plant", "symptom"),
     [

@@ -1,12 +1,8 @@
-"""Whatever one command writes for a random scenario, the next command reads.
-
-`SEAMS_EXAMPLES=2000 pytest -n 2 tests/properties/test_seams.py` runs more seeds.
-"""
+"""Whatever one command writes for a random scenario, the next command reads."""
 
 from __future__ import annotations
 
 import json
-import os
 import pickle
 import random
 import re
@@ -27,7 +23,6 @@ from swimnomad.tools.scripting.session import ExpectationFailed
 from tests.cli.cli_support import CommandLine
 from tests.properties.schema_scenarios import random_scenario
 
-SEEDS = range(int(os.environ.get("SEAMS_EXAMPLES", "12")))
 UNTIMED = {"wall_seconds": 0}
 
 
@@ -38,7 +33,7 @@ def swimnomad(capsys, monkeypatch, tmp_path):
     return CommandLine(capsys, monkeypatch)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.seeds(12)
 def test_commands_read_each_others_output(swimnomad, seed):
     document = random_scenario(seed)
     Path("case.yaml").write_text(json.dumps(document))
@@ -92,7 +87,7 @@ def check_outage_reasons(result):
             assert outage.reason.lower() in text
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.seeds(12)
 def test_harmless_fault_changes_no_time_or_reason(seed):
     rng = random.Random(seed)
     target = rng.choice(["client-1", "node-2", "leader", "[node-1, node-2]"])

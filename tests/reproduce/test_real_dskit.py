@@ -23,7 +23,7 @@ def test_every_experiment_has_recorded_runs():
 
 
 @pytest.mark.parametrize("name", ["kill", "loss", "loss-mimir"])
-@pytest.mark.parametrize("seeds", [1, pytest.param(3, marks=pytest.mark.needs("time"))])
+@pytest.mark.parametrize("seeds", [1, pytest.param(3, marks=pytest.mark.slow)])
 def test_median_is_within_25_percent_of_recorded_runs(name, seeds):
     (figure,) = EXPERIMENTS[name].measures
     real = statistics.median(run[figure] for run in RECORDED[name])

@@ -5,7 +5,7 @@ import pytest
 from reproduce.real_faults import CASES, differences, simulate, stored_runs
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.key)
 def test_simulator_agrees_on_whether_the_leader_changes(case):
     real = stored_runs()[case]

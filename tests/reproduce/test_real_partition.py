@@ -10,7 +10,7 @@ from reproduce.skip_idle import p_value
 from swimnomad import Simulation
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_recovery_times_have_the_distribution_of_real_consul():
     real = json.loads(STORED.read_text())["recovery"]
     assert p_value(real, simulate(20)["recovery"]) > 0.05

@@ -20,7 +20,7 @@ def test_scenario_skips_time_and_detects_a_crash(name):
     assert result.detection.count
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_skipping_does_not_change_detection_times_or_flaps():
     full = run_seeds("pause", range(1, 16), skip_idle=False)
     fast = run_seeds("pause", range(16, 31), skip_idle=True)

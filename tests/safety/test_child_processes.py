@@ -31,7 +31,7 @@ def plant_modules(directory):
     ],
     ids=["agents", "workers"],
 )
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_children_do_not_import_from_the_current_directory(tmp_path, command):
     plant_modules(tmp_path)
     (tmp_path / "s.yaml").write_text("cluster: {nodes: 1}\nduration: 100ms\n")
@@ -46,7 +46,7 @@ def test_every_interpreter_is_started_through_one_module():
     assert starters == ["children.py"]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_repeated_ctrl_c_cleans_up_without_traceback(tmp_path):
     (tmp_path / "s.yaml").write_text("cluster: {nodes: 2}\nduration: 100s\n")
     (tmp_path / "tmp").mkdir()

@@ -30,7 +30,7 @@ def test_late_check_says_how_late_it_was():
     assert re.match(r"all 4 peers marked \S+ failed after 39.7 s, 4.\d+ s late", check.measured)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_brief_violation_names_the_observer_the_member_and_the_time():
     result = simulate_built_in("rolling-restart", "cluster.nodes=30")
     assert re.fullmatch(r"\S+ listed \S+ as failed at 47.2 s", result.checks[0].measured)

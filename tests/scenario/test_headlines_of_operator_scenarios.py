@@ -66,7 +66,7 @@ def test_outdated_address_is_reported():
     )
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_graceful_leaves_seen_as_failures_are_reported():
     result = run(text_of("rolling"))
     assert result.summary[0].startswith(
@@ -92,7 +92,7 @@ def test_loss_step_reports_that_tcp_is_unaffected():
     assert "probes that succeeded only over TCP" in result.headline
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_loss_step_on_both_transports_matches_network_loss():
     step = run(text_of("as-step").replace("for: 5m", "for: 5m, transport: both"))
     network = run(text_of("as-network"))

@@ -47,7 +47,7 @@ def delays(result):
     return float(found[1]), float(found[2] or found[1])
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_reclaimed_clients_are_marked_down_within_ttl_and_grace():
     result = run("""
 cluster: {product: nomad, nodes: 3, servers: 3, clients: 60}
@@ -59,7 +59,7 @@ steps: [{after: leader, kill: random 30% of clients}]
     assert "no peer detected" not in " ".join(result.summary).lower()
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_suggested_grace_keeps_a_cut_off_zone_ready():
     result = built_in("clients-cut-off")
     assert result.summary[0].startswith("20 of 60 clients were marked down")
@@ -85,7 +85,7 @@ def test_run_that_ends_too_soon_says_that_a_dead_client_is_still_ready():
     assert "client-1 had died, but was still listed as ready" in run(text).summary[0]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_ttl_grows_with_the_heartbeat_rate_limit():
     result = with_clients("{after: 3m, kill: clients}", overrides="max_heartbeats_per_second: 1")
     slow = with_clients("{after: 3m, kill: clients}", 30, "max_heartbeats_per_second: 1")
@@ -138,7 +138,7 @@ def test_heartbeat_settings_come_from_the_configuration(tmp_path):
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 @pytest.mark.parametrize(
     ("text", "counts", "earliest", "latest"),
     [

@@ -93,7 +93,7 @@ def test_built_in_scenario_says_first_that_consul_does_not_fail_over():
     assert result.headline.endswith("node-1 remained the leader while its disk hung.")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_paused_nomad_leader_stops_writes_for_3_to_5_seconds():
     step = "{after: 20s, pause: {target: leader, for: 60s}}"
     results = [during_writes("product: nomad", step, seconds=105, seed=n) for n in range(1, 12)]

@@ -77,7 +77,7 @@ def test_rotated_key_survives_a_restart() -> None:
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_live_agents_handle_queries_events_and_key_rotation() -> None:
     assert passed(
         """

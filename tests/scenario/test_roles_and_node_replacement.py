@@ -40,7 +40,7 @@ def median_failover(cluster):
         ("profile: lan", 1.0, 1.6),
     ],
 )
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_failover_time_depends_on_product_raft_settings(cluster, low, high):
     assert low <= median_failover(cluster) <= high
 

@@ -280,7 +280,7 @@ def test_local_cluster_needs_labels_for_all_nodes_or_none(tmp_path: Path) -> Non
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_labels_isolate_real_agents(tmp_path: Path) -> None:
     """A restarted agent uses its new label, and its old cluster can no longer reach it."""
     path = tmp_path / "apart.yaml"

@@ -307,7 +307,7 @@ expect:
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 @pytest.mark.long
 def test_real_agents_fail_over_without_losing_writes() -> None:
     # The limits only detect a hang. The container tests time an election, on idle CPUs.

@@ -443,7 +443,7 @@ def test_loader_enforces_the_node_limit_of_real_backends() -> None:
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_flood_starve_and_churn_work_on_real_agents(lab: Lab) -> None:
     result = lab.run(
         """

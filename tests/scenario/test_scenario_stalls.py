@@ -96,7 +96,7 @@ def test_stalls_are_described_as_network_stalls() -> None:
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_stalls_apply_to_live_agents_until_the_run_ends() -> None:
     text = """
 cluster: {nodes: 3, profile: local}

@@ -124,7 +124,7 @@ def test_run_of_unknown_length_stops_skipping_at_the_limit():
     assert 0.008 < skipped.expected_missed < idle.MISSED_MAX < skipped.expected_in_run
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_expected_suspicions_match_those_that_occur():
     text = CONSUL + "network: {loss: 15%}\nduration: 30m"
     result = run(text)
@@ -171,7 +171,7 @@ def test_raft_without_a_quorum_is_not_skipped():
 
 @pytest.mark.parametrize("cluster", [SERVERS, NOMAD, "cluster: {nodes: 3, raft: true}\n"])
 @pytest.mark.parametrize("step", ["kill", "leave"])
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_raft_resumes_after_a_jump_and_replays(cluster, step, tmp_path):
     steps = f"steps: [{{at: 1h, write: {{for: 2s}}}}, {{at: 2h, {step}: leader}}]\nduration: 3h\n"
     expect = "expect: [leader, linearizable, invariants, {leader-changes: 1}]"
@@ -192,7 +192,7 @@ def test_nomad_client_is_marked_down_on_time_after_a_jump(step):
     assert result.skipped.seconds > 1.9 * HOUR
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_failover_ttl_of_a_dead_client_is_not_skipped():
     result = run(NOMAD + "steps: [{at: 1h, kill: [leader, client-1]}]\nduration: 2d")
     assert result.client_down_periods[0].start_s == pytest.approx(HOUR + 303, abs=4)

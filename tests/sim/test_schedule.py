@@ -13,7 +13,9 @@ from swimnomad.sim.schedule import NativeSchedule, Schedule
 from tests.sim.sim_toys import Alarm, Toy
 
 
-@pytest.fixture(params=["python", pytest.param("c", marks=pytest.mark.needs("compiler"))])
+@pytest.fixture(
+    params=["python", pytest.param("c", marks=[pytest.mark.needs("compiler"), pytest.mark.smoke])]
+)
 def schedule(request):
     return (Schedule if request.param == "python" else NativeSchedule)()
 
@@ -131,6 +133,7 @@ def event_trace(schedule):
     return told, schedule.executed
 
 
+@pytest.mark.smoke
 @pytest.mark.needs("compiler")
 def test_c_and_python_schedules_are_equivalent() -> None:
     assert event_trace(NativeSchedule()) == event_trace(Schedule())

@@ -30,10 +30,10 @@ BROKEN: dict[str, tuple[Callable[[RaftNode], None], int]] = {
 """Invariant -> the planted bug that violates it, and the first seed to try."""
 
 
-@pytest.mark.parametrize("first", [0, CHUNK])
-@pytest.mark.needs("time")
-def test_random_schedules_satisfy_all_invariants(first: int) -> None:
-    counts = run_many(first, CHUNK)
+@pytest.mark.seeds(2, step=CHUNK)
+@pytest.mark.slow
+def test_random_schedules_satisfy_all_invariants(seed: int) -> None:
+    counts = run_many(seed, CHUNK)
     assert counts["Written"] > 5 * CHUNK
     assert counts["certainly not"] > CHUNK // 2
     assert counts["terms with a leader"] > 2 * CHUNK

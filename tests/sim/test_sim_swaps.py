@@ -1,9 +1,5 @@
-"""Servers that restart at each other's addresses, as containers do.
+"""Servers that restart at each other's addresses, as containers do."""
 
-Set `SWAP_SEEDS=500` for a long search.
-"""
-
-import os
 import random
 
 import pytest
@@ -41,7 +37,7 @@ def is_whole(region):
     )
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("SWAP_SEEDS", "4"))))
+@pytest.mark.seeds(4)
 def test_region_recovers_from_swapped_addresses_with_every_write(seed):
     rng = random.Random(seed)
     settings = RaftSettings(protocol=3, autopilot=AUTOPILOT)

@@ -14,7 +14,7 @@ GUIDES = Path(__file__).parents[2] / "docs" / "how-to"
 
 @pytest.mark.live
 @pytest.mark.long
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 @pytest.mark.parametrize(
     ("page", "first", "end", "tests"),
     [

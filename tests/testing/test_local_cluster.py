@@ -38,7 +38,7 @@ async def test_link_fault_does_not_affect_third_agent() -> None:
                 await cluster.wait_until(lambda: cluster.statuses("s1")["s2"] != "alive", 2.0)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 async def test_membership_converges_at_start_despite_missed_gossip() -> None:
     """Some agents miss a join broadcast, and the next push/pull is 15 minutes away."""
     with trio.fail_after(LIMIT):

@@ -70,7 +70,7 @@ def test_errors_are_descriptive() -> None:
         raise ZeroDivisionError
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_pytest_fixture_follows_cluster_marker(tmp_path: Path) -> None:
     (tmp_path / "test_of_a_user.py").write_text(USERS_TEST)
     options = ["--strict-markers", "-q", "--rootdir=.", "--disable-plugin-autoload"]

@@ -6,7 +6,7 @@ from tests.interop.oracle.experiments import COMPARISONS
 from tests.interop.oracle.measures import compare
 from tests.interop.oracle.runs import build_oracle
 
-pytestmark = pytest.mark.needs("time", "go")
+pytestmark = pytest.mark.needs("go")
 
 
 @pytest.fixture(scope="module")

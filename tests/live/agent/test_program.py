@@ -125,7 +125,7 @@ async def peer_of(agent: Program, started: str = STARTED) -> AsyncIterator[Logge
         yield peer
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 async def test_process_prints_banner_raises_file_limit_and_exits_1_on_sigterm(
     tmp_path: Path,
 ) -> None:
@@ -155,7 +155,7 @@ async def test_process_prints_banner_raises_file_limit_and_exits_1_on_sigterm(
     assert (tmp_path / log_file).read_text().splitlines() == lines
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 async def test_process_logs_json_reloads_on_sighup_and_leaves_on_sigint(tmp_path: Path) -> None:
     """agent-3, agent-4"""
     file = tmp_path / "agent.hcl"

@@ -7,7 +7,7 @@ from tests.live import busy_leader
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 @pytest.mark.long
 async def test_leader_is_stable_while_listing_1000_jobs_during_writes(tmp_path):
     # The lease is 1 s with this multiplier, because other tests compete for the CPU and the disk.

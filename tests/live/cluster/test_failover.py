@@ -15,7 +15,7 @@ from tests.live.server_processes import region_of
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_history_is_linearizable_when_leader_is_killed_or_paused(
     tmp_path: Path,
 ) -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from tests.live.leave_kills import pool_of
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("time")]
+pytestmark = [pytest.mark.live, pytest.mark.real_clock]
 
 
 async def test_killed_server_rejoins_unless_it_was_leaving(

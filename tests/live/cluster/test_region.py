@@ -265,8 +265,7 @@ async def force_live_server_out(found: Region) -> None:
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
-@pytest.mark.steady_clock
+@pytest.mark.slow
 async def test_member_transitions_match_recording_and_update_raft_peers(tmp_path: Path) -> None:
     """members-8, members-9, force-leave-4"""
     (run,) = json.loads(VECTORS.read_text())["runs"]

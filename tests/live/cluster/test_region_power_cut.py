@@ -15,7 +15,7 @@ def notes(*lines: str) -> list[list[str]]:
     return [line.split() for line in lines]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_killed_servers_lose_no_write_and_restore_atomically(tmp_path: Path) -> None:
     """For the long run: python -m tests.live.region_power_cut --kills 200"""
     command = [sys.executable, "-m", "tests.live.region_power_cut", "--kills", "9", "--seed", "1"]

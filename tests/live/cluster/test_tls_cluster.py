@@ -84,7 +84,7 @@ async def test_certificate_with_client_role_is_accepted(pki: Pki) -> None:
                 assert (await get(client, "/v1/status/leader?stale")).json() == ""
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 async def test_each_tls_rejection_has_distinct_log_message(pki: Pki, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     stranger = Pki(tmp_path / "other", "other ca")

@@ -239,7 +239,7 @@ else:
 """
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_embedding_program_has_few_imports_can_fork_and_leaves_on_exit(seed):
     with python(PROGRAM, seed.address) as program:
         modules = set(program.stdout.read().split())
@@ -259,7 +259,7 @@ with swimnomad.join(name="observer", bind="127.0.0.1:0", settings=settings) as m
 """
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_busy_event_loop_does_not_cause_false_positive():
     async def main(address):
         async with join("busy", address):
@@ -272,7 +272,7 @@ def test_busy_event_loop_does_not_cause_false_positive():
         assert observer.stdout.read() == "leave\n"
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_guide_examples_pass_mypy_and_first_example_runs(seed, tmp_path):
     examples = re.findall(r"```python\n(import .*?)```", GUIDE.read_text(), re.DOTALL)
     assert len(examples) >= 2

@@ -164,7 +164,7 @@ async def test_endpoint_survives_peer_that_never_reads() -> None:
                 tasks.start_soon(demand, endpoint)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 async def test_thousands_of_connections_leak_nothing() -> None:
     core = guarded_echo(20)
     limits = EndpointLimits(streams=StreamLimits(streams_max=64))

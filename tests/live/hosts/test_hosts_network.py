@@ -25,7 +25,8 @@ SLEEPER = "tests.live.hosts_sleeper"
 ROOT = Path(__file__).resolve().parents[3]
 
 
-@pytest.mark.needs("time", "namespaces", "tun", "ip", "nft")
+@pytest.mark.real_clock
+@pytest.mark.needs("namespaces", "tun", "ip", "nft")
 def test_link_faults_apply_per_direction_and_transport() -> None:
     found = measure()
     for name in ("quiet", "mended", "another host beside the cut"):

@@ -15,7 +15,7 @@ from swimnomad.scenario.files.loader import load_text
 from tests.live.hosts.ordinary_user import ordinary_user
 from tests.live.hosts.test_hosts_network import wait_until
 
-needs_hosts = pytest.mark.needs("time", "namespaces", "ip", "nft")
+needs_hosts = pytest.mark.needs("namespaces", "ip", "nft")
 PARTITION = """
 cluster: {nodes: 3, profile: local}
 steps:

@@ -193,6 +193,7 @@ def go_server(folder: Path) -> Iterator[Address]:
             process.kill()
 
 
+@pytest.mark.real_clock
 @pytest.mark.needs("go")
 async def test_expected_responses_match_go_server(tmp_path: Path) -> None:
     with go_server(tmp_path) as address, trio.fail_after(LIMIT):
@@ -293,7 +294,7 @@ ENDLESS = "/events", "/stream", "/leave", "/monitor"
 """Path suffixes of endpoints that stream indefinitely or stop the agent."""
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 async def test_no_parameter_value_crashes_an_endpoint(caplog: pytest.LogCaptureFixture) -> None:
     """Runs in virtual time, because some of these requests block until they time out."""
     one = alone(dev())

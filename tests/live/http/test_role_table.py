@@ -35,12 +35,12 @@ def documented() -> dict[str, str]:
     return {f"{method} {path}": needed for method, path, needed in rows}
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 async def test_documented_permissions_match_agent() -> None:
     """acl-1, acl-2, acl-3, acl-4, acl-6, acl-8, acl-9, acl-10, \
 acl-11, acl-15, acl-17, acl-18"""
     text = DOCUMENT.read_text()
-    assert with_table(text, await table()) == text, "run python -m tests.live.http.role_table"
+    assert with_table(text, await table()) == text, "run `make generate`"
     assert all(f"| {role} |" in text for role in ROLES)
 
 

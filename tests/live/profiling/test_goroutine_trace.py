@@ -11,7 +11,7 @@ from swimnomad.live.profiling.goroutine_trace import GoroutineTrace
 from swimnomad.nomad.telemetry.go_trace import BATCH_BYTES_MAX, FRAMES_MAX
 from tests.go_tool import trace_profile, trace_tool
 
-pytestmark = pytest.mark.needs("go")
+pytestmark = [pytest.mark.needs("go"), pytest.mark.real_clock]
 
 TRANSITION = re.compile(r"Time=(\d+) .*GoID=(\d+) \w+->(\w+)")
 

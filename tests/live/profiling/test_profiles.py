@@ -55,6 +55,7 @@ async def keep_busy(http: httpx.AsyncClient, pause: float = 0.0) -> None:
         await trio.sleep(pause)
 
 
+@pytest.mark.real_clock
 @pytest.mark.needs("go")
 @pytest.mark.parametrize("path", ["/v1/agent/pprof/profile", "/debug/pprof/profile"])
 async def test_go_pprof_lists_functions_for_busy_agent(tmp_path: Path, path: str) -> None:
@@ -133,6 +134,7 @@ async def test_trace_records_task_activity() -> None:
     assert median(gaps) < 100
 
 
+@pytest.mark.real_clock
 @pytest.mark.needs("go")
 async def test_go_tool_trace_reads_busy_agent_trace(tmp_path: Path) -> None:
     async with server() as (_, http), trio.open_nursery() as nursery:

@@ -117,7 +117,7 @@ def difference(
 
 
 @pytest.mark.parametrize("names", GROUPS.values(), ids=GROUPS)
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_profile_and_metrics_responses_match_recording(names: list[str]) -> None:
     """pprof-2, pprof-3, pprof-8, pprof-11, pprof-12, pprof-15, pprof-17, status-12"""
     asked = [one for one in EXCHANGES if STAND_INS.get(one["node"], one["node"]) in names]

@@ -12,20 +12,19 @@ from tests.protocol.raft.raft_schedules import run_many, run_schedule
 from tests.protocol.raft.raft_throughput import throughput
 from tests.protocol.raft.raft_world import Broken
 
+CHUNK = 90
 SEEDS_TRIED = 150
 """Maximum number of schedules tried per mutant."""
 
 Break = Callable[[RaftNode], None]
 
 
-@pytest.mark.parametrize(
-    ("first", "count"), [(0, 30), pytest.param(30, 150, marks=pytest.mark.needs("time"))]
-)
-@pytest.mark.needs("time")
-def test_random_schedules_preserve_invariants(first: int, count: int) -> None:
-    counts = run_many(first, count)
-    assert counts["writes acknowledged"] > 10 * count
-    assert counts["ReadReady"] > count // 2
+@pytest.mark.slow
+@pytest.mark.seeds(2, step=CHUNK)
+def test_random_schedules_preserve_invariants(seed: int) -> None:
+    counts = run_many(seed, CHUNK)
+    assert counts["writes acknowledged"] > 10 * CHUNK
+    assert counts["ReadReady"] > CHUNK // 2
     assert counts["certainly not"]
     assert counts["unknown"]
 

@@ -130,7 +130,7 @@ def line_errors(seed: int) -> list[float]:
     ]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_coordinates_predict_rtt_in_line_topology() -> None:
     """These are Serf's own thresholds, which a single run can miss by chance."""
     runs = [line_errors(seed) for seed in range(9)]

@@ -9,7 +9,7 @@ import pytest
 from swimnomad.protocol.wire import lzw
 from swimnomad.protocol.wire.compression import wrap_if_shorter
 
-pytestmark = pytest.mark.needs("compiler")
+pytestmark = [pytest.mark.needs("compiler"), pytest.mark.smoke]
 
 
 def messages():

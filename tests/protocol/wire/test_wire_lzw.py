@@ -73,7 +73,7 @@ def test_code_beyond_table_end_is_rejected(codes: list[tuple[int, int]]) -> None
         lzw.decompress_untrusted(bits((256, 9), *codes, (257, 9)), 100)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_large_message_below_the_limit_is_decompressed() -> None:
     """gossip-20: 20 MiB plus one byte is accepted."""
     accepted = bytes(20 * MIB + 1)

@@ -11,27 +11,24 @@ from pathlib import Path
 import pytest
 
 from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.programs import without_programs
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.runtime.result import Result
 
 SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios"
 FILES = sorted(SCENARIOS.glob("*.yaml"))
-LARGE = (
+SLOW = (
     *("churn", "detached-node", "detached-node-without-lifeguard", "flip-flop", "mass-prune"),
     *("leader-killed", "leader-cut-off", "one-lossy-node", "power-cuts", "rolling-restart-30"),
     *("zone-with-servers", "zone-loss", "zone-isolated", "encryption-rollout"),
     *("slow-leader-disk", "mimir-rollout", "clients-cut-off", "client-dies-in-failover"),
-)
-"""Scenarios that take over half a second. CI still runs them in the `compiled` stage."""
-SLOW = (
     *("encryption-step-skipped", "full-disk", "gc-pause", "intent-overflow", "junk-flood"),
     *("leader-frozen", "recorded-transitions", "two-clusters-labels"),
 )
-"""Scenarios that take about a third to half a second."""
+"""Scenarios that take more than a third of a second."""
 CASES = [
-    pytest.param(path, id=path.stem, marks=pytest.mark.needs("time") if path.stem in SLOW else ())
+    pytest.param(path, id=path.stem, marks=pytest.mark.slow if path.stem in SLOW else ())
     for path in FILES
-    if path.stem not in LARGE
 ]
 UPSTREAM_BUGS = ("mass-restart", "prune-the-living", "stale-alive")
 """Scenarios that real memberlist or Serf would fail."""
@@ -69,6 +66,13 @@ def test_built_in_scenario_passes(path: Path) -> None:
     assert result.passed, failure_message(path, result)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("path", sorted(SCENARIOS.glob("hosts/*.yaml")), ids=lambda path: path.stem)
+def test_scenario_for_hosts_passes_on_simulated_nodes(path: Path) -> None:
+    result = run_scenario(without_programs(load_scenario(path, "hosts")), 1, NO_JOURNAL)
+    assert result.passed, result.checks
+
+
 @pytest.mark.parametrize("name", UPSTREAM_BUGS)
 def test_upstream_bug_scenario_fails_in_upstream_mode(name: str, tmp_path: Path) -> None:
     path = changed(
@@ -77,7 +81,7 @@ def test_upstream_bug_scenario_fails_in_upstream_mode(name: str, tmp_path: Path)
     assert not simulate(path).passed
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_leave_intents_are_lost_only_with_a_short_queue(tmp_path: Path) -> None:
     # Even with the short queue, about one run in twenty passes, because a push/pull repairs the
     # loss in time.

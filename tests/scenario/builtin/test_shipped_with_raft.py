@@ -82,7 +82,7 @@ def with_servers(path: Path) -> Scenario:
 
 
 @pytest.mark.parametrize("path", WITHOUT_RAFT, ids=lambda path: path.stem)
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_raft_peers_converge_to_gossip_members(path: Path) -> None:
     scenario = with_servers(path)
     check_scenario(scenario)
@@ -90,7 +90,7 @@ def test_raft_peers_converge_to_gossip_members(path: Path) -> None:
     assert result.passed, failure_message(path, result)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "difference"),
     [

@@ -35,7 +35,7 @@ def is_documented_failure(name, variant):
     return any(variant in entry.lower().replace(",", "").split() for entry in entries)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "variant"), SAMPLE)
 def test_variant_passes_or_is_refused_or_has_a_documented_reason(name, variant):
     try:
@@ -56,8 +56,8 @@ def test_every_built_in_scenario_adapts():
         "kill-one -n 100",
         "kill-one --product nomad",
         "leave-gracefully -n 3",
-        pytest.param("partition-heal --set cluster.nodes=50", marks=pytest.mark.needs("time")),
-        pytest.param("leader-killed --product consul", marks=pytest.mark.needs("time")),
+        pytest.param("partition-heal --set cluster.nodes=50", marks=pytest.mark.slow),
+        pytest.param("leader-killed --product consul", marks=pytest.mark.slow),
     ],
 )
 def test_first_change_passes(command, capsys, monkeypatch):

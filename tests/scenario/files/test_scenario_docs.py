@@ -27,9 +27,7 @@ WORDS = {**STEPS, **CHECKS}
 
 
 def test_generated_tables_are_up_to_date() -> None:
-    assert with_tables(TEXT) == TEXT, (
-        "write them anew: python -m swimnomad.scenario.files.reference"
-    )
+    assert with_tables(TEXT) == TEXT, "run `make generate`"
     tables = "".join(re.findall(r"<!-- (?:steps|checks)(.*?)<!-- end -->", TEXT, re.DOTALL))
     assert re.findall(r"^\| `(.*?)` ", tables, re.MULTILINE) == list(WORDS)
 

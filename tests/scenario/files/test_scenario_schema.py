@@ -107,7 +107,7 @@ def validator() -> Validator:
 
 
 def test_published_schema_is_up_to_date() -> None:
-    command = "python -m swimnomad.scenario.files.reference"
+    command = "make generate"
     assert SCHEMA.read_text() == schema_text(), f"write it anew: {command}"
     assert json.loads(SCHEMA.read_text())["$schema"] == DIALECT
 

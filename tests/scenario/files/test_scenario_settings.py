@@ -101,7 +101,7 @@ KNOWN = {*SWIM_TYPES, *SERF_TYPES}
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_scenario_has_the_same_settings_on_sim_and_live(tmp_path: Path) -> None:
     scenario = load_text(TUNED, "live")
     simulated = run_scenario(scenario, options=RunOptions(journal_path=tmp_path / "journal"))

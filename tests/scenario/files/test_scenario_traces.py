@@ -129,7 +129,7 @@ def test_serialized_scenario_inlines_the_trace(directory: Path) -> None:
     assert load_text(text).network.latency == Latency("trace", values=(0.01, 0.03), shuffled=True)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_maximum_length_trace_fits_size_limits_and_longer_is_rejected(
     directory: Path,
 ) -> None:

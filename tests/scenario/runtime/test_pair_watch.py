@@ -18,7 +18,7 @@ def running(size):
     return facts, names
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.seeds(6)
 def test_grouped_count_matches_pairwise_count(seed):
     rng = random.Random(seed)
     facts, names = running(14)

@@ -148,7 +148,7 @@ def test_client_is_timed_from_the_fault_that_silenced_it(other):
 
 @pytest.mark.parametrize(
     ("on", "nodes"),
-    [("sim", 20), ("model", 2000), pytest.param("sim", 2000, marks=pytest.mark.needs("time"))],
+    [("sim", 20), ("model", 2000), pytest.param("sim", 2000, marks=pytest.mark.slow)],
 )
 def test_traffic_is_the_headline_without_faults(on, nodes):
     result = run(question("bandwidth").replace("2000", str(nodes)), on=on)

@@ -12,7 +12,7 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 @pytest.mark.parametrize("fault", ["partition: {side", "loss: {rate: 5%, target"])
 def test_memory_is_linear_in_nomad_clients(fault):
     def peak(clients):

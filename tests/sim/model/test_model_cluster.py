@@ -33,7 +33,7 @@ def test_same_seed_gives_same_run() -> None:
     assert first == again != other
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_large_cluster_detects_crash_soon_after_minimum_suspicion_timeout() -> None:
     times = crash_one(cluster_of(100_000))
     assert 1 + 4 * 5 < times.first < 1 + 4 * 5 + 6

@@ -32,7 +32,7 @@ def swimnomad(capsys, monkeypatch, tmp_path) -> CommandLine:
     return CommandLine(capsys, monkeypatch)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_same_seed_gives_same_result_in_another_process(swimnomad) -> None:
     words = ("run", "kill-one", "--on", "model", "--json", "-")
     alone = swimnomad(*words, "--seed", "2").json()
@@ -83,7 +83,7 @@ def targets_for(members, **more):
     return read_targets(None, {"members": str(members), "detect-within": "60s", **more})
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_tune_runs_all_members_of_a_large_cluster() -> None:
     targets = targets_for(1100, loss="1%", stalls="{for: 6s, every: 1h, of: one}")
     trials, (stall,) = Trials(targets, targets.current), stall_causes(targets)

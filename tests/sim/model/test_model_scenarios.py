@@ -35,7 +35,7 @@ def on_both(**parts):
     ]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_builtin_scenarios_pass_or_are_rejected_as_unsupported() -> None:
     passed, refusals = {}, []
     for file in sorted((ROOT / "scenarios").glob("*.yaml")):

@@ -47,7 +47,7 @@ def test_first_log_alone_does_not_implicate_healthy_nodes():
         assert_only_faulty_nodes_are_blamed(next(single_logs(incident)))
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_no_single_log_implicates_healthy_nodes():
     for incident in INCIDENTS.values():
         for single in single_logs(incident):

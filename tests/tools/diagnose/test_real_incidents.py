@@ -88,7 +88,8 @@ def test_inferred_faults_approximate_injected_faults():
     assert loss.fault.loss == pytest.approx(0.3, abs=0.08)
 
 
-@pytest.mark.needs("consul", "namespaces", "time")
+@pytest.mark.real_clock
+@pytest.mark.needs("consul", "namespaces")
 @pytest.mark.long
 def test_live_consul_incident_is_diagnosed(tmp_path):
     result = diagnose(record("udp", tmp_path))

@@ -126,7 +126,7 @@ def test_one_probe_without_a_label_is_not_a_foreign_cluster(last, causes):
     assert [one.cause for one in diagnose({"a.log": text}).findings] == causes
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_work_grows_linearly_with_the_number_of_pauses():
     def calls(pauses):
         profile = cProfile.Profile()
@@ -137,7 +137,6 @@ def test_work_grows_linearly_with_the_number_of_pauses():
     assert calls(400) < 4.2 * calls(100)
 
 
-@pytest.mark.needs("time")
 @pytest.mark.long
 def test_confidence_levels_meet_their_targets():
     table, is_met = scoring.calibration([scoring.diagnose(varied(seed)) for seed in range(400)])

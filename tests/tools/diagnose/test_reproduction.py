@@ -43,7 +43,7 @@ def reproduced(name):
     return reproduce(logs, analyse(logs))
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 @pytest.mark.parametrize("name", EXACT)
 def test_simulator_reproduces_each_incidents_main_symptom(name):
     main = max(reproduced(name).symptoms, key=lambda symptom: symptom.logged)

@@ -32,7 +32,7 @@ def test_every_simulated_fault_has_a_rule():
     assert set(FAULTS) <= {*RULES, HEALTHY}
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_random_incident_sample_meets_the_targets():
     results = [diagnose(simulate(seed, size_max=12)) for seed in range(1000, 1000 + len(FAULTS))]
     warned = [result for result in results if result.has_warning and result.cause != HEALTHY]

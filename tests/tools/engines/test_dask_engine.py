@@ -52,7 +52,7 @@ def without_times(results: list[Result]) -> list[Result]:
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_cluster_results_match_local_results_despite_a_worker_crash(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -109,7 +109,7 @@ def journals_and_records_are_returned(
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_crashing_job_and_cluster_without_workers_are_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -136,7 +136,7 @@ def test_crashing_job_and_cluster_without_workers_are_reported(
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 @pytest.mark.parametrize("seconds", [0.05, 3.0], ids=["short jobs", "long jobs"])
 def test_adaptive_cluster_scales_up_from_zero(tmp_path, seconds):
     """Act as `distributed.Adaptive` does: start the workers that the scheduler asks for."""

@@ -15,7 +15,7 @@ FEW = ["--runs", "12", "--seed", "11", "--jobs", "1"]
 """Options that trigger two invariant violations with `--compat upstream`."""
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_each_violation_produces_a_file_and_a_repro_command(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -69,7 +69,7 @@ def test_schedule_generation_is_deterministic() -> None:
     assert schedule(7) != schedule(8)
 
 
-@pytest.mark.parametrize("seed", range(15))
+@pytest.mark.seeds(15)
 def test_every_step_is_valid_for_its_target_state(seed: int) -> None:
     lives = dict.fromkeys(BASE.cluster.node_regions, "running")
     for step in schedule(seed).steps:
@@ -80,14 +80,14 @@ def test_every_step_is_valid_for_its_target_state(seed: int) -> None:
         assert "running" in lives.values(), "a node must remain for others to join"
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.seeds(8)
 def test_schedule_round_trips_through_yaml(seed: int) -> None:
     made = schedule(seed)
     check_scenario(made, "sim")
     assert load_text(to_yaml(made)) == made
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.seeds(8)
 def test_schedule_ends_with_links_healed_and_nodes_resumed(seed: int) -> None:
     steps = schedule(seed).steps
     assert steps[-1].word == "heal"

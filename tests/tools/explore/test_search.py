@@ -39,12 +39,20 @@ def ctrl_c_at(number: int) -> Callable[..., None]:
     return callback
 
 
-@pytest.mark.parametrize("runs", [2, pytest.param(RUNS, marks=pytest.mark.needs("time"))])
+@pytest.mark.parametrize("runs", [2, pytest.param(RUNS, marks=pytest.mark.slow)])
 def test_safe_rules_have_no_violations(runs: int) -> None:
     progress: list[int] = []
     report = search(base(), runs, SEED, SerialEngine(), on_progress=progress.append)
     assert (report.found, report.cut_short) == ((), 0)
     assert progress == list(range(1, runs + 1))
+
+
+@pytest.mark.slow
+@pytest.mark.seeds(1)
+@pytest.mark.parametrize("name", ["explore-base", "explore-servers"])
+def test_search_finds_no_violation_in_our_agent(name: str, seed: int) -> None:
+    scenario = load_scenario(ROOT / "scenarios" / f"{name}.yaml")
+    assert search(scenario, RUNS, seed, SerialEngine()).found == ()
 
 
 class ReversedEngine(SerialEngine):
@@ -54,7 +62,7 @@ class ReversedEngine(SerialEngine):
         yield from reversed(list(super().run(work, jobs)))
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_ctrl_c_keeps_reproducible_findings_in_any_result_order() -> None:
     report = search(base("upstream"), RUNS, SEED, SerialEngine(), on_shrink=ctrl_c_at(10))
     assert (report.was_interrupted, report.runs) == (True, RUNS)

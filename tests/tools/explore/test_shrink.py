@@ -53,7 +53,7 @@ def shrink(text: str, seed: int = 1) -> Shrunk:
     return Shrinker(scenario, seed, outcome.failure, outcome.cluster_seconds).shrink()
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_long_schedule_shrinks_to_two_steps_that_reproduce_the_failure() -> None:
     found = shrink(LONG, seed=3)
     assert found.failure.invariant == "revival"

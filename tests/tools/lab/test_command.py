@@ -42,7 +42,7 @@ def until(condition: Callable[[], object], seconds: float = 60.0) -> None:
         time.sleep(0.1)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_lab_serves_page_and_event_stream(capsys: pytest.CaptureFixture[str]) -> None:
     with running_lab("kill-one") as client:
         assert "<h1>Gossip lab</h1>" in client.get("/").text
@@ -73,7 +73,7 @@ def test_invalid_arguments_exit_with_2(
 
 
 @pytest.mark.long
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_killed_live_agent_is_marked_failed() -> None:
     with running_lab("--on", "live", "-n", "3") as client:
         until(lambda: client.get("/api/node/node-1").status_code == 200)
@@ -85,7 +85,7 @@ def test_killed_live_agent_is_marked_failed() -> None:
         assert "not available with real agents" in answer.json()["error"]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_rollout_runs_on_a_cluster_that_was_read() -> None:
     with serving(consul_cluster()) as apis, running_lab("rollout", "--like", apis.url("n1")) as lab:
         lab.post("/api/pause", json={"paused": False}).raise_for_status()

@@ -70,7 +70,7 @@ async def test_refutation_lesson() -> None:
     assert session.describe_summary()["flaps"] == 1
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 async def test_lifeguard_lesson() -> None:
     session = await start("lifeguard")
     await go_to(session, 2)
@@ -104,7 +104,7 @@ async def test_partition_lesson() -> None:
     assert failed_pairs() == 0
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 async def test_leader_lesson() -> None:
     session = await start("leader")
     await go_to(session, 2)

@@ -27,7 +27,7 @@ from tests.tools.lab.page_support import (
 )
 from tests.tools.lab.student import MENU, fill_in_settings, select_lesson
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
+pytestmark = [pytest.mark.live, pytest.mark.needs("chromium"), pytest.mark.real_clock]
 
 LIMIT = 90.0
 LOG = f"{select('#log')}.textContent"

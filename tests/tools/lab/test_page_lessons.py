@@ -11,7 +11,7 @@ from swimnomad.tools.lab.lessons import Lesson, lessons
 from tests.tools.lab.page_support import open_lab, select
 from tests.tools.lab.student import reach
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
+pytestmark = [pytest.mark.live, pytest.mark.needs("chromium"), pytest.mark.real_clock]
 
 LIMIT = 120.0
 HIGHLIGHTED = "[...document.querySelectorAll('.highlighted')].map((one) => one.dataset.part)"

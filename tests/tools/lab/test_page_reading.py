@@ -11,7 +11,7 @@ import trio
 
 from tests.tools.lab.page_support import LabTab, open_lab, select
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
+pytestmark = [pytest.mark.live, pytest.mark.needs("chromium"), pytest.mark.real_clock]
 
 LIMIT = 90.0
 TABS_MAX = 5

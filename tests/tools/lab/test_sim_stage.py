@@ -137,7 +137,7 @@ def test_scenario_steps_are_unchanged_without_user_actions() -> None:
 
 
 @pytest.mark.parametrize("name", ["leader-frozen", "rolling-restart"])
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_lab_playback_matches_a_scenario_run(name: str) -> None:
     path = find_scenario(name)
     assert path is not None

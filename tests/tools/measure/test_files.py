@@ -186,6 +186,7 @@ async def test_consul_is_recognized_by_its_endpoint():
             await HttpEstimates(http, "http://nomad").estimate()
 
 
+@pytest.mark.real_clock
 @pytest.mark.needs("ping", "fping", "mtr", "ip", "namespaces")
 @pytest.mark.parametrize(
     ("command", "sent"),

@@ -271,7 +271,7 @@ def simulated(hours: int, interval: float) -> PingRun:
     return run_with(answers, count, interval)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_latency_loss_and_stalls_are_recovered() -> None:
     found = study_pings([simulated(20, 0.2)])
     network = found.network

@@ -158,7 +158,7 @@ def test_unsupported_list_is_an_error_without_further_requests(cluster):
     assert len(cluster.requests) == 1
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_large_cluster_is_asked_for_lists_at_its_own_interval(cluster):
     cluster.grow(33).probe(product="dskit", duration=75)  # 33 members exchange lists every 60 s.
     assert cluster.observed.rounds > 3
@@ -189,7 +189,7 @@ def test_label_template_is_rejected(tmp_path):
     assert read_request(["a"], config=path, label="blue").label == "blue"
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 @pytest.mark.parametrize(("megabytes", "kind"), [(25, "ok"), (45, "unsupported")])
 async def test_large_state_is_read_up_to_the_documented_limit(nursery, megabytes, kind):
     state = PushPull(

@@ -249,7 +249,7 @@ def test_aborted_run_record_has_no_end_line(tmp_path):
     assert found.lines[-1].time > 1
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_run_without_report_does_not_import_the_recorder():
     command = [sys.executable, "-X", "importtime", "-m", "swimnomad", "run", "kill-one"]
     done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60)

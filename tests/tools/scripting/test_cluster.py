@@ -19,7 +19,7 @@ from tests.clusters.test_docker_engine import put_docker
 from tests.containers.containers_support import wait_for
 
 SCRIPT = Path(__file__).parents[3] / "scenarios" / "crash_anywhere.py"
-REAL = [pytest.mark.live, pytest.mark.needs("time")]
+REAL = [pytest.mark.live, pytest.mark.real_clock]
 LIVE = pytest.param("live", marks=REAL)
 HOSTS = pytest.param("hosts", marks=pytest.mark.needs("namespaces", "ip", "nft"))
 
@@ -40,7 +40,9 @@ def is_listening(url):
         return probe.connect_ex((url.host, url.port)) == 0
 
 
-@pytest.mark.parametrize("on", ["sim", LIVE])
+@pytest.mark.parametrize(
+    "on", ["sim", pytest.param("live", marks=[pytest.mark.live, pytest.mark.slow])]
+)
 def test_example_passes(tmp_path, on):
     assert "all peers listed node-3 as failed" in run_script(tmp_path, "--on", on)
 
@@ -140,7 +142,7 @@ def test_agents_stop_when_the_script_is_interrupted_or_killed(ending):
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_attached_cluster_is_restored_after_an_exception_and_verified(cluster_at):  # noqa: F811
     with pytest.raises(SwimnomadError, match="cluster"):
         Cluster(attach="local")
@@ -166,7 +168,7 @@ def test_attached_cluster_is_restored_after_an_exception_and_verified(cluster_at
 
 
 @pytest.mark.live
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_keep_faults_leaves_an_attached_node_paused(cluster_at):  # noqa: F811
     with cluster_at("127.62.86.1", "-n", "1", "--clients", "1"):
         with Cluster(attach="local", keep_faults=True) as cluster:

@@ -66,7 +66,7 @@ def test_pause_script_finds_an_excessive_pause(tmp_path, monkeypatch, capsys):
     assert (tmp_path / "pause.html").exists()
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_upgrade_script_saves_a_passing_scenario(tmp_path, monkeypatch):
     from swimnomad.scenario.run import run_file
 
@@ -77,7 +77,7 @@ def test_upgrade_script_saves_a_passing_scenario(tmp_path, monkeypatch):
     assert result.checks == sim.result().checks
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_the_hypothesis_script_passes_outside_the_checkout(tmp_path):
     script = tmp_path / "test_random_faults.py"
     script.write_bytes((ROOT / "scenarios" / script.name).read_bytes())
@@ -91,7 +91,7 @@ def guide_examples():
     return "\n".join(block for block in blocks if "pandas" not in block)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 def test_guide_examples_run(tmp_path):
     (tmp_path / "guide.py").write_text(guide_examples())
     done = python("guide.py", cwd=tmp_path)
@@ -109,7 +109,7 @@ swimnomad.Simulation().events()[0]["when"]
 """
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_mypy_accepts_the_examples_and_finds_mistakes(tmp_path):
     (tmp_path / "guide.py").write_text(guide_examples())
     (tmp_path / "mistakes.py").write_text(MISTAKES)

@@ -58,7 +58,7 @@ def test_diagnose_reads_simulation_logs_from_memory_and_files(tmp_path):
         assert (finding.cause, finding.nodes[0][:6]) == ("udp-blocked", "node-2")
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_tune_function_matches_the_command(tmp_path, monkeypatch):
     effort = Effort(candidates=40, crashes=4, first_trials=2, trials=2, survival_trials=1)
     monkeypatch.setattr(Effort, "of", lambda targets: effort)

@@ -29,8 +29,8 @@ CALLS = [
 ]
 
 
-@pytest.mark.needs("time")
-@pytest.mark.parametrize("seed", range(15))
+@pytest.mark.slow
+@pytest.mark.seeds(15)
 def test_a_random_script_replays(seed, tmp_path):
     rng = random.Random(seed)
     sim = Simulation(5, seed=seed, start=rng.choice(["empty", "converged"]))

@@ -16,7 +16,7 @@ from tests.cli.test_attach_local import cluster_at, cluster_status, run  # noqa:
 from tests.containers.containers_support import wait_for
 
 # ruff: noqa: F811 - that fixture
-pytestmark = [pytest.mark.live, pytest.mark.needs("time"), pytest.mark.long]
+pytestmark = [pytest.mark.live, pytest.mark.real_clock, pytest.mark.long]
 
 
 def get(url, timeout=60):

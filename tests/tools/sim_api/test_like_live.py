@@ -15,7 +15,7 @@ from swimnomad.live.http.routes import ENDPOINTS, FOR_DEBUGGING, REFUSED
 from swimnomad.testing import running_cluster
 from swimnomad.tools.sim_api import served
 
-pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.needs("time")]
+pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.real_clock]
 
 ROUTES = (*ENDPOINTS, *REFUSED, *FOR_DEBUGGING)
 UNKNOWN_ID = "00000000-0000-0000-0000-000000000000"

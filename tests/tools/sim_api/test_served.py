@@ -95,7 +95,7 @@ def test_limits_origin_checks_and_acls_apply(nomad_cluster, http):
     assert http.put(f"{url}/v1/jobs", content=bytes(2**20 + 1)).status_code == 413
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_memory_does_not_grow_with_time_or_abandoned_requests():
     paths = ("agent/monitor?server_id=s1.global", "nodes?index=99", "metrics", "event/stream")
 

@@ -16,7 +16,7 @@ from tests.containers.containers_support import wait_for
 from tests.tools.sim_gossip.wire import KEY, push_pull, record
 
 # ruff: noqa: F811 - the fixture `cluster_at`
-pytestmark = [pytest.mark.live, pytest.mark.needs("time"), pytest.mark.long]
+pytestmark = [pytest.mark.live, pytest.mark.real_clock, pytest.mark.long]
 SERF = ("--on=sim", "--product=serf")
 
 

@@ -19,7 +19,7 @@ from swimnomad.tools.sim_gossip.admission import MEMBERS_MAX
 from swimnomad.tools.sim_gossip.connections import BYTES_MAX, CONNECTIONS_MAX
 from tests.tools.sim_gossip.wire import push_pull, read_message, record, stream_codec
 
-pytestmark = [pytest.mark.live, pytest.mark.needs("time")]
+pytestmark = [pytest.mark.live, pytest.mark.real_clock]
 SERVER = {"role": "nomad", "region": "global", "vsn": "1", "port": "4647"}
 
 

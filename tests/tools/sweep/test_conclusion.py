@@ -134,7 +134,7 @@ def test_clusters_that_lose_a_zone_and_die_are_the_worst(swimnomad):
     assert 5 < rows[1]["worst"]["write_outage_s"] < 15
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_flaps_of_a_paused_node_are_counted_apart_in_every_output(swimnomad):
     command = f"sweep gc.yaml --set {KEY}=2,4,10 --seeds 1..1 --jobs 1".split()
     outcome = swimnomad(*command, "--json", "out.json", "--csv", "out.csv")
@@ -155,7 +155,7 @@ def test_flaps_of_a_paused_node_are_counted_apart_in_every_output(swimnomad):
         assert [float(row[name]) for row in table] == [int(row[name]) for row in each] == counts
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_command_of_the_guide_shows_that_lifeguard_protects_healthy_nodes(swimnomad):
     guide = (Path(__file__).parents[3] / "docs/how-to/sweeps.md").read_text(encoding="utf-8")
     command = re.search(r"swimnomad (sweep detached-node .*)", guide)[1].split()

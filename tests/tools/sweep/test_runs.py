@@ -119,7 +119,7 @@ def test_invalid_cache_file_is_rejected_and_left_intact(tmp_path: Path) -> None:
         RunStore(file)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_simulation_version_covers_all_imported_modules() -> None:
     file = Path(__file__).parents[3] / "scenarios" / "kill-one.yaml"
     script = (

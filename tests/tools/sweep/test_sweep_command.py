@@ -34,7 +34,7 @@ def swimnomad(
     return CommandLine(capsys, monkeypatch)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_table_is_independent_of_process_count(swimnomad: CommandLine) -> None:
     words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..7", "--json", "-")
     one = swimnomad(*words, "--jobs", "1", "--keep", "one")

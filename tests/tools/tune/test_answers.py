@@ -30,7 +30,7 @@ def outcomes_of_saved(advice, directory):
     return {file.stem: run_file(file).passed for file in directory.glob("*.yaml")}
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_time_limit_keeps_the_first_confirmed_candidate(tmp_path):
     targets = read_targets(INPUTS / "time-limit.yaml", {})
     search = SettingsSearch(targets, SerialEngine(), used=lambda: search.runs > 330)
@@ -52,7 +52,6 @@ def test_unconfirmed_candidate_is_named_but_not_saved(tmp_path):
     assert [file.name for file in tmp_path.iterdir()] == ["defaults.yaml"]
 
 
-@pytest.mark.needs("time")
 @pytest.mark.long
 def test_largest_price_comes_first_and_unchanged_figures_are_omitted(tmp_path):
     advice = advice_of(searched(read_targets(INPUTS / "hidden-price.yaml", {}), None))
@@ -61,14 +60,14 @@ def test_largest_price_comes_first_and_unchanged_figures_are_omitted(tmp_path):
     assert outcomes_of_saved(advice, tmp_path) == {"defaults": False, "recommended": True}
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_saved_files_check_the_detection_target(tmp_path):
     targets = read_targets(None, {"product": "consul", "members": "5", "detect-within": "5s"})
     advice = advice_of(searched(targets))
     assert outcomes_of_saved(advice, tmp_path) == {"defaults": False, "recommended": True}
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["election", "crash", "paused-client"])
 def test_cited_commands_repeat_runs_and_saved_files_show_the_fix(
     name, tmp_path, capsys, monkeypatch

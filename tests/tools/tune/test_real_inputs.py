@@ -31,7 +31,7 @@ def advised(file: Path | None, options: dict[str, str], effort: Effort = SMALL) 
     return advice_of(search)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_loss_burst_bound_covers_the_simulated_count() -> None:
     options = {"members": "3", "network": str(INPUTS / "bursty.yaml"), **MONTHLY}
     advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=0))
@@ -50,7 +50,7 @@ def test_a_crash_trial_outlasts_the_detection_target() -> None:
     assert 33 < run_trial(trials.crashes(80)).detections[0] < 50
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "current"), [("every-2m", None), ("every-2m", "hand12.hcl"), ("every-10m", "hand.hcl")]
 )
@@ -86,7 +86,7 @@ def test_configuration_without_targets_is_evaluated(name, product, detection) ->
     assert detection[0] < advice.recommended.figures.typical_detection < detection[1]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_alertmanager_trade_off_does_not_use_suspicion_multiplier() -> None:
     part = load_scenario(INPUTS / "alertmanager-part.yaml", "sim")
     options = {"members": "12", "latency": "1ms", "loss": "0.1%", "stalls": "5s/10m"}
@@ -108,14 +108,14 @@ def test_alertmanager_trade_off_does_not_use_suspicion_multiplier() -> None:
     assert not list(failing_seeds(msgspec.structs.replace(part, cluster=cluster, duration=100.0)))
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_bounds_hold_on_a_calibration_network() -> None:
     found = list(calibrate(SerialEngine(), random_targets(8, seed=1), probes=15_000))
     assert found[0].count > 20
     assert all(one.passes for one in found)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_detection_delayed_by_sparse_gossip_is_tuned_despite_fixed_probes() -> None:
     options = {"members": "5", "detect-within": "60s"}
     effort = msgspec.structs.replace(SMALL, crashes=300)

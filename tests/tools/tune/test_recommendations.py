@@ -43,7 +43,7 @@ def targeted_figures(option, targets):
     return [figure for figure, target in pairs if target]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_current_settings_do_not_dominate_any_suggestion(tmp_path):
     outcomes = set()
     for seed in range(16):
@@ -66,6 +66,6 @@ def test_detection_is_close_to_the_grid_optimum(case):
     assert compare(case, FormulaEngine(), EFFORT).ratio <= TOLERANCE
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_detection_is_close_to_the_simulated_grid_optimum():
     assert compare(CASES[0], SerialEngine(), EFFORT).ratio <= TOLERANCE

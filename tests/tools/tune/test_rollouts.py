@@ -228,7 +228,7 @@ def test_search_without_time_has_no_result():
         tune(lambda *_: 60, time_limit=-1)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_saved_scenarios_show_the_shorter_outage(capsys, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("swimnomad.tools.tune.rollout_search.RUNS", 4)

@@ -44,7 +44,7 @@ def first_run(targets, **changes):
     return run_trial(Trials(targets, replace(targets.current, **changes)).scenario(1))
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_consul_agent_pause_needs_only_a_small_change():
     targets = read_targets(None, {}, scenario=Path(__file__).parent / "inputs" / "crash.yaml")
     advice = advised(targets, replace(Effort.of(targets), crashes=20, trials=40, survival_trials=4))
@@ -90,7 +90,7 @@ def test_a_slow_first_election_does_not_hide_a_fault(targets_of):
     assert not result.has_failed_step
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 def test_leader_pause_raises_raft_multiplier_and_slows_failover(targets_of):
     advice = advised(targets_of(SERVERS, "after: leader, pause: {target: leader, for: 1s}", "4s"))
     best, current = advice.options
@@ -129,14 +129,14 @@ def test_a_failing_step_is_not_mistaken_for_stability(targets_of):
     assert advice.recommended.unmet == ("steps",)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 def test_heartbeat_grace_is_raised_until_no_running_client_is_marked_down(targets_of):
     cluster = "nodes: 3, product: nomad, clients: 4"
     advice = advised(targets_of(cluster, "partition: {side: clients, for: 45s}", "2m"))
     assert advice.configuration == 'server {\n  heartbeat_grace = "1m0s"\n}\n'
 
 
-@pytest.mark.needs("time")
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["slow: 2s", "frozen: true", "full: true"])
 def test_raft_multiplier_is_not_offered_for_a_disk(tmp_path, fault):
     (tmp_path / "disk.yaml").write_text(f"""

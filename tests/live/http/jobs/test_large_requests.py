@@ -150,7 +150,7 @@ async def test_captured_state_excludes_later_writes():
 # --- time for heartbeats --------------------------------------------------------------------------
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_concurrent_large_reads_do_not_stall_the_loop():
     site = await site_with(await large_image(5))
     expression = quote(" or ".join(f"Name == n{number}" for number in range(200)))
@@ -162,7 +162,7 @@ async def test_concurrent_large_reads_do_not_stall_the_loop():
     assert stalls.longest < STALL_MAX
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_reads_at_job_limit_do_not_stall_loop():
     image = await large_image(JOBS_MAX, TASKS_MAX)
     site, last = await site_with(image), image.later.work.allocations[-1]
@@ -186,7 +186,7 @@ async def test_reads_at_job_limit_do_not_stall_loop():
     assert stalls.longest < STALL_MAX
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_forwarded_reads_at_node_token_and_policy_limits():
     image = await large_image(nodes=NODES_MAX, tokens=TOKENS_MAX, policies=POLICIES_MAX)
     site = await follower_with(image)
@@ -200,7 +200,7 @@ async def test_forwarded_reads_at_node_token_and_policy_limits():
         assert stalls.longest < STALL_MAX, path
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_drain_and_garbage_collection_at_job_limit():
     site = await site_with(await large_image(JOBS_MAX, TASKS_MAX, nodes=11))
     with measure_stalls() as stalls:
@@ -227,7 +227,7 @@ def large_task(image):
     return spec
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 @pytest.mark.parametrize("spec", [many_groups, large_task])
 async def test_registration_plan_and_diff_at_size_limits(spec):
     site = await site_with(await large_image(nodes=NODES_MAX))
@@ -244,7 +244,7 @@ async def test_registration_plan_and_diff_at_size_limits(spec):
     assert stalls.longest < STALL_MAX
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_event_stream_catch_up_on_full_buffer_does_not_stall_loop():
     site = JobSite()
     for number in range(35):
@@ -263,7 +263,7 @@ async def test_event_stream_catch_up_on_full_buffer_does_not_stall_loop():
     assert stalls.longest < STALL_MAX
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_large_bodies_and_policies_do_not_stall_loop():
     site = JobSite(acl=True)
     rules = "".join(f'namespace "n{number}" {{policy="read"}}\n' for number in range(1900))
@@ -283,7 +283,7 @@ async def test_large_bodies_and_policies_do_not_stall_loop():
         assert (found.status, stalls.longest < STALL_MAX) == (status, True), (method, path)
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_bulk_token_deletion_does_not_stall_loop():
     site = await site_with(await large_image(tokens=TOKENS_MAX))
     accessors = [one.accessor_id for one in site.state.tokens()]
@@ -295,7 +295,7 @@ async def test_bulk_token_deletion_does_not_stall_loop():
     assert [one.accessor_id for one in site.state.tokens()] == accessors[27_000:]
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_backup_save_and_load_at_job_limit_do_not_hold_gil():
     site = await site_with(await large_image(JOBS_MAX, TASKS_MAX))
     with measure_stalls() as stalls:
@@ -315,7 +315,7 @@ async def test_backup_save_and_load_at_job_limit_do_not_hold_gil():
     assert len(site.state.work.job_ids()) == JOBS_MAX
 
 
-@pytest.mark.needs("time")
+@pytest.mark.real_clock
 async def test_packing_archive_at_size_limit_does_not_hold_gil():
     # The block is larger than gzip's window, so repeating it does not make it compressible.
     block = random.Random(1).randbytes(1 << 20)

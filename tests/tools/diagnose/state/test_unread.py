@@ -75,7 +75,7 @@ def check_hidden(name, full, hidden):
         )
 
 
-@pytest.mark.needs("time")
+@pytest.mark.long
 @pytest.mark.parametrize("name", STATES)
 def test_hidden_nodes_and_replies_add_no_false_claim(name):
     full, rng = assess(saved(name)), random.Random(name)

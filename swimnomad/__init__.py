@@ -18,18 +18,19 @@ TYPE_CHECKING = False  # Importing `typing` would take longer than the rest of t
 _EXPORTS = {
     name: f"swimnomad.{module}"
     for module, names in {
-        "tools.scripting.cluster": "Cluster",
-        "tools.scripting.simulation": "Simulation",
-        "tools.scripting.session": "StepResult ExpectationFailed",
-        "tools.scripting.driver": "MemberView",
+        "scripting.cluster": "Cluster",
+        "scripting.simulation": "Simulation",
+        "scripting.session": "StepResult ExpectationFailed",
+        "scripting.driver": "MemberView",
         "protocol.cluster_views": "OutsideMember OutsideReport",
-        "tools.scripting.generated.options": "ClusterOptions",
-        "tools.scripting.events": "EventRecord EventKind",
+        "scripting.generated.options": "ClusterOptions",
+        "scripting.events": "EventRecord EventKind",
         "scenario.runtime.result": "Result CheckResult",
-        "tools.scripting.builders": "steps checks",
-        "tools.scripting.arguments": "StepOptions StepSpec CheckSpec Duration Rate Targets Delay",
-        "tools.scripting.sweeping": "sweep SweepResult",
-        "tools.scripting.tuning": "tune",
+        "scripting.builders": "steps checks",
+        "scripting.arguments": "StepOptions StepSpec CheckSpec Rate Targets Delay",
+        "scenario.spec.python_values": "Duration",
+        "scripting.sweeping": "sweep SweepResult",
+        "scripting.tuning": "tune",
         "tools.tune.advice": "Advice Option",
         "tools.tune.scorecard": "Figures",
         "tools.diagnose.diagnosis": "diagnose Diagnosis",
@@ -115,27 +116,20 @@ if TYPE_CHECKING:
     from swimnomad.nomad.process.events_lost import EventsLost
     from swimnomad.protocol.cluster_views import OutsideMember, OutsideReport
     from swimnomad.scenario.runtime.result import CheckResult, Result
+    from swimnomad.scenario.spec.python_values import Duration
+    from swimnomad.scripting.arguments import CheckSpec, Delay, Rate, StepOptions, StepSpec, Targets
+    from swimnomad.scripting.builders import checks, steps
+    from swimnomad.scripting.cluster import Cluster
+    from swimnomad.scripting.driver import MemberView
+    from swimnomad.scripting.events import EventKind, EventRecord
+    from swimnomad.scripting.generated.options import ClusterOptions
+    from swimnomad.scripting.session import ExpectationFailed, StepResult
+    from swimnomad.scripting.simulation import Simulation
+    from swimnomad.scripting.sweeping import SweepResult, sweep
+    from swimnomad.scripting.tuning import tune
     from swimnomad.tools.diagnose.diagnosis import Diagnosis, diagnose
     from swimnomad.tools.diagnose.findings import Finding
     from swimnomad.tools.probe.result import ProbedLink, ProbedNode, ProbeResult, probe
-    from swimnomad.tools.scripting.arguments import (
-        CheckSpec,
-        Delay,
-        Duration,
-        Rate,
-        StepOptions,
-        StepSpec,
-        Targets,
-    )
-    from swimnomad.tools.scripting.builders import checks, steps
-    from swimnomad.tools.scripting.cluster import Cluster
-    from swimnomad.tools.scripting.driver import MemberView
-    from swimnomad.tools.scripting.events import EventKind, EventRecord
-    from swimnomad.tools.scripting.generated.options import ClusterOptions
-    from swimnomad.tools.scripting.session import ExpectationFailed, StepResult
-    from swimnomad.tools.scripting.simulation import Simulation
-    from swimnomad.tools.scripting.sweeping import SweepResult, sweep
-    from swimnomad.tools.scripting.tuning import tune
     from swimnomad.tools.tune.advice import Advice, Option
     from swimnomad.tools.tune.scorecard import Figures
 else:  # Hidden from type checkers, which would otherwise accept any misspelled name.

@@ -14,7 +14,7 @@ pytest_plugins = ["pytester"]
 EXAMPLE_TESTS = {
     "examples/cache/test_cache.py",  # run by tests/cli/test_app_files.py
     "examples/shop/test_shop.py",  # run by tests/apps/test_explore.py
-    "scenarios/test_random_faults.py",  # run by tests/tools/scripting/test_exports.py
+    "scenarios/test_random_faults.py",  # run by tests/scripting/test_exports.py
 }
 STUBS = """
 for name in begin_venv install_for wait_for_image end_engine check_compiled_core; do

@@ -8,7 +8,7 @@ import pytest
 
 from swimnomad import ExpectationFailed, Simulation
 from swimnomad.errors import UsageError
-from swimnomad.tools.scripting import home_thread
+from swimnomad.scripting import home_thread
 
 
 async def crash_later(name):

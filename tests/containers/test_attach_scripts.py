@@ -7,7 +7,7 @@ import pytest
 from tests.containers.containers_support import ROOT
 from tests.containers.projects import our_cluster, project_up
 from tests.scenario.files.test_role_names import TRANSITIONS
-from tests.tools.scripting.test_cluster import run_script
+from tests.scripting.test_cluster import run_script
 
 pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
 

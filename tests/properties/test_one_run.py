@@ -10,13 +10,13 @@ from hypothesis import strategies as st
 
 from swimnomad import Simulation
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scripting.arguments import python_name
+from swimnomad.scripting.events import event_records
 from swimnomad.tools.batch.many import Job, run_jobs
 from swimnomad.tools.engines import open_engine
 from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.recorder import Recorder
-from swimnomad.tools.scripting.arguments import python_name
-from swimnomad.tools.scripting.events import event_records
 
 SECONDS = 60
 DELAYS = st.sampled_from(["0s", "250ms", "500ms", "1s", "3s"])

@@ -19,7 +19,7 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
 from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.tools.scripting.session import ExpectationFailed
+from swimnomad.scripting.session import ExpectationFailed
 from tests.cli.cli_support import CommandLine
 from tests.properties.schema_scenarios import random_scenario
 

@@ -12,9 +12,9 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.gossip_keys import checked_key
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import RunOptions, run_file, run_scenario
+from swimnomad.scripting.events import event_records
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.recorder import Recorder
-from swimnomad.tools.scripting.events import event_records
 
 
 @pytest.mark.parametrize("size", [16, 24, 32])

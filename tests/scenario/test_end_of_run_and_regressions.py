@@ -10,7 +10,7 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_file, run_scenario
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.tools.scripting.session import ExpectationFailed
+from swimnomad.scripting.session import ExpectationFailed
 
 ENDS_AT_RESTART = """
 cluster: {nodes: 3, product: weaviate, raft: true}

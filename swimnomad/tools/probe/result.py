@@ -15,6 +15,7 @@ from swimnomad.base.names import Value
 from swimnomad.base.prose import natural_order
 from swimnomad.live.embed.options import checked_strings
 from swimnomad.products.logs.timestamps import rfc3339
+from swimnomad.scenario.spec.python_values import Duration, seconds_of
 from swimnomad.tools.diagnose.diagnosis import finding_json
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.measure.measurement import rounded
@@ -23,7 +24,6 @@ from swimnomad.tools.probe.prober import survey_cluster
 from swimnomad.tools.probe.request import ProbeRequest, read_request
 from swimnomad.tools.probe.scenario import round_trips, scenario_yaml
 from swimnomad.tools.probe.survey import ClusterSurvey, SurveyedNode, count, link_of, rtts
-from swimnomad.tools.scripting.arguments import Duration, seconds_of
 
 _STATES = dict(enumerate(("alive", "suspect", "failed", "left")))
 """The names of the values of `NodeState`."""

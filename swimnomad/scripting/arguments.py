@@ -1,0 +1,175 @@
+"""Python arguments, and their conversion to a scenario.
+
+Arguments become YAML nodes for the loader of scenario files, so scripts and files share one syntax
+and one validation. Only the errors are reworded, to use the Python names.
+"""
+
+from __future__ import annotations
+
+import json
+import keyword
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeAlias, TypedDict
+
+import yaml
+
+from swimnomad.base.suggestions import did_you_mean
+from swimnomad.base.yaml_nodes import DEPTH_MAX
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.files.errors import InvalidFile
+from swimnomad.scenario.files.loader import load_tree
+from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.spec.python_values import Duration, scalar_text, timed
+
+Rate: TypeAlias = str | float
+"""A probability, such as `"5%"` or `0.05`."""
+Targets: TypeAlias = str | Sequence[str]
+"""Node names, globs, zones or regions, or `"random"`, `"random 3"`, `"leader"` or `"of ID"`."""
+Delay: TypeAlias = Duration | Mapping[str, object]
+"""A duration, or a distribution such as `{"uniform": ["1ms", "3ms"]}`."""
+
+_SOURCE = "python"
+_MARK = yaml.Mark(_SOURCE, 0, 0, 0, None, 0)
+_ENTRY = re.compile(r"(steps|expect)\[\d+\]\.?")
+
+
+@dataclass(frozen=True)
+class CheckSpec:
+    """A check that `checks` has built, for `Simulation.expect` or as a condition."""
+
+    name: str
+    arguments: Mapping[str, object]
+
+
+class StepOptions(TypedDict, total=False):
+    """The keyword arguments that every step accepts.
+
+    Attributes:
+        at: Simulated time at which the step runs; not allowed inside a loop.
+        after: A duration or a condition to wait for first.
+        timeout: Maximum wait for that condition; the default is 5 minutes.
+        id: The name by which `heal`, `expect` and the target `"of ID"` refer to the step.
+        background: Whether a step that takes time returns immediately, and continues during `run`.
+    """
+
+    at: Duration
+    after: Duration | CheckSpec
+    timeout: Duration
+    id: str
+    background: bool
+
+
+@dataclass(frozen=True)
+class StepSpec:
+    """A step that `steps` has built, for `repeat` and `rolling`."""
+
+    name: str
+    arguments: Mapping[str, object]
+    options: StepOptions
+
+    def __post_init__(self) -> None:
+        known = [*StepOptions.__annotations__, *map(python_name, self.arguments)]
+        reject_unknown(python_name(self.name), self.options, known)
+
+    @property
+    def entry(self) -> dict[str, object]:
+        """The step as an entry of `steps` in a scenario file."""
+        times = ("at", "after", "timeout")
+        options = {key: timed(one) if key in times else one for key, one in self.options.items()}
+        return given({self.name: given(self.arguments), **options})
+
+
+def python_name(key: str) -> str:
+    """Return the Python name of a key in scenario files."""
+    name = "duration" if key == "for" else key.replace("-", "_")
+    return f"{name}_" if keyword.iskeyword(name) else name
+
+
+def python_text(text: str) -> str:
+    """Replace the keys that a text quotes in backticks with their Python names."""
+    return re.sub(r"(?<=`)[a-z]+(-[a-z]+)*(?=`)", lambda key: python_name(key[0]), text)
+
+
+def reject_unknown(function: str, keywords: Iterable[str], known: Sequence[str]) -> None:
+    """Raise `TypeError` for a keyword that is not a key of the function's `TypedDict`."""
+    for name in keywords:
+        if name not in known:
+            hint = did_you_mean(name, known)
+            raise TypeError(f"{function}() got an unexpected keyword argument {name!r}{hint}")
+
+
+def yaml_node(value: object, depth: int = 0) -> yaml.Node:
+    """Convert a Python value to YAML nodes.
+
+    Raises:
+        TypeError: If a scenario file cannot hold the value.
+    """
+    if depth > DEPTH_MAX:
+        raise TypeError(f"the value is more than {DEPTH_MAX} levels deep")
+    match value:
+        case None:
+            return yaml.ScalarNode("tag:yaml.org,2002:null", "null", _MARK, _MARK)
+        case StepSpec():
+            return yaml_node(value.entry, depth)
+        case CheckSpec():
+            return yaml_node({value.name: given(value.arguments)}, depth)
+        case Mapping():
+            pairs = [(yaml_node(key), yaml_node(one, depth + 1)) for key, one in value.items()]
+            return yaml.MappingNode("tag:yaml.org,2002:map", pairs, _MARK, _MARK)
+        case Iterable() if not isinstance(value, str | bytes):
+            # The order of a set depends on the hash seed, and a run must not.
+            items = sorted(value) if isinstance(value, set | frozenset) else value
+            nodes = [yaml_node(one, depth + 1) for one in items]
+            return yaml.SequenceNode("tag:yaml.org,2002:seq", nodes, _MARK, _MARK)
+        case _:
+            return yaml.ScalarNode("tag:yaml.org,2002:str", scalar_text(value), _MARK, _MARK, '"')
+
+
+def flow_text(value: object) -> str:
+    """Return a value as one line of YAML in which every scalar is quoted."""
+    plain = yaml.load(yaml.serialize(yaml_node(value)), yaml.BaseLoader)
+    return json.dumps(plain, ensure_ascii=False)
+
+
+def given(arguments: Mapping[str, object]) -> dict[str, object]:
+    """Return the arguments that are not None."""
+    return {key: value for key, value in arguments.items() if value is not None}
+
+
+def parse(document: Mapping[str, object]) -> Scenario:
+    """Parse parts of a scenario without validating them together.
+
+    File names are relative to the working directory.
+
+    Raises:
+        ConfigError: If a value is invalid.
+    """
+    # With a duration, a fault that has `every` but no `times` recurs until the end.
+    root = yaml_node({**document, "duration": "1s"})
+    assert isinstance(root, yaml.MappingNode)
+    try:
+        return load_tree(root, Path(_SOURCE), None, is_trusted=True)
+    except InvalidFile as error:
+        _, message = error.errors[0]
+        raise _error(*message.removeprefix(f"{_SOURCE}:1: ").split(": ", 1)) from None
+
+
+def validate(scenario: Scenario, on: str, part: str = "") -> None:
+    """Raise `ConfigError` for the first error in a part of a scenario, such as `steps[2]`."""
+    for problem in problems(scenario, on):
+        if problem.key.startswith(part) or problem.key == "steps":
+            raise _error(problem.key, problem.text)
+
+
+def _error(key: str, text: str) -> ConfigError:
+    if entry := _ENTRY.match(key):
+        key = ".".join(map(python_name, key[entry.end() :].split(".")))
+    elif key.startswith("cluster."):
+        name, dot, rest = key.removeprefix("cluster.").partition(".")
+        key = python_name(name) + dot + rest
+    text = python_text(text.replace("set cluster.raft: true", "pass raft=True"))
+    return ConfigError(f"{key}: {text}" if key else text)

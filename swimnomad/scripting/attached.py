@@ -1,0 +1,74 @@
+"""Adapts a script to a running cluster.
+
+A file's steps show whether it needs the Nomad clients. A script's steps are not known when it
+attaches, so the clients take part wherever that does not restrict what it can do to the servers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from msgspec.structs import replace
+
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.files.attaching import fitted, renamed, targets_in, with_fault_targets
+from swimnomad.scenario.files.role_names import with_role_names
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.spec.capabilities import ATTACHED
+from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
+from swimnomad.scenario.spec.targets import SERVERS, is_random
+from swimnomad.scripting.arguments import validate
+
+
+def fitted_setup(setup: Scenario, attached: AttachedCluster, keys: Collection[str]) -> Scenario:
+    """Return a script's setup for a running cluster. `keys` are the dotted keys that it has set.
+
+    Raises:
+        ConfigError: If the setup does not match the cluster.
+    """
+    if "cluster.clients" not in keys and not _why_no_clients(attached):
+        setup = replace(setup, cluster=replace(setup.cluster, clients=len(attached.clients)))
+    setup, problems = fitted(setup, attached, set(keys) - {"cluster.clients"})
+    if problems:
+        raise ConfigError(f"attach: {problems[0].text}")
+    setup = with_fault_targets(with_role_names(setup))
+    validate(setup, ATTACHED)
+    return setup
+
+
+def fitted_call(call: Scenario, setup: Scenario, given: ScenarioCluster) -> Scenario:
+    """Return a step or check with the names of the running cluster.
+
+    Args:
+        call: A scenario with only that step or check.
+        setup: The result of `fitted_setup`.
+        given: The cluster as the script has described it.
+
+    Raises:
+        ConfigError: If a step selects Nomad clients that do not take part.
+    """
+    assert setup.attached is not None
+    call, _ = fitted(replace(call, cluster=given), setup.attached, ())
+    if call.cluster.clients and not setup.cluster.clients:
+        reason = _why_no_clients(setup.attached) or "of clients=0"
+        raise ConfigError(f"the Nomad clients do not take part, because {reason}")
+    call = with_fault_targets(call)
+    if given.clients or not setup.cluster.clients:
+        return call
+    # Pick as in a file without clients. No peer would detect the fault of one.
+    picks = filter(is_random, targets_in(call.steps))
+    return renamed(call, {pick: f"{pick} of {SERVERS}" for pick in picks if " of " not in pick})
+
+
+def _why_no_clients(attached: AttachedCluster) -> str:
+    """Return why the clients are left out by default; empty if they take part."""
+    remedy = f"to include them, pass clients={len(attached.clients)}"
+    if len(attached.client_regions) > 1:
+        return "they are in several regions, which is not supported"
+    if any(key.removeprefix("client-") not in attached.refusals for key in attached.refusals):
+        # The run would refuse those faults for the servers too.
+        return f"they cannot take all link faults that the servers can; {remedy}"
+    if attached.cluster.regions and attached.region in attached.client_regions:
+        # No target selects only the servers of one region.
+        return f'"random" would also pick them in {attached.region}; {remedy}'
+    return ""

@@ -1,0 +1,127 @@
+"""The part of a script's cluster that differs between simulated nodes and real agents."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Coroutine
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, TypeVar
+
+from msgspec.structs import replace
+
+from swimnomad.scenario.backends.sim.application import Application
+from swimnomad.scenario.files.attaching import renamed
+from swimnomad.scenario.files.role_names import role_names, uses_role_names
+from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
+from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scripting.playback import Playback
+from swimnomad.scripting.script import Script
+from swimnomad.tools.report.record import RecordLine
+
+if TYPE_CHECKING:
+    import httpx
+
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Call = Callable[Concatenate[Playback, P], Coroutine[Any, Any, T]]
+"""An async method of `Playback`."""
+
+
+class MemberView(NamedTuple):
+    """An entry in a node's member list.
+
+    Attributes:
+        status: `alive`, `leaving`, `left` or `failed`, as `serf members` shows it.
+        suspected: Whether the node suspects the member. Its status is still `alive` then.
+    """
+
+    name: str
+    address: str
+    status: str
+    suspected: bool
+    tags: dict[str, str]
+
+
+class Driver(ABC):
+    """Owns a `Playback`, and calls it for a script.
+
+    Attributes:
+        script: The calls that have completed.
+        on: The name of the backend.
+        app: The user's code, if simulated nodes run any.
+        has_sent_requests: Whether the script has used `http`.
+        is_real_time: Whether time also passes between the calls.
+    """
+
+    script: Script
+    on: str
+    app: Application | None = None
+    has_sent_requests = False
+    is_real_time = False
+
+    @property
+    @abstractmethod
+    def now(self) -> float:
+        """The run's time in seconds."""
+
+    @abstractmethod
+    def read(self, query: Callable[[Playback], T]) -> T:
+        """Return the answer of a method that changes nothing. This also works after `close`."""
+
+    @abstractmethod
+    def advancing(self) -> AbstractContextManager[None]:
+        """Return the context in which to advance the run, and then update `script`."""
+
+    @abstractmethod
+    def call(self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Run a method to its end."""
+
+    @abstractmethod
+    def do(self, step: TimedStep, before: Script) -> tuple[str, ...] | None:
+        """Run a step as `Playback.do` does. `before` is the script before the step's wait.
+
+        Raises:
+            UsageError: If the step was rejected, and has changed nothing.
+        """
+
+    @abstractmethod
+    def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
+        """Add a check as `Playback.expect` does."""
+
+    @abstractmethod
+    def members(self, node: str) -> list[MemberView]:
+        """Return the member list of a known node."""
+
+    @abstractmethod
+    def http(
+        self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
+    ) -> httpx.Client:
+        """Return a client for a known node. `wait` advances the run to a time."""
+
+    @abstractmethod
+    def logs(self) -> dict[str, str]:
+        """Return the log of each node."""
+
+    @abstractmethod
+    def result(self) -> Result:
+        """Return the result so far."""
+
+    @abstractmethod
+    def close(self) -> CheckResult | None:
+        """Release the nodes. Once, return the failure if an attached cluster is not as it was."""
+
+    def report_lines(self) -> list[RecordLine]:
+        """Return the lines of the record for a report."""
+        return self.read(Playback.lines)
+
+    def resolved(self, part: Scenario) -> Scenario:
+        """Return a scenario with this cluster's names in its steps and checks."""
+        if not uses_role_names(part):
+            return part
+        whole = replace(self.script.setup, steps=(*self.script.steps, *part.steps))
+        return renamed(part, role_names(whole))
+
+    def names(self) -> dict[str, str]:
+        """Return the node that each name stands for."""
+        return role_names(self.script.scenario())

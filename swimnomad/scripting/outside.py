@@ -1,0 +1,64 @@
+"""Lets a script act as a client of the simulated nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar, cast
+
+from swimnomad.base.prose import listed
+from swimnomad.errors import UsageError
+from swimnomad.scenario.backends.sim.app_cluster import AppCluster
+from swimnomad.scenario.backends.sim.application import RecordedProcess
+from swimnomad.scripting.http import advance_until
+from swimnomad.sim.app.client import ClientProcess
+from swimnomad.sim.app.net.messages import is_loopback
+from swimnomad.sim.cluster import SimCluster
+
+T = TypeVar("T")
+LISTEN_SECONDS = 10.0
+"""Time for which a node may be starting before it must have a port."""
+
+
+class Outside:
+    """Runs calls in the client's process of a simulation.
+
+    Args:
+        cluster: Returns the current cluster, which changes with each replay.
+        advance: Advances the simulated time by some seconds.
+    """
+
+    def __init__(self, cluster: Callable[[], SimCluster], advance: Callable[[float], None]) -> None:
+        self._cluster, self._advance = cast(Callable[[], AppCluster], cluster), advance
+        nodes = self._cluster()
+        self.process = ClientProcess(f"{nodes.world.seed}/client")
+        nodes.app.client = RecordedProcess(self.process)
+        nodes.connect_client()
+
+    def call(self, function: Callable[[], T], /) -> T:
+        """Run a blocking function, and advance the time until it returns."""
+        self._cluster()  # A replay must come first, or it would not wake the process.
+        outcomes = self.process.submit(function)
+        advance_until(lambda: outcomes, self._advance)
+        return cast(T, outcomes[0].unwrap())
+
+    def only_port(self, node: str) -> int:
+        """Return the TCP port of a node, and wait for it if the node is starting.
+
+        Raises:
+            UsageError: If it does not listen on exactly one.
+        """
+        limit = self._cluster().world.now + LISTEN_SECONDS
+        advance_until(
+            lambda: self._cluster().tcp_addresses(node) or self._cluster().world.now >= limit,
+            self._advance,
+        )
+        addresses = self._cluster().tcp_addresses(node)
+        ports = sorted({one.port for one in addresses if not is_loopback(one.host)})
+        if len(ports) == 1:
+            return ports[0]
+        if ports:
+            found = listed([str(port) for port in ports])
+            raise UsageError(f"{node} listens on the ports {found}; pass one of them as `port`")
+        if addresses:
+            raise UsageError(f"{node} listens only on {addresses[0]}; bind it to 0.0.0.0")
+        raise UsageError(f"{node} has no TCP port after {LISTEN_SECONDS:g} s; pass `port`")

@@ -1,0 +1,121 @@
+"""A run that a script advances call by call, and its record, on any backend."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from swimnomad.protocol.cluster_events import Life, RunEvent
+from swimnomad.protocol.cluster_views import OutsideMember
+from swimnomad.scenario.run import RunOptions, with_context
+from swimnomad.scenario.runner import Run
+from swimnomad.scenario.runtime.app_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
+from swimnomad.scenario.runtime.backend import Backend
+from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, TimedStep
+from swimnomad.scenario.runtime.observer import CheckDecided
+from swimnomad.scenario.runtime.result import AppError, CheckResult, Result
+from swimnomad.scenario.spec.units import DURATION_MAX
+from swimnomad.scenario.step_log import StepFailed
+from swimnomad.scripting.events import EventRecord, event_records
+from swimnomad.tools.report.record import RecordLine
+from swimnomad.tools.report.recorder import LineMaker
+
+
+class Playback:
+    """The calls of a script. Their arguments and results can be pickled.
+
+    Attributes:
+        run: The run, which is built from `scenario` and `options`.
+    """
+
+    run: Run[Backend]
+
+    def __init__(self, scenario: Scenario, options: RunOptions) -> None:
+        # The end is not known yet, and recurring faults must continue until then.
+        self.scenario = replace(scenario, duration=DURATION_MAX)
+        self.options = replace(options, is_endless=True, watched_by=self._observe)
+        self._lines: list[RecordLine] = []
+        self._line_maker = LineMaker(self._add_line)
+        self._failures: list[CheckResult] = []
+
+    # --- advancing --------------------------------------------------------------------------------
+
+    async def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
+        """Run a step, and return the nodes that it acted on, or None if it failed."""
+        try:
+            return await self.run.do(step, f"step {number}", str(number))
+        except StepFailed:  # Already in `failures`.
+            return None
+
+    async def wait_until(self, time: float) -> None:
+        """Advance to a time, or until the application fails."""
+        await self.run.wait_for_app_error(time)
+
+    async def wait_for_crashed_tasks(self) -> None:
+        """Advance until each task that has raised an exception is awaited, or fails the run."""
+        await self.run.wait_for_crashed_tasks()
+
+    async def wait_for(self, condition: Condition, timeout: float) -> CheckResult | None:
+        """Advance until a condition holds; return the failure if it does not in time."""
+        return await self.run.wait_for_condition(condition, timeout)
+
+    async def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
+        """Add a check, and return its result; see `Run.add_check` and `last_check`."""
+        await self._add_check(expectation)
+        return await self.last_check(earliest)
+
+    async def _add_check(self, expectation: Expectation) -> None:
+        await self.run.add_check(expectation)
+
+    async def last_check(self, earliest: float) -> CheckResult:
+        """Advance to `earliest` at least, and return the result of the last check."""
+        run = self.run
+        result = await run.wait_for_last_check(earliest)
+        needs_lists = run.scenario.expect[-1].args.NEEDS_LISTS
+        lacks_lists = needs_lists and lacks_member_lists(run.scenario, run.facts)
+        return NO_MEMBER_LIST if lacks_lists else result
+
+    # --- reading ----------------------------------------------------------------------------------
+
+    def now(self) -> float:
+        """Return the run's time in seconds."""
+        return self.run.backend.now
+
+    def lives(self) -> dict[str, Life]:
+        """Return the state of each member's process."""
+        return dict(self.run.facts.lives)
+
+    def outside_members(self) -> list[OutsideMember]:
+        """Return the real programs that have joined simulated nodes."""
+        report = self.run.backend.outside()
+        return list(report.members) if report else []
+
+    def failures(self) -> list[CheckResult]:
+        """Return the steps and checks that have failed, without the application's errors."""
+        return self._failures
+
+    def app_errors(self) -> list[tuple[AppError, BaseException | None]]:
+        """Return the application's errors, each with its exception if that still exists."""
+        return list(self.run.facts.app_errors.items())
+
+    def lines(self) -> list[RecordLine]:
+        """Return the lines of the run's record so far."""
+        self._line_maker.finish_line()
+        return self._lines
+
+    def events(self) -> list[EventRecord]:
+        """Return the events so far, in chronological order."""
+        return event_records(self.lines(), self.run.facts.deliveries)
+
+    async def result(self) -> Result:
+        """Return the result so far."""
+        return with_context(await self.run.preview(), self.scenario, self.options)
+
+    def _add_line(self, line: RecordLine) -> None:
+        self._lines.append(line)
+
+    def _observe(self, event: RunEvent) -> None:
+        self._line_maker(event)
+        if isinstance(event, CheckDecided):
+            result = event.result
+            if not result.passed and result.name != APP_PASSED.name:
+                self._failures.append(result)

@@ -1,0 +1,224 @@
+"""Runs a script's cluster in real time, through the process of `worker.py`."""
+
+from __future__ import annotations
+
+import pickle
+import subprocess
+import threading
+import weakref
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
+from multiprocessing import Pipe
+from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
+from typing import Any, TypeAlias, cast
+
+import httpx
+import outcome
+from msgspec.structs import replace
+
+from swimnomad.base.children import module_command
+from swimnomad.errors import ConfigError, OperationError, UsageError
+from swimnomad.live.hosts import isolation
+from swimnomad.live.runtime.interrupts import interrupts_deferred
+from swimnomad.scenario.files.attaching import numbered_names
+from swimnomad.scenario.late_checker import PastNotKept
+from swimnomad.scenario.programs import as_configured, requirements_of, with_real_version
+from swimnomad.scenario.run import RunOptions, real_agents
+from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
+from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scripting import worker
+from swimnomad.scripting.arguments import python_name
+from swimnomad.scripting.attached import fitted_call
+from swimnomad.scripting.driver import Call, Driver, MemberView, P, T
+from swimnomad.scripting.http import TRANSPORT_OPTIONS
+from swimnomad.scripting.playback import Playback
+from swimnomad.scripting.real_playback import RealTimePlayback
+from swimnomad.scripting.script import Script
+
+Reply: TypeAlias = "outcome.Outcome[object] | worker.Ended"
+
+
+class _Worker:
+    """The child process. `ended` is its last message, or None while it runs."""
+
+    def __init__(self, command: list[str], resources: ExitStack) -> None:
+        self.ended: worker.Ended | None = None
+        self._resources, self._lock = resources, threading.RLock()
+        self._connection, child_end = Pipe()
+        with child_end:  # A new session keeps Ctrl-C from the child.
+            self._process = subprocess.Popen(
+                command, stdin=child_end.fileno(), start_new_session=True
+            )
+
+    def call(self, method: Callable[..., object], /, *args: object, **kwargs: object) -> Any:  # noqa: ANN401
+        return self.ask((method, args, kwargs))
+
+    def ask(self, message: object) -> Any:  # noqa: ANN401 - depends on the message
+        data = pickle.dumps(message)
+        with self._lock:
+            if self.ended is not None:
+                raise UsageError("the cluster was closed or interrupted; start a new Cluster")
+            try:
+                reply = self._exchange(data)
+            except BaseException:  # Real agents cannot go back to before an interrupted step.
+                self.close()
+                raise
+        if isinstance(reply, worker.Ended):
+            error, reply.error = reply.error, None
+            raise error or UsageError("the cluster was closed")
+        return reply.unwrap()
+
+    def close(self) -> None:
+        """End the run, and wait for its clean-up. After another Ctrl-C, that continues alone."""
+        with self._lock:
+            if self.ended is None:
+                self._exchange(pickle.dumps(None))
+            while self.ended is None:  # That was the reply to an interrupted call.
+                self._receive()
+
+    def _exchange(self, data: bytes) -> Reply:
+        with interrupts_deferred(), suppress(ConnectionError):  # Its last message says why.
+            self._connection.send_bytes(data)
+        return self._receive()
+
+    def _receive(self) -> Reply:
+        self._connection.poll(None)
+        with interrupts_deferred():
+            try:
+                reply: Reply = self._connection.recv()
+            except (EOFError, OSError):
+                text = "the process that ran the cluster exited unexpectedly"
+                reply = worker.Ended(error=OperationError(text, may_have_happened=True))
+            if isinstance(reply, worker.Ended):
+                self.ended = reply
+                self._connection.close()
+                self._process.wait()
+                self._resources.close()
+        return reply
+
+
+class RealDriver(Driver):
+    """Implements `Driver` on new agents, an attached cluster, or simulated nodes with ports."""
+
+    is_real_time = True
+
+    def __init__(self, start: worker.Start) -> None:
+        began = perf_counter()
+        self.on = start.on
+        self._given = start.setup.cluster
+        """The cluster as the script has described it."""
+        command, resources = module_command(worker.__name__), ExitStack()
+        if start.on == "hosts":
+            setup = with_real_version(start.setup)
+            hosts = real_agents(as_configured(setup), RunOptions(on=start.on))
+            start = replace(start, setup=setup, agents=resources.enter_context(hosts))
+            command = isolation.isolated(worker.__name__)
+        self._worker = _Worker(command, resources)
+        weakref.finalize(self, self._worker.close)
+        self.script = Script(self._worker.ask(start))
+        self._start_seconds = perf_counter() - began - self.now
+
+    @property
+    def now(self) -> float:
+        return self.read(Playback.now)
+
+    def read(self, query: Callable[[Playback], T]) -> T:
+        ended = self._worker.ended
+        if ended and ended.answers:
+            return cast(T, ended.answers[query])
+        return cast(T, self._worker.call(query))
+
+    def advancing(self) -> AbstractContextManager[None]:
+        return nullcontext()
+
+    def call(self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return cast(T, self._worker.call(method, *args, **kwargs))
+
+    def do(self, step: TimedStep, before: Script) -> tuple[str, ...] | None:
+        if self.on == "hosts":
+            from swimnomad.scenario.backends.hosts.backend import check_requirements
+
+            alone = replace(self.script.setup, steps=(step,))
+            if requirements_of(alone) & {"cgroup", "small-disk"}:
+                raise ConfigError(
+                    f"{python_name(step.word)}: on hosts, a CPU limit or a full disk must be "
+                    "prepared before the nodes start; use a scenario file"
+                )
+            check_requirements(alone)
+        nodes: tuple[str, ...] | None
+        nodes = self._worker.call(RealTimePlayback.do, step, len(self.script.steps) + 1)
+        return nodes
+
+    def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
+        try:
+            return self.call(Playback.expect, expectation, earliest)
+        except PastNotKept as error:
+            name = python_name(expectation.word)
+            raise UsageError(f"{name} cannot start this late on real agents: {error}") from None
+
+    def members(self, node: str) -> list[MemberView]:
+        return list(self._worker.call(RealTimePlayback.members, node))
+
+    def http(
+        self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
+    ) -> httpx.Client:
+        own = {name: options.pop(name) for name in TRANSPORT_OPTIONS if name in options}
+        if not isinstance(own.get("verify", True), bool | str):
+            raise UsageError("verify: on real agents, expected a boolean or the path of a CA file")
+        number, address = self._worker.call(RealTimePlayback.open_http, node, port, own)
+        url = f"{'https' if 'verify' in own else 'http'}://{address}"
+        transport = _Transport(self._worker, number)
+        return httpx.Client(base_url=url, transport=transport, trust_env=False, **options)
+
+    def logs(self) -> dict[str, str]:
+        return dict(self._worker.call(RealTimePlayback.logs))
+
+    def result(self) -> Result:
+        ended = self._worker.ended
+        result = ended.result if ended and ended.result else self.call(Playback.result)
+        return replace(result, wall_seconds=round(self._start_seconds + result.cluster_seconds, 3))
+
+    def close(self) -> CheckResult | None:
+        self._worker.close()
+        ended = self._worker.ended
+        assert ended is not None
+        error, damage = ended.error, ended.damage
+        ended.error = ended.damage = None  # Closing again must not report them again.
+        if error is not None and damage is None:
+            raise error
+        return damage
+
+    def resolved(self, part: Scenario) -> Scenario:
+        setup = self.script.setup
+        if setup.attached is not None:
+            part = fitted_call(part, setup, self._given)
+        return super().resolved(part)
+
+    def names(self) -> dict[str, str]:
+        attached = self.script.setup.attached
+        numbered = numbered_names(attached.members, attached.clients) if attached else {}
+        return numbered | super().names()
+
+
+class _Transport(httpx.BaseTransport):
+    def __init__(self, child: _Worker, number: int) -> None:
+        self._child, self._number = child, number
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        request.read()
+        reply = self._child.call(RealTimePlayback.send, self._number, request, request.extensions)
+        number, status, headers = reply
+        return httpx.Response(status, headers=headers, stream=_Body(self._child, number))
+
+
+class _Body(httpx.SyncByteStream):
+    def __init__(self, child: _Worker, number: int) -> None:
+        self._child, self._number = child, number
+
+    def __iter__(self) -> Iterator[bytes]:
+        while chunk := self._child.call(RealTimePlayback.read_chunk, self._number):
+            yield chunk
+
+    def close(self) -> None:
+        if self._child.ended is None:
+            self._child.call(RealTimePlayback.close_response, self._number)

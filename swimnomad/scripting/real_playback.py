@@ -1,0 +1,224 @@
+"""The calls of a script that work differently in real time. They run in `worker.py`."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from functools import partial
+from itertools import count
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, TypeVar
+
+import httpx
+import outcome
+import trio  # noqa: TID251 - real agents run in real time
+
+from swimnomad.base.names import Address
+from swimnomad.clusters.api import request_json
+from swimnomad.clusters.program_node import ProgramNode
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.live.cluster.http_probe import NoAnswer
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.products.state.hashicorp import MEMBERS
+from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
+from swimnomad.scenario.checker import POLL
+from swimnomad.scenario.programs import as_configured
+from swimnomad.scenario.run import RunOptions, real_run
+from swimnomad.scenario.runner import Run
+from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
+from swimnomad.scenario.step_log import StepFailed
+from swimnomad.scripting.arguments import python_name
+from swimnomad.scripting.driver import MemberView
+from swimnomad.scripting.playback import Playback
+from swimnomad.tools.report.record import CheckLine, StepLine
+
+T = TypeVar("T")
+
+
+class RealTimePlayback(Playback, ABC):
+    """A playback whose time passes by itself."""
+
+    def __init__(self, scenario: Scenario, options: RunOptions) -> None:
+        super().__init__(scenario, options)
+        self._polled_at = 0.0
+        self._numbers = count()
+        self._transports: list[httpx.AsyncHTTPTransport] = []
+        self._responses: dict[int, tuple[httpx.Response, AsyncIterator[bytes]]] = {}
+
+    async def while_polling(self, work: Callable[[], Awaitable[T]]) -> T:
+        """Await something, while timed faults end and checks are evaluated."""
+        outcomes: list[outcome.Outcome[T]] = []
+        done = trio.Event()
+
+        async def keep_outcome() -> None:
+            try:
+                outcomes.append(outcome.Value(await work()))
+            except Exception as error:  # It must not cancel the end of a fault.
+                outcomes.append(outcome.Error(error))
+            done.set()
+
+        async with plain_nursery() as nursery:
+            nursery.start_soon(keep_outcome)
+            while not done.is_set():
+                with trio.move_on_after(max(self._polled_at + POLL - self.now(), 0.0)):
+                    await done.wait()
+                if self.now() >= self._polled_at + POLL:
+                    await self.run.poll_now()
+                    self._polled_at = self.now()
+        return outcomes[0].unwrap()
+
+    async def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
+        """Run a step. If its nodes are in the wrong state, raise `UsageError` and forget it."""
+        processes = dict(self.run.facts.processes)
+        try:
+            return await self.run.do(step, f"step {number}", str(number))
+        except StepFailed as failure:
+            cause = failure.__context__
+        may_have_acted = step.args.RUNS_STEPS or self.run.facts.processes != processes
+        if may_have_acted or not isinstance(cause, UsageError):
+            return None
+        self._forget_failed_step()
+        raise UsageError(f"{python_name(step.word)}: {cause}")
+
+    def _forget_failed_step(self) -> None:
+        self.run.failed_steps.pop()
+        self._failures.pop()
+        for kind in (StepLine, CheckLine):
+            last = max(index for index, line in enumerate(self._lines) if type(line) is kind)
+            del self._lines[last]
+
+    @abstractmethod
+    def built(self) -> AbstractAsyncContextManager[None]:
+        """Provide `run` during the block, and stop its cluster afterwards."""
+
+    @abstractmethod
+    async def open(self) -> None:
+        """Wait until the cluster is ready. The script can interrupt this."""
+
+    @abstractmethod
+    async def members(self, name: str) -> list[MemberView]:
+        """Ask a node for its member list."""
+
+    @abstractmethod
+    async def logs(self) -> dict[str, str]:
+        """Return what each node has logged during the run."""
+
+    @abstractmethod
+    def _http_address(self, name: str, port: int | None) -> Address:
+        """Return the address of a node's port, or of its API. Raise `UsageError` if it has none."""
+
+    # --- HTTP: only this process has a route to containers and hosts ------------------------------
+
+    async def open_http(
+        self, name: str, port: int | None, options: dict[str, Any]
+    ) -> tuple[int, str]:
+        """Create a transport with these options. Return its number, and the node's address."""
+        address = self._http_address(name, port)
+        # A connection that is kept would outlive the restart of its node.
+        options = {"limits": httpx.Limits(max_keepalive_connections=0), **options}
+        try:
+            self._transports.append(httpx.AsyncHTTPTransport(trust_env=False, **options))
+        except (OSError, ImportError) as error:
+            raise UsageError(f"http: {error}") from None
+        return len(self._transports) - 1, str(address)
+
+    async def send(
+        self, transport: int, request: httpx.Request, extensions: dict[str, Any]
+    ) -> tuple[int, int, httpx.Headers]:
+        """Send a request. Return the number of its response, the status and the headers."""
+        request.stream, request.extensions = httpx.ByteStream(request.content), extensions
+        send = self._transports[transport].handle_async_request
+        response, number = await self.while_polling(partial(send, request)), next(self._numbers)
+        self._responses[number] = response, response.aiter_raw()
+        return number, response.status_code, response.headers
+
+    async def read_chunk(self, response: int) -> bytes:
+        """Return the next part of a response's body; empty at its end."""
+        _, chunks = self._responses[response]
+        return await self.while_polling(lambda: anext(chunks, b""))
+
+    async def close_response(self, number: int) -> None:
+        """Close a response, whose body may be endless."""
+        response, chunks = self._responses.pop(number)
+        # Cancel instead of dropping it, which would leave httpx's nested generators open.
+        with trio.move_on_after(0), suppress(httpx.HTTPError):
+            async for _ in chunks:
+                pass
+        await response.aclose()
+
+    async def close_http(self) -> None:
+        """Close the responses that the script has left open."""
+        for number in list(self._responses):
+            await self.close_response(number)
+
+
+class RealPlayback(RealTimePlayback):
+    """A playback on real agents."""
+
+    run: Run[AgentsBackend]
+
+    def __init__(
+        self, scenario: Scenario, seed: int, options: RunOptions, agents: MakeBackend
+    ) -> None:
+        super().__init__(scenario, options)
+        self._seed, self._agents = seed, agents
+
+    @asynccontextmanager
+    async def built(self) -> AsyncIterator[None]:
+        scenario = as_configured(self.scenario)
+        async with real_run(scenario, self._seed, self.options, self._agents) as self.run:
+            try:
+                yield
+            finally:
+                await self.run.close()
+
+    async def open(self) -> None:
+        await self.run.open()
+
+    async def members(self, name: str) -> list[MemberView]:
+        facts, roster = self.run.facts, self.run.backend.fleet.roster
+        if facts.lives[name] != "running":
+            raise UsageError(f"{name} has no member list, because it is not running")
+        try:
+            entries = await self.while_polling(roster.nodes[name].members)
+        except NoAnswer as error:
+            raise OperationError(f"{name}: {error}", may_have_happened=False) from None
+        tags = await self.while_polling(partial(_tags_of_members, roster.nodes[name]))
+        events = (
+            event for event in self.events() if event["kind"] == "member" and event["node"] == name
+        )
+        observed = {event["member"]: event["status"] for event in events}
+        views = []
+        for entry in entries:
+            member, status = roster.node_of(entry) or entry.name, entry.status
+            if status == "gone":  # The list does not say why, so go by what the step did.
+                status = "left" if facts.lives.get(member) == "left" else "failed"
+            suspected = status == "alive" and observed.get(member) == "suspect"
+            member_tags = tags.get(entry.name, {})
+            views.append(MemberView(member, entry.address, status, suspected, member_tags))
+        order = {node: rank for rank, node in enumerate(facts.lives)}
+        return sorted(views, key=lambda view: order.get(view.name, len(order)))
+
+    async def logs(self) -> dict[str, str]:
+        with TemporaryDirectory(prefix="swimnomad-") as directory:
+            await self.run.backend.fleet.save_logs(Path(directory))
+            paths = sorted(await trio.Path(directory).iterdir())
+            return {path.stem: await path.read_text(errors="replace") for path in paths}
+
+    def _http_address(self, name: str, port: int | None) -> Address:
+        node = self.run.backend.fleet.roster.nodes[name]
+        template = (node.program.launcher or node.program).members.url
+        if not (port := port or httpx.URL(node.url_of(template, {})).port):
+            raise UsageError(f"the HTTP port of {name} is not known; pass `port`")
+        return Address(node.host, port)
+
+
+async def _tags_of_members(node: ProgramNode) -> dict[str, dict[str, str]]:
+    """Return each member's tags, if the node has the API of Consul or Nomad."""
+    if not node.source.url.endswith(MEMBERS):
+        return {}
+    reply = await request_json(node.client, "GET", node.url_of(node.source.url, {}))
+    members = reply["Members"] if isinstance(reply, dict) else reply
+    return {member["Name"]: member.get("Tags") or {} for member in members}

@@ -1,0 +1,250 @@
+"""Runs a script's cluster in the simulator.
+
+Runs are deterministic, so the state can be rebuilt from the script. That undoes a step that failed,
+recovers from a `KeyboardInterrupt`, and starts a check whose past was not kept. An application is
+not run again: its recorded effects are replayed, and its processes then continue in the rebuilt
+cluster.
+"""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
+from typing import (
+    TYPE_CHECKING,
+    Any,
+)
+
+from msgspec.structs import replace
+
+from swimnomad.errors import UsageError
+from swimnomad.scenario.backends.sim.app_choice import application_of
+from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+from swimnomad.scenario.expect.programs import with_test_check
+from swimnomad.scenario.late_checker import PastNotKept
+from swimnomad.scenario.run import RunOptions, expects_invariants
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.kinds import (
+    Expectation,
+    Scenario,
+    TimedStep,
+)
+from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scripting.arguments import (
+    python_name,
+)
+from swimnomad.scripting.driver import Call, Driver, MemberView, P, T
+from swimnomad.scripting.playback import Playback
+from swimnomad.scripting.script import PLACES, Script
+from swimnomad.scripting.sim_playback import SimPlayback, member_list
+from swimnomad.tools.report.record import RecordLine
+
+if TYPE_CHECKING:
+    import httpx
+
+    from swimnomad.scenario.backends.sim.app_function import Main
+    from swimnomad.scenario.backends.sim.backend import SimBackend
+    from swimnomad.scenario.runner import Run
+    from swimnomad.scripting.agent_requests import AgentRequests
+    from swimnomad.scripting.home_thread import HomeThread
+    from swimnomad.scripting.outside import Outside
+    from swimnomad.sim.app.member_list import Members
+
+
+class SimDriver(Driver):
+    """Implements `Driver` in this process. `main` and `members` are functions of the `app`."""
+
+    on = "sim"
+
+    def __init__(
+        self, setup: Scenario, seed: int, main: Main | None, members: Members | None
+    ) -> None:
+        self.script, self._seed = Script(setup), seed
+        self._wall_seconds = 0.0
+        self._exact_failures = 0
+        """The number of failures that a replay has confirmed."""
+        self._playback: SimPlayback | None = None
+        self._outside: Outside | None = None
+        self._requests: AgentRequests | None = None
+        self._home: HomeThread | None = None
+        if setup.cluster.app:
+            from swimnomad.scenario.backends.sim.app_function import FunctionApp
+            from swimnomad.scripting.home_thread import HomeThread
+
+            self._home = HomeThread()
+            self.app = FunctionApp(setup.cluster, main, members, is_recorded=True)
+        elif setup.cluster.runs_commands:
+            self.app = application_of(setup.cluster, is_recorded=True)
+        if self.app is not None:
+            weakref.finalize(self, self.app.close)
+
+    @property
+    def now(self) -> float:
+        return self._playback.now() if self._playback else self.script.now
+
+    def read(self, query: Callable[[Playback], T]) -> T:
+        return query(self._current())
+
+    @contextmanager
+    def advancing(self) -> Iterator[None]:
+        """Discard the playback if the block raises, since it may be ahead of the script."""
+        if self.app is not None and self.app.is_closed:
+            raise UsageError("the application was closed or interrupted; start a new Simulation")
+        start = perf_counter()
+        try:
+            yield
+        except BaseException as error:
+            self._playback = None
+            if not isinstance(error, UsageError):
+                self.close()
+            raise
+        self._wall_seconds += perf_counter() - start
+
+    def call(self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        playback = self._current()
+        complete = playback.run.backend.complete
+        return self._at_home(lambda: complete(method(playback, *args, **kwargs)))
+
+    def _at_home(self, function: Callable[[], T]) -> T:
+        """Call a function that may run the `app`, which is tied to the thread that started it."""
+        return self._home.call(function) if self._home else function()
+
+    def do(self, step: TimedStep, before: Script) -> tuple[str, ...] | None:
+        nodes = self.call(Playback.do, step, len(self.script.steps) + 1)
+        if nodes is None and self.now == self.script.now:
+            if self.app is None:  # An application cannot go back in time.
+                self.script = before  # Undo the wait for the step as well.
+            problem = self.read(Playback.failures)[-1].measured
+            raise UsageError(f"{python_name(step.word)}: {problem}")
+        return nodes
+
+    def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
+        before = self.script.scenario()
+        scenario = replace(before, expect=(*before.expect, expectation))
+        # The end of a wait adds an evaluation that a file lacks, and shifts the later ones. So a
+        # check with `always` may fail at another time than in the file, and with other figures.
+        has_always = any(earlier.always for earlier in before.expect)
+        failures = self.read(Playback.failures)  # This list grows as the run continues.
+        known = len(failures)
+        is_exact = known == self._exact_failures or not has_always
+        if is_exact and _build_of(scenario) == _build_of(before):
+            with suppress(PastNotKept):
+                result = self.call(Playback.expect, expectation, earliest)
+                if not has_always or all(failure is result for failure in failures[known:]):
+                    return result
+        self._replay_steps(scenario)
+        result = self.call(Playback.last_check, earliest)
+        if not self._current().has_just_failed():  # The end of a replay is such an evaluation too.
+            self._exact_failures = len(self.read(Playback.failures))
+        return result
+
+    def members(self, node: str) -> list[MemberView]:
+        return member_list(self.current_run(), node)
+
+    def http(
+        self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
+    ) -> httpx.Client:
+        from swimnomad.scripting.http import SimulatedClient
+
+        connect = self._connect_to_agent if self.app is None else self._connect_to_app
+        url, transport = connect(node, port, options, wait)
+        return SimulatedClient(lambda: self.now, base_url=url, transport=transport, **options)
+
+    def _connect_to_agent(
+        self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
+    ) -> tuple[str, httpx.BaseTransport]:
+        from swimnomad.scripting.agent_requests import AgentRequests
+        from swimnomad.tools.sim_api.api import HTTP_PORT, api_problem
+
+        if problem := api_problem(self.script.setup.cluster):
+            raise UsageError(problem)
+        if port not in (None, HTTP_PORT) or "verify" in options:
+            raise UsageError(f"a simulated agent serves only plain HTTP, on port {HTTP_PORT}")
+        if self._requests is None:
+            self._requests = AgentRequests(self, wait)
+        return f"http://{node}:{HTTP_PORT}", self._requests
+
+    def _connect_to_app(
+        self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
+    ) -> tuple[str, httpx.BaseTransport]:
+        from swimnomad.scripting.http import AppTransport
+        from swimnomad.scripting.outside import Outside
+
+        if self._outside is None:
+            create = partial(
+                Outside,
+                lambda: self._current().run.backend.cluster,
+                lambda seconds: wait(round(self.script.now + seconds, PLACES)),
+            )
+            self._outside = self._at_home(create)
+        scheme = "https" if "verify" in options else "http"
+        url = f"{scheme}://{node}:{port or self._outside.only_port(node)}"
+        transport = AppTransport(self._outside.call, options)
+        self._outside.process.resources.callback(transport.close)
+        return url, transport
+
+    def logs(self) -> dict[str, str]:
+        lines: dict[str, list[str]] = {}
+        previous = self._playback
+        self._replay(NodeLogs(lambda node, line: lines.setdefault(node, []).append(f"{line}\n")))
+        # Otherwise processes or requests have moved to the new cluster.
+        if self.app is None and self._requests is None:
+            self._playback = previous
+        return {node: "".join(node_lines) for node, node_lines in lines.items()}
+
+    def result(self) -> Result:
+        result = run_to_end(self._current().result())
+        return replace(result, wall_seconds=round(self._wall_seconds, 3))
+
+    def report_lines(self) -> list[RecordLine]:
+        return self._current().report_lines()
+
+    def close(self) -> None:
+        if self.app is not None:
+            self._at_home(self.app.close)
+
+    def current_run(self) -> Run[SimBackend]:
+        """Return the run, which changes with each replay."""
+        return self._current().run
+
+    def _current(self) -> SimPlayback:
+        return self._playback or self._replay()
+
+    def _replay(self, logs: NodeLogs | None = None) -> SimPlayback:
+        scenario = self.script.scenario()
+        try:
+            playback = self._replay_steps(scenario, logs)
+            self.call(lambda its: its.run.wait_until(scenario.duration))
+        except BaseException:
+            self._playback = None
+            raise
+        return playback
+
+    def _replay_steps(self, scenario: Scenario, logs: NodeLogs | None = None) -> SimPlayback:
+        options = RunOptions(has_journal=False, is_driven=True, logs=logs, app=self.app)
+        self._playback = playback = SimPlayback(scenario, self._seed, options)
+        playback.run.backend.complete(playback.run.open())
+        for number, step in enumerate(scenario.steps, 1):
+            if self._repeat_requests(number - 1):  # They took a part of the step's wait.
+                self.call(Playback.wait_until, self.script.start_of(number))
+                step = replace(step, after=None)
+            self.call(Playback.do, step, number)
+        self._repeat_requests(len(scenario.steps))
+        return playback
+
+    def _repeat_requests(self, steps: int) -> bool:
+        """Repeat the requests that followed this many steps; return whether there were any."""
+        actions = self._requests.actions_after(steps) if self._requests else []
+        for time, action in actions:
+            self.call(Playback.wait_until, time)
+            action()
+        return bool(actions)
+
+
+def _build_of(scenario: Scenario) -> tuple[bool, tuple[Expectation, ...]]:
+    """Return whether a run checks invariants, and the checks that it adds by itself."""
+    checks = with_test_check(scenario).expect
+    return expects_invariants(scenario), checks[: len(checks) - len(scenario.expect)]

@@ -1,0 +1,162 @@
+"""The child process that runs a script's real-time cluster, with a socket as its standard input.
+
+A thread would not do. This process observes the agents even while the script holds the GIL, can be
+the sandbox of `hosts`, and still cleans up if the script is killed.
+"""
+
+from __future__ import annotations
+
+import inspect
+import os
+from collections.abc import Callable
+from contextlib import AsyncExitStack, ExitStack, suppress
+from dataclasses import dataclass, field
+from multiprocessing.connection import Connection
+from typing import Any
+
+import httpx
+import outcome
+import trio  # noqa: TID251 - real agents run in real time
+from msgspec.structs import replace
+
+from swimnomad.base.names import Value
+from swimnomad.clusters.places.place import AttachOptions
+from swimnomad.errors import OperationError, SwimnomadError
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.scenario.backends.agents.backend import MakeBackend
+from swimnomad.scenario.run import RunOptions, real_agents, with_context
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scripting.attached import fitted_setup
+from swimnomad.scripting.playback import Playback
+from swimnomad.scripting.real_playback import RealPlayback, RealTimePlayback
+from swimnomad.tools.sim_gossip.options import PortOptions
+
+RESULT_TIME = 10.0
+"""Seconds to wait for the agents' last figures, before the clean-up."""
+QUERIES = (
+    Playback.now,
+    Playback.lives,
+    Playback.outside_members,
+    Playback.failures,
+    Playback.app_errors,
+    Playback.lines,
+    Playback.events,
+)
+"""What a script can still ask after this process has ended."""
+Request = tuple[Callable[..., Any], tuple[object, ...], dict[str, object]]
+"""A method of `RealTimePlayback` with its arguments. None in its place ends the run."""
+
+
+class Start(Value, frozen=True):
+    """The first message. The reply is the scenario, as fitted to the cluster."""
+
+    setup: Scenario
+    seed: int
+    on: str
+    attach: AttachOptions | None = None
+    keys: tuple[str, ...] = ()
+    """The dotted keys that the script has set, such as `cluster.profile`."""
+    agents: MakeBackend | None = None
+    """On `hosts`, the backend that the script's process has prepared."""
+    ports: PortOptions | None = None
+    """On `sim`, the real ports."""
+
+
+@dataclass
+class Ended:
+    """The last message, sent after the clean-up."""
+
+    answers: dict[Callable[..., Any], Any] = field(default_factory=dict)
+    result: Result | None = None
+    error: SwimnomadError | None = None
+    """What has ended the run early."""
+    damage: CheckResult | None = None
+    """The failed check, if an attached cluster was not left as it was."""
+
+
+def main() -> None:
+    """Serve one script."""
+    with Connection(os.dup(0)) as script, suppress(EOFError, ConnectionError):
+        with open(os.devnull) as nothing:  # The agents must not inherit the socket.
+            os.dup2(nothing.fileno(), 0)
+        ended = Ended()
+        try:
+            _run(script.recv(), script, ended)
+        except SwimnomadError as error:
+            ended.error = error
+        script.send(ended)
+
+
+def _run(start: Start, script: Connection, ended: Ended) -> None:
+    setup, options = start.setup, RunOptions(on=start.on, is_endless=True)
+    with ExitStack() as stack:
+        if start.attach is not None:
+            from swimnomad.scenario.backends.attach import describe
+
+            running = stack.enter_context(describe.attach(start.attach, "run"))
+            setup = fitted_setup(setup, describe.describe(running), start.keys)
+            options = replace(options, running=running)
+        playback: RealTimePlayback
+        if start.ports is not None:
+            from swimnomad.scripting.served_playback import ServedPlayback
+
+            playback = ServedPlayback(setup, start.seed, start.ports)
+        else:
+            agents = start.agents or stack.enter_context(real_agents(setup, options))
+            playback = RealPlayback(setup, start.seed, options, agents)
+        try:
+            trio.run(_play, playback, script, ended)
+        finally:
+            if ended.result is not None:
+                # `with_context` adds a check only if the clean-up has left a difference.
+                known = len(ended.result.checks)
+                ended.result = with_context(ended.result, setup, options)
+                ended.damage = next(iter(ended.result.checks[known:]), None)
+
+
+async def _play(playback: RealTimePlayback, script: Connection, ended: Ended) -> None:
+    sender, requests = trio.open_memory_channel[Request](1)
+
+    async def receive(scope: trio.CancelScope) -> None:
+        with suppress(EOFError, ConnectionError):
+            await trio.lowlevel.wait_readable(script)
+            while request := script.recv():
+                await sender.send(request)
+                await trio.lowlevel.wait_readable(script)
+        scope.cancel()
+
+    # The clean-up is outside the scope that the end of the script cancels.
+    async with playback.built(), AsyncExitStack() as cleanup, plain_nursery() as nursery:
+        nursery.start_soon(receive, nursery.cancel_scope)
+        await playback.open()
+        cleanup.push_async_callback(playback.close_http)
+        cleanup.push_async_callback(_keep_answers, playback, ended)
+        script.send(outcome.Value(playback.scenario))
+        while True:
+            request = await playback.while_polling(requests.receive)
+            script.send(await _answer(playback, request))
+
+
+async def _keep_answers(playback: RealTimePlayback, ended: Ended) -> None:
+    """Store what the script can still ask for when the agents are gone."""
+    ended.result = playback.run.summary()  # In case the agents do not reply.
+    with trio.move_on_after(RESULT_TIME), suppress(OperationError):
+        ended.result = await playback.run.preview()
+    ended.answers = {query: query(playback) for query in QUERIES}
+
+
+async def _answer(playback: RealTimePlayback, request: Request) -> outcome.Outcome[object]:
+    method, args, kwargs = request
+    try:
+        answer = getattr(playback, method.__name__)(*args, **kwargs)  # It may be overridden.
+        return outcome.Value(await answer if inspect.isawaitable(answer) else answer)
+    except (SwimnomadError, httpx.HTTPError) as error:
+        return outcome.Error(error)
+
+
+if __name__ == "__main__":
+    # Import under the real module name: the script cannot unpickle objects from `__main__`.
+    from swimnomad.scripting.worker import main as serve
+
+    serve()

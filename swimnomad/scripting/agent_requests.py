@@ -21,8 +21,8 @@ from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
 from swimnomad.scripting.http import advance_until
 from swimnomad.scripting.script import PLACES, Script
-from swimnomad.tools.sim_api.api import HTTP_PORT, SimApi
-from swimnomad.tools.sim_api.exchange import Exchange, is_last
+from swimnomad.tools.served.api.api import HTTP_PORT, SimApi
+from swimnomad.tools.served.api.exchange import Exchange, is_last
 
 
 class Simulator(Protocol):

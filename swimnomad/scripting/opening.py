@@ -92,7 +92,7 @@ def serve_cluster(
     require_unix("a simulated cluster with real ports")
     from swimnomad.scripting.real_driver import RealDriver
     from swimnomad.scripting.worker import Start
-    from swimnomad.tools.sim_gossip.options import PortOptions
+    from swimnomad.tools.served.gossip.options import PortOptions
 
     addresses = (join,) if isinstance(join, str) else tuple(join)
     ports = PortOptions(str(listen), addresses, {key: scalar_text(tags[key]) for key in tags})

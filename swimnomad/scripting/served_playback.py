@@ -16,10 +16,10 @@ from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.real_playback import RealTimePlayback
 from swimnomad.scripting.sim_playback import member_list
 from swimnomad.sim.collector import collect_in_short_pauses
-from swimnomad.tools.sim_api.agent import SimAgent
-from swimnomad.tools.sim_api.served import ServedCluster
-from swimnomad.tools.sim_gossip.backend import ServedBackend
-from swimnomad.tools.sim_gossip.options import PortOptions
+from swimnomad.tools.served.api.agent import SimAgent
+from swimnomad.tools.served.cluster import ServedCluster
+from swimnomad.tools.served.gossip.backend import ServedBackend
+from swimnomad.tools.served.gossip.options import PortOptions
 
 
 class ServedPlayback(RealTimePlayback):

@@ -157,7 +157,7 @@ class SimDriver(Driver):
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
     ) -> tuple[str, httpx.BaseTransport]:
         from swimnomad.scripting.agent_requests import AgentRequests
-        from swimnomad.tools.sim_api.api import HTTP_PORT, api_problem
+        from swimnomad.tools.served.api.api import HTTP_PORT, api_problem
 
         if problem := api_problem(self.script.setup.cluster):
             raise UsageError(problem)

@@ -30,7 +30,7 @@ from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scripting.attached import fitted_setup
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.real_playback import RealPlayback, RealTimePlayback
-from swimnomad.tools.sim_gossip.options import PortOptions
+from swimnomad.tools.served.gossip.options import PortOptions
 
 RESULT_TIME = 10.0
 """Seconds to wait for the agents' last figures, before the clean-up."""

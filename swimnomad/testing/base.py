@@ -19,7 +19,7 @@ from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.serf.events import Status
 
 if TYPE_CHECKING:
-    from swimnomad.tools.sim_api.agent import SimAgent
+    from swimnomad.tools.served.api.agent import SimAgent
 
 T = TypeVar("T")
 A = TypeVar("A", bound="LiveAgent | SimAgent")

@@ -17,9 +17,9 @@ from swimnomad.nomad.agent import Agent
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, Ports
 from swimnomad.testing.base import ClusterBase, is_ready
-from swimnomad.tools.sim_api.agent import SimAgent
-from swimnomad.tools.sim_api.served import ServedCluster, scenario_of
-from swimnomad.tools.sim_gossip.options import PortOptions
+from swimnomad.tools.served.api.agent import SimAgent
+from swimnomad.tools.served.cluster import ServedCluster, scenario_of
+from swimnomad.tools.served.gossip.options import PortOptions
 
 T = TypeVar("T")
 WAIT_TIME = 600.0

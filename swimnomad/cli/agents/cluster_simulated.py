@@ -24,7 +24,7 @@ from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.scenario.results.outside import lag_warning, outside_sentences
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.tools.pacing import check_speed
-from swimnomad.tools.sim_gossip.options import PortOptions
+from swimnomad.tools.served.gossip.options import PortOptions
 
 LAG_INTERVAL = 2.0
 """Seconds between two checks for lag while `cluster up` runs in the foreground."""

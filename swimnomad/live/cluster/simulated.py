@@ -61,7 +61,7 @@ class SimulatedCluster(LocalCluster):
     @trio.lowlevel.enable_ki_protection  # Ctrl-C must not leave a started process unrecorded
     def _spawn_simulator(self, spec: ClusterSpec) -> OwnProcess:
         control.write_spec(self.directory, spec)
-        command = [*module_command("swimnomad.tools.sim_api"), str(self.directory.absolute())]
+        command = [*module_command("swimnomad.tools.served"), str(self.directory.absolute())]
         name, record = next(iter(self.nodes.items()))
         with state_lock(self.directory):
             process = self._processes[name] = OwnProcess.spawn(command, self._output)

@@ -9,8 +9,8 @@ import trio
 
 from swimnomad.base.names import Address
 from swimnomad.tools.lab.sim_stage import SimStage
-from swimnomad.tools.sim_api.api import SimApi, api_problem
-from swimnomad.tools.sim_api.listeners import Listeners
+from swimnomad.tools.served.api.api import SimApi, api_problem
+from swimnomad.tools.served.api.listeners import Listeners
 
 ANY_PORT = Address("127.0.0.1", 0)
 

@@ -12,7 +12,7 @@ from starlette.types import ASGIApp, Message, Scope
 from swimnomad.base.durations import Duration
 from swimnomad.live.http.app import AGENT, create_app, location_of
 from swimnomad.live.logs.log import Level
-from swimnomad.tools.sim_api.agent import SimAgent
+from swimnomad.tools.served.api.agent import SimAgent
 
 
 @cache

@@ -12,7 +12,7 @@ from swimnomad import Cluster
 from swimnomad.base.names import ip_of_host
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.messages import Alive, IndirectPing, Ping
-from tests.tools.sim_gossip.wire import SERF_VERSIONS
+from tests.tools.served.gossip.wire import SERF_VERSIONS
 
 NODE, PORT = ("127.0.0.1", 4648), 7946
 

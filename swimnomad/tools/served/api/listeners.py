@@ -26,8 +26,8 @@ from swimnomad.live.http.serve import BACKLOG, Connections
 from swimnomad.live.runtime.loop import TRIO
 from swimnomad.nomad.config.blocks import Limits
 from swimnomad.nomad.interfaces.failures import RequestFailed
-from swimnomad.tools.sim_api.api import SimApi
-from swimnomad.tools.sim_api.exchange import Exchange
+from swimnomad.tools.served.api.api import SimApi
+from swimnomad.tools.served.api.exchange import Exchange
 
 UNREAD_MAX = 16
 """Chunks of a response that are buffered for a slow client."""

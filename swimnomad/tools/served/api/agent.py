@@ -38,10 +38,10 @@ from swimnomad.sim.nomad_clients import SimClient
 from swimnomad.sim.servers.process_loop import ProcessLoop
 from swimnomad.sim.servers.sessions import Sessions
 from swimnomad.sim.servers.waits import SimConsensus
-from swimnomad.tools.sim_api import facades
-from swimnomad.tools.sim_api.rpc import ClientLink, ClientLinks, SimRemote
-from swimnomad.tools.sim_api.services import ApiFaults, SimServices
-from swimnomad.tools.sim_api.tasks import SimTasks, Task
+from swimnomad.tools.served.api import facades
+from swimnomad.tools.served.api.rpc import ClientLink, ClientLinks, SimRemote
+from swimnomad.tools.served.api.services import ApiFaults, SimServices
+from swimnomad.tools.served.api.tasks import SimTasks, Task
 
 METRICS_INTERVAL = 1.0
 METRICS_LINGER = 120.0

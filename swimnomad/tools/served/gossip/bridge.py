@@ -15,7 +15,7 @@ from swimnomad.errors import UsageError, error_text
 from swimnomad.sim.host import BACKLOG_MAX, Host
 from swimnomad.sim.network import Endpoint
 from swimnomad.sim.world import World
-from swimnomad.tools.sim_gossip.connections import READ_BYTES, Connection, ConnectionTable
+from swimnomad.tools.served.gossip.connections import READ_BYTES, Connection, ConnectionTable
 
 READS_MAX = 32
 """Packets or connections that one socket delivers per poll. The kernel buffers or drops others."""

@@ -36,10 +36,10 @@ from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, GossipConfig
 from swimnomad.sim.collector import collect_in_short_pauses
-from swimnomad.tools.sim_api.log_files import LogFiles
-from swimnomad.tools.sim_api.served import ServedCluster, scenario_of
-from swimnomad.tools.sim_api.services import HostFaults
-from swimnomad.tools.sim_gossip.options import PortOptions
+from swimnomad.tools.served.api.log_files import LogFiles
+from swimnomad.tools.served.api.services import HostFaults
+from swimnomad.tools.served.cluster import ServedCluster, scenario_of
+from swimnomad.tools.served.gossip.options import PortOptions
 
 
 class Control:

@@ -17,8 +17,8 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.runner import Run
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.host import Host
-from swimnomad.tools.sim_api.agent import SimAgent
-from swimnomad.tools.sim_api.exchange import Exchange
+from swimnomad.tools.served.api.agent import SimAgent
+from swimnomad.tools.served.api.exchange import Exchange
 
 HTTP_PORT = Ports().http
 

@@ -17,9 +17,9 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_cores import NodeCores
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.tools.sim_gossip.admission import Admission
-from swimnomad.tools.sim_gossip.cores import ServedCores
-from swimnomad.tools.sim_gossip.gateway import GossipGateway
+from swimnomad.tools.served.gossip.admission import Admission
+from swimnomad.tools.served.gossip.cores import ServedCores
+from swimnomad.tools.served.gossip.gateway import GossipGateway
 
 
 class ServedBackend(SimBackend):

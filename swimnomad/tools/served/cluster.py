@@ -37,13 +37,13 @@ from swimnomad.tools.pacing import (
     check_speed,
     time_budget,
 )
-from swimnomad.tools.sim_api.agent import SimAgent
-from swimnomad.tools.sim_api.api import SimApi
-from swimnomad.tools.sim_api.listeners import Listeners
-from swimnomad.tools.sim_gossip.backend import ServedBackend
-from swimnomad.tools.sim_gossip.connections import CONNECTIONS_MAX
-from swimnomad.tools.sim_gossip.gateway import GossipGateway
-from swimnomad.tools.sim_gossip.options import PortOptions
+from swimnomad.tools.served.api.agent import SimAgent
+from swimnomad.tools.served.api.api import SimApi
+from swimnomad.tools.served.api.listeners import Listeners
+from swimnomad.tools.served.gossip.backend import ServedBackend
+from swimnomad.tools.served.gossip.connections import CONNECTIONS_MAX
+from swimnomad.tools.served.gossip.gateway import GossipGateway
+from swimnomad.tools.served.gossip.options import PortOptions
 
 TICK_MIN, TICK_MAX = 0.001, 0.04
 """Real seconds between two advances: short after a request, whose response may be due soon."""

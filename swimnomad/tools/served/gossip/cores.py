@@ -18,7 +18,7 @@ from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of
 from swimnomad.sim.world import GOSSIP_PORT
-from swimnomad.tools.sim_gossip.admission import Admission
+from swimnomad.tools.served.gossip.admission import Admission
 
 
 class ServedCores(NodeCores):

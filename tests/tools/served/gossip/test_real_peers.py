@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.live.hosts.isolation import sandboxed
-from tests.tools.sim_gossip import real_peers
+from tests.tools.served.gossip import real_peers
 
 pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.needs("namespaces", "ip")]
 PAGE = (real_peers.ROOT / "docs/how-to/real-peers.md").read_text()
@@ -89,7 +89,7 @@ def test_python_example(tmp_path):
 
 
 def test_nothing_is_sent_beyond_loopback(tmp_path):
-    script = "ip address add 10.77.0.1/32 dev lo; python -m tests.tools.sim_gossip.announcing"
+    script = "ip address add 10.77.0.1/32 dev lo; python -m tests.tools.served.gossip.announcing"
     assert in_namespace(tmp_path, script).splitlines() == [
         "127.9.0.9: member, UDP, TCP",
         "10.77.0.1:",

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from swimnomad.live.http.routes import ENDPOINTS, FOR_DEBUGGING, REFUSED
 from swimnomad.testing import running_cluster
-from swimnomad.tools.sim_api import served
+from swimnomad.tools.served import cluster as served
 
 pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.real_clock]
 

@@ -14,7 +14,7 @@ from swimnomad.live.cluster.control import node_log_path
 from swimnomad.live.logs.log import Level, LogLine, encoded
 from swimnomad.protocol.serf.events import MemberJoined
 from swimnomad.tools.pacing import SLICE, time_budget
-from swimnomad.tools.sim_api.agent import SimAgent
+from swimnomad.tools.served.api.agent import SimAgent
 
 logger = logging.getLogger(__name__)
 

@@ -15,9 +15,9 @@ from swimnomad.errors import ConfigError, OperationError, UsageError
 from swimnomad.protocol.wire.codec import decode_untrusted, encode
 from swimnomad.protocol.wire.messages import Ack, ErrorReply, Ping, PushPull
 from swimnomad.scenario.backends.shared.junk import junk
-from swimnomad.tools.sim_gossip.admission import MEMBERS_MAX
-from swimnomad.tools.sim_gossip.connections import BYTES_MAX, CONNECTIONS_MAX
-from tests.tools.sim_gossip.wire import push_pull, read_message, record, stream_codec
+from swimnomad.tools.served.gossip.admission import MEMBERS_MAX
+from swimnomad.tools.served.gossip.connections import BYTES_MAX, CONNECTIONS_MAX
+from tests.tools.served.gossip.wire import push_pull, read_message, record, stream_codec
 
 pytestmark = [pytest.mark.live, pytest.mark.real_clock]
 SERVER = {"role": "nomad", "region": "global", "vsn": "1", "port": "4647"}

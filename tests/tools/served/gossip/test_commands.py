@@ -13,7 +13,7 @@ import pytest
 import swimnomad
 from tests.cli.test_attach_local import cluster_at, cluster_status, run, start  # noqa: F401
 from tests.containers.containers_support import wait_for
-from tests.tools.sim_gossip.wire import KEY, push_pull, record
+from tests.tools.served.gossip.wire import KEY, push_pull, record
 
 # ruff: noqa: F811 - the fixture `cluster_at`
 pytestmark = [pytest.mark.live, pytest.mark.real_clock, pytest.mark.long]

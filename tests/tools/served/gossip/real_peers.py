@@ -1,6 +1,6 @@
 """Puts a real program among simulated nodes, and checks that each side sees the other's faults.
 
-    python -m tests.tools.sim_gossip.real_peers serf --nodes 1000 --quiet 600 [--encrypt]
+    python -m tests.tools.served.gossip.real_peers serf --nodes 1000 --quiet 600 [--encrypt]
 
 It runs in new network and PID namespaces, so the programs end with it.
 """
@@ -22,9 +22,9 @@ import httpx
 from swimnomad import Cluster
 from swimnomad.live.hosts.isolation import sandboxed
 from tests.containers.containers_support import wait_for
-from tests.tools.sim_gossip.wire import KEY, push_pull
+from tests.tools.served.gossip.wire import KEY, push_pull
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[4]
 SEED = "127.0.0.1:4648"
 PATIENCE = 600
 """Seconds to wait. A partition may heal only with a push/pull, every 180 s among 1,000 nodes."""

@@ -23,7 +23,7 @@ from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import Dead
 from swimnomad.protocol.wire.serf_bodies import LeaveIntent
 from swimnomad.protocol.wire.serf_messages import encode_serf
-from swimnomad.tools.sim_gossip.bridge import Bridge
+from swimnomad.tools.served.gossip.bridge import Bridge
 
 BURST, BURST_PAUSE = 50, 0.015
 """Packets in a row, and the seconds after them. A peer's receive buffer holds a few hundred."""

@@ -14,7 +14,7 @@ import trio
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.testing import local_cluster, running_cluster
-from swimnomad.tools.sim_api import served
+from swimnomad.tools.served import cluster as served
 
 pytestmark = pytest.mark.live
 

@@ -24,7 +24,7 @@ from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.sim.servers.sessions import Sessions
 from swimnomad.sim.servers.transport import AgentCall, Failed, Report
 from swimnomad.sim.servers.waits import Wait
-from swimnomad.tools.sim_api.tasks import SimTasks
+from swimnomad.tools.served.api.tasks import SimTasks
 
 logger = logging.getLogger(__name__)
 

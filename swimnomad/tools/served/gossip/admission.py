@@ -9,7 +9,7 @@ from swimnomad.base.prose import shortened
 from swimnomad.nomad.config.tags import NOMAD_VERSION
 from swimnomad.nomad.gossip.core import ServersOnly
 from swimnomad.protocol.serf.events import Member, Status
-from swimnomad.tools.sim_gossip.bridge import is_loopback
+from swimnomad.tools.served.gossip.bridge import is_loopback
 
 MEMBERS_MAX = 256
 """Outside members of a cluster in any status. Each node keeps its own record of each."""

@@ -26,7 +26,7 @@ from swimnomad.scenario.runner import Run
 from swimnomad.sim.host import Host
 from swimnomad.sim.servers.waits import Wait
 from swimnomad.sim.world import World
-from swimnomad.tools.sim_api.tasks import SimTasks
+from swimnomad.tools.served.api.tasks import SimTasks
 
 T = TypeVar("T")
 

@@ -16,9 +16,9 @@ from swimnomad.protocol.swim.effects import Event
 from swimnomad.scenario.results.outside import lag_warning
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.world import World
-from swimnomad.tools.sim_gossip.admission import Admission
-from swimnomad.tools.sim_gossip.bridge import Bridge
-from swimnomad.tools.sim_gossip.departure import announce_leave
+from swimnomad.tools.served.gossip.admission import Admission
+from swimnomad.tools.served.gossip.bridge import Bridge
+from swimnomad.tools.served.gossip.departure import announce_leave
 
 logger = logging.getLogger(__name__)
 

@@ -1,29 +1,40 @@
 """Fits a scenario file that has an `adapt` section to another size or product.
 
-The file as it is written is the reference. Its YAML nodes are edited before the other values of
-`--set` apply, so those are taken literally, and the result is validated like any file.
+The file as it is written is the reference. Its typed values decide what changes. The new values
+are written to a copy of its YAML nodes before the other values of `--set` apply, so those are taken
+literally, and the result is validated like any file.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
-from copy import deepcopy
-from itertools import accumulate, groupby, pairwise
-from string import digits
+from collections.abc import Sequence
 
 import yaml
 from msgspec.structs import replace
 
-from swimnomad.base.prose import listed
+from swimnomad.base.prose import listed, some_names
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import product_named
 from swimnomad.scenario.expect.servers import LeaderCheck
-from swimnomad.scenario.runtime.kinds import word_of
-from swimnomad.scenario.spec.cluster import JOINS_SKIPPED, Adaptation, ScenarioCluster, size_of
-from swimnomad.scenario.spec.quantities import Nodes
-from swimnomad.scenario.spec.targets import matching
-from swimnomad.scenario.spec.units import duration_seconds, write_duration
+from swimnomad.scenario.files.attaching import NODE_FIELDS
+from swimnomad.scenario.files.resizing import Retargeting, resized_nodes
+from swimnomad.scenario.files.validate_form import arguments_of
+from swimnomad.scenario.files.written_fields import (
+    WrittenField,
+    copy_tree,
+    node_of,
+    set_key,
+    written_fields,
+)
+from swimnomad.scenario.runtime.kinds import Expectation, Scenario
+from swimnomad.scenario.spec.cluster import (
+    JOINS_SKIPPED,
+    Adaptation,
+    Targets,
+)
+from swimnomad.scenario.spec.targets import is_late
+from swimnomad.scenario.spec.units import write_duration
 from swimnomad.scenario.steps.loops import RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
 
@@ -36,7 +47,7 @@ INSTANT = 0.1
 UPSTREAM_ELECTION_FACTOR = 1.5
 """Allowance for hashicorp/raft, whose followers notice a silent leader only at periodic checks."""
 _LIMITS = ("within", "timeout")
-_WAITS = ("after", "at", "for", "every", "down", "duration")
+_WAITS = ("after", "at", "lasting", "every", "down", "duration")
 
 
 class AdaptedFile:
@@ -44,19 +55,25 @@ class AdaptedFile:
 
     Args:
         root: The file.
-        written: Its cluster, as it is written.
+        written: Its scenario, with the targets as the file spells them.
         rules: Its `adapt` section.
 
     Attributes:
         notes: Sentences for the result, on what has been changed.
     """
 
-    def __init__(self, root: yaml.MappingNode, written: ScenarioCluster, rules: Adaptation) -> None:
-        self.root = deepcopy(root)
+    def __init__(self, root: yaml.MappingNode, written: Scenario, rules: Adaptation) -> None:
         self.notes: list[str] = []
-        self._written = self._cluster = written
-        self._rules = rules
-        self._size = sum(written.sizes.values())
+        self._root = copy_tree(root, {})
+        self._scenario, self._rules = written, rules
+        self._written = self._cluster = written.cluster
+        self._size = sum(written.cluster.sizes.values())
+        self._fields = list(written_fields(written, _without_cluster(self._root)))
+        self._replacements: dict[yaml.Node, yaml.Node] = {}
+
+    def edited(self) -> yaml.MappingNode:
+        """Return the file with all changes so far."""
+        return copy_tree(self._root, self._replacements)
 
     def set_product(self, name: str) -> None:
         """Select the product whose defaults the times follow.
@@ -84,12 +101,7 @@ class AdaptedFile:
             raise self._refusal(f"at least {rules.min_nodes} nodes")
         if size == self._size:
             return
-        if places := cluster.zones or cluster.regions:
-            key = "zones" if cluster.zones else "regions"
-            counts = _apportion(size, [size_of(nodes) for nodes in places.values()])
-            value: object = dict(zip(places, map(_resized, places.values(), counts), strict=True))
-        else:
-            key, value = "nodes", _resized(cluster.nodes, size)
+        key, value = resized_nodes(cluster, size)
         self._cluster = replace(cluster, **{key: value})
         self._set_in_cluster(key, value)
         if size < self._size or rules.groups:
@@ -107,51 +119,44 @@ class AdaptedFile:
         names = list(self._cluster.node_places)
         if not self._rules.rollouts or largest <= ROLLOUT_NODES_MAX or len(names) <= self._size:
             return
-        for rollout in self._rollouts_of_all_nodes():
+        for field in self._fields:
+            rollout = field.value
+            if not isinstance(rollout, RollingStep | RolloutStep):
+                continue
+            arguments = arguments_of(type(rollout), field.node)
+            if "target" in arguments or not isinstance(field.node, yaml.MappingNode):
+                continue
             if self._rules.rollouts == "sample":
-                _put(rollout, "target", names[: self._size])
+                set_key(field.node, "target", names[: self._size])
                 change = f"covered only the first {self._size:,} of {len(names):,} nodes"
             else:
-                written = _entries(rollout).get("batch")
-                batch = math.ceil((int(written.value) if written else 1) * len(names) / self._size)
-                _put(rollout, "batch", batch)
+                batch = math.ceil(rollout.batch * len(names) / self._size)
+                set_key(field.node, "batch", batch)
                 change = f"took {batch:,} nodes at a time"
             if (note := f"To save time, the rollout {change}.") not in self.notes:
                 self.notes.append(note)
-
-    def _rollouts_of_all_nodes(self) -> list[yaml.Node]:
-        """Return the arguments of the `rolling` and `rollout` steps that have no `target`."""
-        return [
-            args
-            for mapping in _walk(self.root)
-            for word, args in _entries(mapping).items()
-            if word in (word_of(RollingStep), word_of(RolloutStep))
-            and isinstance(args, yaml.MappingNode)
-            and "target" not in _entries(args)
-        ]
 
     def extend_times(self) -> None:
         """Extend the time limits, and the waits if they depend on the cluster's speed."""
         factors = {"gossip": self._gossip_factor(), "raft": self._raft_factor()}
         used: dict[str, None] = {}
-        for mapping in _walk(self.root):
-            entry = _entries(mapping)
-            for key, node in entry.items():
-                if key in _LIMITS and word_of(LeaderCheck) in entry:
-                    subject, factor = "election limits", factors["raft"]
-                elif key in _LIMITS:
-                    subject, factor = "time limits", factors["gossip"]
-                elif key in _WAITS and self._rules.waits:
-                    subject, factor = "waits", factors[self._rules.waits]
-                else:
-                    continue
-                seconds = duration_seconds(node.value) if isinstance(node.value, str) else None
-                if seconds and seconds > INSTANT and factor > 1:
-                    _put(mapping, key, write_duration(round(seconds * factor, 3)))
-                    used[f"{subject} by {factor:g}"] = None
+        for field in self._fields:
+            owner, seconds = field.owner, field.value
+            is_election = isinstance(owner, Expectation) and isinstance(owner.args, LeaderCheck)
+            if field.name in _LIMITS and is_election:
+                subject, factor = "election limits", factors["raft"]
+            elif field.name in _LIMITS:
+                subject, factor = "time limits", factors["gossip"]
+            elif field.name in _WAITS and self._rules.waits:
+                subject, factor = "waits", factors[self._rules.waits]
+            else:
+                continue
+            if isinstance(seconds, float) and seconds > INSTANT and factor > 1:
+                self._set(field, write_duration(round(seconds * factor, 3)))
+                used[f"{subject} by {factor:g}"] = None
         if self._rules.duration and factors["gossip"] > 1:
             seconds = round(self._rules.duration * factors["gossip"], 3)
-            _put(self.root, "duration", write_duration(seconds))
+            set_key(self._root, "duration", write_duration(seconds))
         if used:
             product = f" of {self._cluster.definition.title}" if self._cluster.product else ""
             cluster = f"{sum(self._cluster.sizes.values()):,} nodes{product}"
@@ -172,80 +177,65 @@ class AdaptedFile:
 
     def _retarget(self) -> None:
         """Resize the `groups`, and replace each named node that is gone with an unnamed one."""
-        before, after = list(self._written.node_places), list(self._cluster.node_places)
-        sections = _entries(self.root)
-        parts = [sections[key] for key in ("steps", "expect") if key in sections]
-        nodes = [node for part in parts for node in _walk(part)]
-        for mapping in nodes:
-            for key, value in _entries(mapping).items():
-                if (targets := _texts(value)) in self._rules.groups:
-                    _put(mapping, key, _same_part(targets, before, after))
-        mentions = [node for part in parts for node in _walk(part) if node.value in before]
-        named = {node.value for node in mentions}
-        gone = [name for name in before if name in named and name not in after]
-        unnamed = [name for name in after if name not in named]
-        if len(gone) > len(unnamed):
-            raise self._refusal(f"at least {len(named)} nodes")
-        substitutes = dict(zip(reversed(gone), reversed(unnamed), strict=False))
-        for node in mentions:
-            node.value = substitutes.get(node.value, node.value)
+        retargeting = Retargeting(self._scenario, self._cluster)
+        fields = [field for field in self._fields if _targets_of(field)]
+        groups = self._resize_groups(retargeting, fields)
+        resized = [groups.get(field.node, _targets_of(field)) for field in fields]
+        substitutes = retargeting.substitutes(target for targets in resized for target in targets)
+        changes: dict[str, None] = {}
+        for field, targets in zip(fields, resized, strict=True):
+            old, new = _targets_of(field), tuple(substitutes.get(name, name) for name in targets)
+            if new != old:
+                self._set(field, new[0] if isinstance(field.value, str) else new)
+                if field.node in groups:
+                    changes[f"{', '.join(old)} with {some_names(new)}"] = None
+        changes |= {f"{old} with {new}": None for old, new in substitutes.items()}
+        if changes:
+            self.notes.append(f"To fit the new size, the run replaced {'; '.join(changes)}.")
+
+    def _resize_groups(
+        self, retargeting: Retargeting, fields: Sequence[WrittenField]
+    ) -> dict[yaml.Node, Targets]:
+        """Return the new targets of the fields that select the same nodes as one of `groups`."""
+        resized: dict[yaml.Node, Targets] = {}
+        for group in self._rules.groups:
+            selection = retargeting.selection(group)
+            if unknown := [target for target in group if not retargeting.selection((target,))]:
+                raise UsageError(f"adapt.groups: {unknown[0]!r} matches no node of the file")
+            uses = [
+                field.node
+                for field in fields
+                if isinstance(field.value, tuple)
+                and not any(map(is_late, field.value))
+                and retargeting.selection(field.value) == selection
+            ]
+            resized |= dict.fromkeys(uses, retargeting.same_part(selection))
+            if not uses:
+                self.notes.append(f"No target selects the group {', '.join(group)} of `adapt`.")
+        return resized
+
+    def _set(self, field: WrittenField, value: object) -> None:
+        self._replacements[field.node] = node_of(value, field.node)
 
     def _set_in_cluster(self, key: str, value: object) -> None:
-        if not _entries(_entries(self.root).get("cluster")):
-            _put(self.root, "cluster", {})
-        _put(_entries(self.root)["cluster"], key, value)
+        section = arguments_of(Scenario, self._root).get("cluster")
+        if isinstance(section, yaml.MappingNode):
+            set_key(section, key, value)
+        else:
+            set_key(self._root, "cluster", {key: value})
 
     def _refusal(self, need: str) -> UsageError:
         reason = f", because {self._rules.because}" if self._rules.because else ""
         return UsageError(f"this scenario needs {need}{reason}")
 
 
-def _apportion(total: int, weights: Sequence[int]) -> list[int]:
-    """Split a number into whole parts, in proportion to the weights."""
-    ends = [math.ceil(total * weight / sum(weights)) for weight in accumulate(weights, initial=0)]
-    return [end - start for start, end in pairwise(ends)]
+def _without_cluster(root: yaml.MappingNode) -> yaml.MappingNode:
+    return yaml.MappingNode(root.tag, [pair for pair in root.value if pair[0].value != "cluster"])
 
 
-def _resized(nodes: Nodes, size: int) -> Nodes:
-    """Return `size` nodes. Names such as `few-1` and `many-1` keep their prefixes."""
-    if isinstance(nodes, int):
-        return size
-    groups = {key: len([*names]) for key, names in groupby(nodes, lambda name: name.rstrip(digits))}
-    counts = zip(groups, _apportion(size, list(groups.values())), strict=True)
-    return tuple(f"{prefix}{number + 1}" for prefix, count in counts for number in range(count))
-
-
-def _same_part(targets: Sequence[str], before: Sequence[str], after: Sequence[str]) -> list[str]:
-    """Return the part of the new cluster that targets select in the old, such as the first half."""
-    selected = {name for target in targets for name in matching(target, before)}
-    return [
-        name
-        for index, name in enumerate(after)
-        if before[index * len(before) // len(after)] in selected
-    ]
-
-
-def _walk(node: yaml.Node) -> Iterator[yaml.Node]:
-    """Yield a node and all values below it."""
-    yield node
-    children = node.value if isinstance(node, yaml.SequenceNode) else _entries(node).values()
-    for child in children:
-        yield from _walk(child)
-
-
-def _entries(node: yaml.Node | None) -> Mapping[str, yaml.Node]:
-    pairs = node.value if isinstance(node, yaml.MappingNode) else ()
-    return {key.value: value for key, value in pairs}
-
-
-def _texts(node: yaml.Node) -> tuple[str, ...]:
-    items = node.value if isinstance(node, yaml.SequenceNode) else [node]
-    return tuple(item.value for item in items if isinstance(item, yaml.ScalarNode))
-
-
-def _put(mapping: yaml.Node, key: str, value: object) -> None:
-    """Set a key of a mapping. Errors in the value are reported at the mapping's line."""
-    added = yaml.representer.SafeRepresenter(sort_keys=False).represent_data({key: value})
-    for node in _walk(added):
-        node.start_mark = mapping.start_mark
-    mapping.value = [pair for pair in mapping.value if pair[0].value != key] + added.value
+def _targets_of(field: WrittenField) -> Targets:
+    """Return the targets in a field; none if it has another type."""
+    # The `of` of an expectation is a step.
+    if field.name not in NODE_FIELDS or isinstance(field.owner, Expectation):
+        return ()
+    return field.value if isinstance(field.value, tuple) else (str(field.value),)

@@ -26,7 +26,7 @@ from swimnomad.scenario.steps.requests import KeyRotateStep
 
 _SHAPE = ("nodes", "zones", "start", "raft", "program", "programs", "clients")
 """The keys of `cluster` that need no note: they are checked, or say nothing about behaviour."""
-_NODE_FIELDS = (*TARGET_FIELDS, "between", "groups")
+NODE_FIELDS = (*TARGET_FIELDS, "between", "groups")
 _AS_IT_WAS = "an attached cluster must be left as it was"
 
 
@@ -114,7 +114,7 @@ def targets_in(value: object) -> Iterator[str]:
         for field, item in msgspec.structs.asdict(value).items():
             if field == "groups":
                 yield from (target for group in getattr(value, field) for target in group)
-            elif field in _NODE_FIELDS:
+            elif field in NODE_FIELDS:
                 yield from (item,) if isinstance(item, str) else item
             else:
                 yield from targets_in(item)
@@ -170,7 +170,7 @@ def with_aliases(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401
     changes = {}
     for field in value.__struct_fields__:
         content = getattr(value, field)
-        if field not in _NODE_FIELDS or not content:
+        if field not in NODE_FIELDS or not content:
             changes[field] = with_aliases(content, aliases)
         elif isinstance(content, tuple):
             changes[field] = _real_targets(content, aliases)

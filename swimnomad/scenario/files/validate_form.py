@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+import msgspec
 import yaml
 
 from swimnomad.base.suggestions import choices
@@ -20,6 +21,7 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of, standard_key
 from swimnomad.scenario.spec.units import is_duration
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.links import PartitionStep
 
 TOP_KEYS = (
     "name",
@@ -126,7 +128,7 @@ def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequ
                 return _wait(name, found[name])
             return f"unexpected key {name}; {_beside(word, name, beside)}"
     belongs = "belongs" if len(strays) == 1 else "belong"
-    given = _arguments(known[word], first)
+    given = arguments_of(known[word], first)
     if not given and not is_empty(first) and "of" in fields:
         given = {"of": first}  # {status: node-3, as: failed}
     moved = {standard_key(known[word], name): found[name] for name in strays}
@@ -136,7 +138,7 @@ def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequ
 
 def why_misplaced(kind: str, word: str, found: Nodes, known: Word, beside: Sequence[str]) -> str:
     """Return the error for misplaced arguments of a step or check; empty if there is none."""
-    given, fields = _arguments(known, found[word]), _fields(known)
+    given, fields = arguments_of(known, found[word]), _fields(known)
     if kind == "check" and not fields and isinstance(found[word], yaml.ScalarNode):
         time = found[word].value.removeprefix("within ")
         if time == "bound" or is_duration(time):
@@ -222,9 +224,16 @@ def _pairs(arguments: Nodes) -> str:
     return "".join(f"{name}: {flow(one)}, " for name, one in arguments.items())
 
 
-def _arguments(word: Word, node: yaml.Node) -> dict[str, yaml.Node]:
-    """Return the arguments of a step or check by name, expanding the short form."""
-    given = {word.SHORT: node} if word.SHORT and not is_empty(node) else {}
+def arguments_of(word: type[msgspec.Struct], node: yaml.Node) -> dict[str, yaml.Node]:
+    """Return the nodes of a struct's fields by key, expanding the short forms."""
+    items = node.value if isinstance(node, yaml.SequenceNode) else []
+    if word is PartitionStep and any(isinstance(item, yaml.SequenceNode) for item in items):
+        sides = dict(zip(("side", "against"), items, strict=False))
+        if further := items[2:]:
+            sides["groups"] = yaml.SequenceNode(node.tag, further, node.start_mark, None)
+        return sides
+    short = getattr(word, "SHORT", "")
+    given = {short: node} if short and not is_empty(node) else {}
     if isinstance(node, yaml.MappingNode):
         given = {key.value: value for key, value in node.value if isinstance(key, yaml.ScalarNode)}
     return {standard_key(word, name): value for name, value in given.items()}

@@ -125,8 +125,11 @@ class Grid:
         self._root = read_tree(path, like)
         # Load the plain file first, so that its errors are not blamed on the settings. The settings
         # may, however, replace values that the model does not support.
-        self._written = load_tree(self._root, path, on if on == "sim" else None, like=like).cluster
+        self._written = load_tree(self._root, path, on if on == "sim" else None, like=like)
         self._adaptation = None if like else read_adaptation(self._root)
+        if self._adaptation:  # Validation has resolved names such as `s3` for the file's own size.
+            parsed = load_tree(self._root, path, None)
+            self._written = replace(parsed, cluster=self._written.cluster)
         if {PRODUCT_KEY, "cluster.config"} & set(keys):
             self._root = _without_timings(self._root)
         self._fixed = [("skip-idle", "true")] if skip_idle else []
@@ -210,7 +213,7 @@ class Grid:
             if not any(key.startswith("steps") for key in changes):
                 file.shorten_rollouts(largest)
         file.extend_times()
-        return file.root, file.notes
+        return file.edited(), file.notes
 
     def describe(self, values: Sequence[str]) -> str:
         """Format a combination in command-line syntax."""

@@ -18,6 +18,7 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.aftermath import Aftermath
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, POLL, Checker
 from swimnomad.scenario.expect.programs import with_test_check
+from swimnomad.scenario.lateness import Lateness
 from swimnomad.scenario.loop_driver import RecurringFaults, run_batches, run_rounds
 from swimnomad.scenario.outage_watch import OutageWatch
 from swimnomad.scenario.pacer import Pacer
@@ -103,6 +104,7 @@ class Run(Generic[B_co]):
             scenario, backend, facts, self._agenda, self._node_count, self._converged_since
         )
         self._log = StepLog(self._context)
+        self._lateness = Lateness(self._observer)
         self._pacer = Pacer(
             backend,
             self._agenda,
@@ -156,6 +158,7 @@ class Run(Generic[B_co]):
                 await self._aftermath.wait_for_checks()
                 if scenario.waits_for_convergence:
                     await self._aftermath.wait_for_summary()
+                self._lateness.finish(backend.now, self.origin + scenario.duration)
             except StepFailed:  # Already recorded as a failure. The checks are still decided.
                 with suppress(StepFailed):
                     await self._aftermath.wait_for_checks()
@@ -226,7 +229,7 @@ class Run(Generic[B_co]):
         Raises:
             StepFailed: If the step failed. The failure is already recorded.
         """
-        await self.wait_for(step, label)
+        await self.wait_for_turn(step, label, place)
         if not step.background:
             return await self.carry_out(step, label, place)
         self._background_steps += 1
@@ -308,6 +311,7 @@ class Run(Generic[B_co]):
         known = len(faults)
         hit = await self._perform(step, place)
         self._log.note_execution(step.args, start, hit, faults[known:])
+        self._lateness.note_execution(step, place, self._log.executed[-1])
         return hit
 
     async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
@@ -344,6 +348,13 @@ class Run(Generic[B_co]):
         return self.backend.now + repeats + step.args.span
 
     # --- waiting ----------------------------------------------------------------------------------
+
+    async def wait_for_turn(self, step: TimedStep, label: str, place: str) -> None:
+        """Wait until a step is due, and record whether it is late; see `do`."""
+        reached = self.backend.now - self.origin
+        await self.wait_for(step, label)
+        started = self.backend.now - self.origin
+        self._lateness.note_start(step, place, reached=reached, started=started)
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
         """Wait until a step is due; see `do`."""
@@ -463,6 +474,7 @@ class Run(Generic[B_co]):
             *app_checks(self.scenario, self.facts, self._seed),
             *crashed_task_checks(self.facts, self._seed),
             *self.failed_steps,
+            *self._lateness.failures,
             *await self._checker.preview(self._pacer.calm_since),
         )
         passed = all(check.passed for check in checks)
@@ -488,10 +500,11 @@ class Run(Generic[B_co]):
         checks = [
             *app_checks(self.scenario, self.facts, self._seed),
             *self.failed_steps,
+            *self._lateness.failures,
             *self._checker.results(),
         ]
         since, pacer = self._converged_since(), self._pacer
-        return figures_of(
+        figures = figures_of(
             self.scenario,
             self.backend,
             self.facts,
@@ -501,6 +514,7 @@ class Run(Generic[B_co]):
             convergence_s=None if since is None else round(max(since - pacer.calm_since, 0.0), 6),
             idle=pacer.idle,
         )
+        return msgspec.structs.replace(figures, late_steps=self._lateness.steps)
 
     async def _with_summary(self, result: Result, *, is_over: bool) -> Result:
         causes = await self._outages.leaderless_causes()

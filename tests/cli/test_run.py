@@ -74,6 +74,7 @@ FIELDS = [
     "event_spread",
     "failure_spread",
     "outside",
+    "late_steps",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.programs import FinishedCheck
@@ -26,7 +27,7 @@ from swimnomad.scenario.results import (
 from swimnomad.scenario.results.executed import ObservedRun, describe_steps
 from swimnomad.scenario.results.topics import LABELS, Clauses, Topic
 from swimnomad.scenario.runtime.kinds import word_of
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.runtime.result import SHORTENED_FAULT, LateStep, Result
 from swimnomad.scenario.spec.units import show_seconds
 
 HEADLINE_CLAUSES = 2
@@ -123,6 +124,8 @@ def _errors(run: ObservedRun) -> Clauses:
     if run.has_failed_step and run.is_over:
         ending = "" if run.scenario.exact_timing else ", so the run ended early"
         yield Topic.ERROR, f"a step failed{ending}"
+    if any(check.name == SHORTENED_FAULT for check in run.result.checks):
+        yield Topic.ERROR, "a fault started too late to last as long as the file says"
     lost_quorum = any(cause.lost_quorum for cause in run.leaderless_causes.values())
     for kind in SAFETY_CHECKS:
         if kind is NoLostWritesCheck and lost_quorum:
@@ -131,8 +134,19 @@ def _errors(run: ObservedRun) -> Clauses:
             yield Topic.ERROR, f"the safety check `{word_of(kind)}` failed"
 
 
+def _late_note(steps: Sequence[LateStep]) -> str:
+    """Describe the step with the longest delay, and count the others."""
+    worst = max(steps, key=lambda step: step.late_s)
+    others = f"; {plural(len(steps) - 1, 'other step')} also started late" if steps[1:] else ""
+    delay = f"{worst.step.capitalize()} started {show_seconds(worst.late_s)} after its `at`"
+    remedy = " Steps do not wait for one with `background: true`." if worst.waited_for else ""
+    return f"{delay}, because {worst.reason}{others}.{remedy}"
+
+
 def _notes(run: ObservedRun) -> Iterator[str]:
     yield printable(describe_steps(run))
+    if run.result.late_steps:
+        yield _late_note(run.result.late_steps)
     yield from availability.notes(run)
     yield from run.scenario.notes
     if not (run.facts.has_membership or run.result.app_errors or run.checks(FinishedCheck)):

@@ -13,6 +13,8 @@ from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.scenario.runtime.close_calls import CloseCall
 from swimnomad.scenario.runtime.flaps import Flap
 
+SHORTENED_FAULT = "timing"
+"""The name of the failure for a fault that a late start has cut to less than half."""
 NOT_REACHED = "the run ended before its step ran"
 NOT_SET_UP = "the run ended before its first step"
 """The `measured` texts of the checks that a failed step has prevented."""
@@ -167,6 +169,19 @@ class SkippedTime(Value, frozen=True):
     expected_in_run: float | None = None
 
 
+class LateStep(Value, frozen=True):
+    """A step that started `late_s` seconds after its `at`.
+
+    `waited_for` is the earlier step that had not finished; null if there is another `reason`.
+    """
+
+    step: str
+    at_s: float
+    late_s: float
+    reason: str
+    waited_for: str | None = None
+
+
 class AppError(Value, frozen=True):
     """An exception in the user's code.
 
@@ -237,6 +252,7 @@ class Result(Value, frozen=True):
         event_spread: The first user event, from when it was sent; null without one.
         failure_spread: The first crash, from its first failure event; null without one.
         outside: The real members of a simulated cluster; null unless its gossip ports are open.
+        late_steps: The steps that started after their `at`.
     """
 
     scenario: str
@@ -294,6 +310,7 @@ class Result(Value, frozen=True):
     event_spread: Spread | None = None
     failure_spread: Spread | None = None
     outside: OutsideReport | None = None
+    late_steps: tuple[LateStep, ...] = ()
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

@@ -139,7 +139,7 @@ class Stage:
         for number, step in enumerate(self.scenario.steps, 1):
             label, place = f"step {number}", str(number)
             try:
-                await run.wait_for(step, label)
+                await run.wait_for_turn(step, label, place)
             except StepFailed:
                 self._next_step = number
                 self.changes += 1

@@ -31,7 +31,6 @@ from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave
 from swimnomad.scenario.backends.sim.events import SimEvents
-from swimnomad.scenario.backends.sim.junk_sender import JunkSender
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
 from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.files.capacity import guard_memory
@@ -55,6 +54,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.application import Application
     from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
     from swimnomad.scenario.backends.sim.clients import OutsideClients
+    from swimnomad.scenario.backends.sim.junk_sender import JunkSender
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.backends.sim.watch import SimWatch
 
@@ -109,7 +109,6 @@ class SimBackend(Backend):
         self.client_hosts: dict[str, Host] = {}
         self._spec = ScenarioCluster()
         self._tcp_packets = TcpPackets(self.world.network)
-        self._junk_sender: JunkSender | None = None
         self._checksums = Checksums()
         self._idle: IdleSkipper | None = None
         self._names: dict[str, str] = {}
@@ -292,11 +291,11 @@ class SimBackend(Backend):
         region = self.cluster.specs[name].region
         self._sender_outside.announce(self.cluster.host(name).address, region, count)
 
-    @property
+    @cached_property
     def _sender_outside(self) -> JunkSender:
-        if self._junk_sender is None:
-            self._junk_sender = JunkSender(self.world)
-        return self._junk_sender
+        from swimnomad.scenario.backends.sim.junk_sender import JunkSender
+
+        return JunkSender(self.world)
 
     async def restart(
         self,

@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeAlias, TypedDict
+from typing import NoReturn, TypeAlias, TypedDict
 
 import yaml
 
@@ -43,6 +43,13 @@ class CheckSpec:
 
     name: str
     arguments: Mapping[str, object]
+
+    def __bool__(self) -> NoReturn:
+        # Otherwise `assert checks.converged()` would always pass.
+        check = f"checks.{python_name(self.name)}({'…' if given(self.arguments) else ''})"
+        raise TypeError(
+            f"{check} only describes a check; to evaluate it, call cluster.expect({check})"
+        )
 
 
 class StepOptions(TypedDict, total=False):

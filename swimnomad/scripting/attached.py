@@ -11,8 +11,10 @@ from collections.abc import Collection
 from msgspec.structs import replace
 
 from swimnomad.errors import ConfigError
+from swimnomad.products.nomad import NOMAD
 from swimnomad.scenario.files.attaching import fitted, renamed, targets_in, with_fault_targets
 from swimnomad.scenario.files.role_names import with_role_names
+from swimnomad.scenario.programs import without_programs
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
@@ -58,6 +60,18 @@ def fitted_call(call: Scenario, setup: Scenario, given: ScenarioCluster) -> Scen
     # Pick as in a file without clients. No peer would detect the fault of one.
     picks = filter(is_random, targets_in(call.steps))
     return renamed(call, {pick: f"{pick} of {SERVERS}" for pick in picks if " of " not in pick})
+
+
+def detached(scenario: Scenario) -> Scenario:
+    """Return the scenario of an attached cluster in the form that a file needs."""
+    scenario = without_programs(scenario)
+    cluster = scenario.cluster
+    if not cluster.clients or cluster.definition is NOMAD:
+        return scenario
+    # In a file, the clients of any other product are gossip members. Nomad has no gossip settings,
+    # but an attached cluster keeps its own anyway.
+    nomad = replace(cluster.with_product(NOMAD.name), clients=cluster.clients, overrides={})
+    return replace(scenario, cluster=nomad)
 
 
 def _why_no_clients(attached: AttachedCluster) -> str:

@@ -22,12 +22,12 @@ from swimnomad.protocol.cluster_events import Life
 from swimnomad.protocol.cluster_views import OutsideMember
 from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.programs import without_programs
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, seconds_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scripting.arguments import CheckSpec, StepSpec, given, reject_unknown
+from swimnomad.scripting.attached import detached
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.events import EventKind, EventRecord
 from swimnomad.scripting.generated.options import ClusterOptions, cluster_section
@@ -192,23 +192,25 @@ class Cluster(StepMethods[StepResult]):
         """
         if (duration is None) == (until is None):
             raise TypeError("run() needs either a duration or `until`")
-        self._session.raise_app_failure()
-        start = self._session.updated_script().now
-        limit = STEP_TIMEOUT if timeout is None else seconds_of("timeout", timeout)
         if isinstance(until, str) and until[:1].isalpha():
             until = CheckSpec(until.replace("_", "-"), {})
-        if isinstance(until, CheckSpec):
-            self._session.wait_for(self._session.condition(until, "until"), limit)
-        elif callable(until):
-            self._session.poll(until, limit)
-        elif timeout is not None:
+        if timeout is not None and not (callable(until) or isinstance(until, CheckSpec)):
             raise TypeError("run() takes a timeout only if `until` is a condition or a function")
-        elif until is not None:
-            self._session.wait_until(seconds_of("until", until))
-        else:
-            self._session.wait_until(start + seconds_of("duration", duration))
-        self._session.raise_failures()
-        return round(self._script.now - start, PLACES)
+        limit = STEP_TIMEOUT if timeout is None else seconds_of("timeout", timeout)
+        with self._driver.lock:
+            self._session.raise_app_failure()
+            start = self._session.updated_script().now
+            if until is None:
+                self._session.wait_until(start + seconds_of("duration", duration))
+            elif isinstance(until, CheckSpec):
+                self._session.wait_for(self._session.condition(until, "until"), limit)
+            elif not callable(until):
+                self._session.wait_until(seconds_of("until", until))
+        if callable(until):
+            self._session.poll(until, limit)
+        with self._driver.lock:
+            self._session.raise_failures()
+            return round(self._script.now - start, PLACES)
 
     def expect(
         self,
@@ -239,7 +241,8 @@ class Cluster(StepMethods[StepResult]):
         """
         if not isinstance(check, CheckSpec):
             raise TypeError(f"expected a check such as checks.converged(), got {check!r}")
-        return self._session.expect(check, within, always=always, of=of)
+        with self._driver.lock:
+            return self._session.expect(check, within, always=always, of=of)
 
     def always(self, condition: Callable[[], object]) -> None:
         """Assert a condition on the application's objects, now and whenever its tasks have run.
@@ -278,7 +281,8 @@ class Cluster(StepMethods[StepResult]):
             UsageError: If the node does not exist, or has no such default port.
         """
         node = self._node_named(node, [*self.nodes, *self._script.setup.cluster.client_places])
-        client = self._driver.http(node, port, options, self._session.wait_until)
+        with self._driver.lock:
+            client = self._driver.http(node, port, options, self._session.wait_until)
         self._driver.has_sent_requests = True
         return client
 
@@ -336,7 +340,8 @@ class Cluster(StepMethods[StepResult]):
 
     def logs(self) -> dict[str, str]:
         """Return each node's log, with its application's. Simulated nodes use Serf's wording."""
-        return self._driver.logs()
+        with self._driver.lock:
+            return self._driver.logs()
 
     def result(self) -> Result:
         """Return the result so far, with the fields that `swimnomad run --json` writes."""
@@ -358,9 +363,10 @@ class Cluster(StepMethods[StepResult]):
                 "of an imported module"
             )
         comment = f"Saved from Python. To replay: swimnomad run FILE --seed {self._seed}"
-        on, scenario = self._driver.on, self._session.updated_script().finished()
+        with self._driver.lock:
+            on, scenario = self._driver.on, self._session.updated_script().finished()
         if scenario.attached:
-            comment, scenario = f"{comment} --attach TARGET", without_programs(scenario)
+            comment, scenario = f"{comment} --attach TARGET", detached(scenario)
         elif scenario.has_outside:
             comment += " --attach local, after `swimnomad cluster up --on sim`"
         elif on != "sim":
@@ -385,7 +391,8 @@ class Cluster(StepMethods[StepResult]):
         return f'<iframe title="Report" sandbox="allow-scripts" style="{style}" srcdoc="{page}"></iframe>'  # noqa: E501
 
     def _step(self, spec: StepSpec) -> StepResult:
-        return self._session.step(spec)
+        with self._driver.lock:
+            return self._session.step(spec)
 
     def _node_named(self, name: str, known: Collection[str]) -> str:
         node = name if name in known else self._driver.names().get(name, name)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, TypeVar
 
 from msgspec.structs import replace
@@ -52,6 +52,8 @@ class Driver(ABC):
         app: The user's code, if simulated nodes run any.
         has_sent_requests: Whether the script has used `http`.
         is_real_time: Whether time also passes between the calls.
+        lock: Held by a call that advances the run, so that threads take turns. Real agents need
+            none, because their worker process answers one call at a time.
     """
 
     script: Script
@@ -59,6 +61,7 @@ class Driver(ABC):
     app: Application | None = None
     has_sent_requests = False
     is_real_time = False
+    lock: AbstractContextManager[object] = nullcontext()
 
     @property
     @abstractmethod

@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
 from datetime import timedelta
 from functools import partial
 from typing import Any, Protocol, TypeVar
@@ -38,15 +39,25 @@ def advance_until(condition: Callable[[], object], advance: Callable[[float], No
 class SimulatedClient(httpx.Client):
     """An `httpx.Client` whose requests, timeouts and `elapsed` are in simulated time."""
 
-    def __init__(self, now: Callable[[], float], **options: Any) -> None:
-        self._now = now
+    def __init__(
+        self, now: Callable[[], float], lock: AbstractContextManager[object], **options: Any
+    ) -> None:
+        self._now, self._lock = now, lock
         super().__init__(trust_env=False, **options)
 
     def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
-        start = self._now()
-        response = super().send(request, **options)
-        response.elapsed = timedelta(seconds=self._now() - start)
+        with self._lock:
+            start = self._now()
+            response = super().send(request, **options)
+            response.elapsed = timedelta(seconds=self._now() - start)
+        # Reading a streamed body advances the time too.
+        assert isinstance(response.stream, httpx.SyncByteStream)
+        response.stream = _Body(response.stream, self._call_locked)
         return response
+
+    def _call_locked(self, function: Callable[[], T], /) -> T:
+        with self._lock:
+            return function()
 
 
 class AppTransport(httpx.BaseTransport):

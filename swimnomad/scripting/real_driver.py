@@ -44,6 +44,7 @@ class _Worker:
     def __init__(self, command: list[str], resources: ExitStack) -> None:
         self.ended: worker.Ended | None = None
         self._resources, self._lock = resources, threading.RLock()
+        self._send_lock = threading.RLock()
         self._connection, child_end = Pipe()
         with child_end:  # A new session keeps Ctrl-C from the child.
             self._process = subprocess.Popen(
@@ -59,7 +60,8 @@ class _Worker:
             if self.ended is not None:
                 raise UsageError("the cluster was closed or interrupted; start a new Cluster")
             try:
-                reply = self._exchange(data)
+                self._send(data)
+                reply = self._receive()
             except BaseException:  # Real agents cannot go back to before an interrupted step.
                 self.close()
                 raise
@@ -70,16 +72,16 @@ class _Worker:
 
     def close(self) -> None:
         """End the run, and wait for its clean-up. After another Ctrl-C, that continues alone."""
+        self._send(pickle.dumps(None))  # This also ends a call that holds the lock.
         with self._lock:
-            if self.ended is None:
-                self._exchange(pickle.dumps(None))
-            while self.ended is None:  # That was the reply to an interrupted call.
+            while self.ended is None:  # The reply to an interrupted call may come first.
                 self._receive()
 
-    def _exchange(self, data: bytes) -> Reply:
-        with interrupts_deferred(), suppress(ConnectionError):  # Its last message says why.
-            self._connection.send_bytes(data)
-        return self._receive()
+    def _send(self, data: bytes) -> None:
+        # If the process has exited, its last message says why.
+        with interrupts_deferred(), self._send_lock, suppress(ConnectionError):
+            if self.ended is None:
+                self._connection.send_bytes(data)
 
     def _receive(self) -> Reply:
         self._connection.poll(None)
@@ -90,8 +92,9 @@ class _Worker:
                 text = "the process that ran the cluster exited unexpectedly"
                 reply = worker.Ended(error=OperationError(text, may_have_happened=True))
             if isinstance(reply, worker.Ended):
-                self.ended = reply
-                self._connection.close()
+                with self._send_lock:
+                    self.ended = reply
+                    self._connection.close()
                 self._process.wait()
                 self._resources.close()
         return reply

@@ -41,6 +41,8 @@ class ExpectationFailed(SwimnomadError, AssertionError):
         check: What was expected and what was measured.
     """
 
+    __module__ = "swimnomad"  # Tracebacks show the name under which scripts import it.
+
     def __init__(self, check: CheckResult) -> None:
         super().__init__(check)
         self.check = check
@@ -166,14 +168,18 @@ class Session:
     def poll(self, condition: Callable[[], object], timeout: float) -> None:
         """Advance until a function returns true, or raise `ExpectationFailed` after `timeout`."""
         limit = self._script.now + timeout
-        while not (answer := condition()):
-            if self._script.now >= limit - EPSILON:
-                expected = f"a true value, within {show_seconds(timeout)}"
-                measured = f"the function returned {answer!r}"
-                raise ExpectationFailed(CheckResult("until", False, expected, measured))
-            self.wait_until(min(self._script.now + POLL, limit))
-        if isinstance(answer, CheckSpec):
-            raise TypeError(f"call the check: until=checks.{python_name(answer.name)}()")
+        while True:
+            answer = condition()  # It may wait for another thread, so it runs without the lock.
+            if isinstance(answer, CheckSpec):
+                raise TypeError(f"call the check: until=checks.{python_name(answer.name)}()")
+            if answer:
+                return
+            with self._driver.lock:
+                if self._script.now >= limit - EPSILON:
+                    expected = f"a true value, within {show_seconds(timeout)}"
+                    measured = f"the function returned {answer!r}"
+                    raise ExpectationFailed(CheckResult("until", False, expected, measured))
+                self.wait_until(min(self._script.now + POLL, limit))
 
     def condition(self, check: CheckSpec, argument: str) -> Condition:
         """Parse and validate a check as a condition. An error names `argument`."""

@@ -8,9 +8,10 @@ cluster.
 
 from __future__ import annotations
 
+import threading
 import weakref
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 from typing import (
@@ -80,13 +81,18 @@ class SimDriver(Driver):
             self.app = application_of(setup.cluster, is_recorded=True)
         if self.app is not None:
             weakref.finalize(self, self.app.close)
+        self.lock = threading.RLock()
+        # The threads of an application may read the run while the caller's thread holds the lock.
+        self._read_lock = self.lock if self.app is None else nullcontext()
 
     @property
     def now(self) -> float:
-        return self._playback.now() if self._playback else self.script.now
+        with self._read_lock:
+            return self._playback.now() if self._playback else self.script.now
 
     def read(self, query: Callable[[Playback], T]) -> T:
-        return query(self._current())
+        with self._read_lock:
+            return query(self._current())
 
     @contextmanager
     def advancing(self) -> Iterator[None]:
@@ -142,7 +148,8 @@ class SimDriver(Driver):
         return result
 
     def members(self, node: str) -> list[MemberView]:
-        return member_list(self.current_run(), node)
+        with self._read_lock:
+            return member_list(self.current_run(), node)
 
     def http(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
@@ -151,7 +158,9 @@ class SimDriver(Driver):
 
         connect = self._connect_to_agent if self.app is None else self._connect_to_app
         url, transport = connect(node, port, options, wait)
-        return SimulatedClient(lambda: self.now, base_url=url, transport=transport, **options)
+        return SimulatedClient(
+            lambda: self.now, self.lock, base_url=url, transport=transport, **options
+        )
 
     def _connect_to_agent(
         self, node: str, port: int | None, options: dict[str, Any], wait: Callable[[float], None]
@@ -196,11 +205,13 @@ class SimDriver(Driver):
         return {node: "".join(node_lines) for node, node_lines in lines.items()}
 
     def result(self) -> Result:
-        result = run_to_end(self._current().result())
+        with self._read_lock:
+            result = run_to_end(self._current().result())
         return replace(result, wall_seconds=round(self._wall_seconds, 3))
 
     def report_lines(self) -> list[RecordLine]:
-        return self._current().report_lines()
+        with self._read_lock:
+            return self._current().report_lines()
 
     def close(self) -> None:
         if self.app is not None:

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import inspect
 import os
+import signal
+import socket  # noqa: TID251 - the connection to the script
 from collections.abc import Callable
 from contextlib import AsyncExitStack, ExitStack, suppress
 from dataclasses import dataclass, field
@@ -80,12 +82,24 @@ def main() -> None:
     with Connection(os.dup(0)) as script, suppress(EOFError, ConnectionError):
         with open(os.devnull) as nothing:  # The agents must not inherit the socket.
             os.dup2(nothing.fileno(), 0)
+        _disconnect_on_signals(script)
         ended = Ended()
         try:
             _run(script.recv(), script, ended)
         except SwimnomadError as error:
             ended.error = error
         script.send(ended)
+
+
+def _disconnect_on_signals(script: Connection) -> None:
+    """Treat SIGTERM and SIGHUP like the end of the script, so that they cause a clean-up."""
+
+    def stop_reading(*_: object) -> None:
+        with suppress(OSError), socket.socket(fileno=os.dup(script.fileno())) as connection:
+            connection.shutdown(socket.SHUT_RD)
+
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, stop_reading)
 
 
 def _run(start: Start, script: Connection, ended: Ended) -> None:

@@ -6,9 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from swimnomad.errors import ConfigError
+from swimnomad.scenario.files.loader import load_attached, load_scenario
+from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scripting.arguments import parse
-from swimnomad.scripting.attached import fitted_call, fitted_setup
+from swimnomad.scripting.attached import detached, fitted_call, fitted_setup
 from swimnomad.scripting.opening import parse_setup
 
 TWO_REGIONS = AttachedCluster(
@@ -56,3 +58,19 @@ def test_step_on_a_client_that_was_left_out_gives_the_reason():
     assert kill_target("s1", spread) == ("s1",)
     with pytest.raises(ConfigError, match="because they are in several regions"):
         kill_target("c1", spread)
+
+
+ONE_REGION = replace(
+    TWO_REGIONS, cluster=ScenarioCluster(nodes=("s1", "s2"), raft=True), members=("s1", "s2")
+)
+
+
+@pytest.mark.parametrize("attached", [ONE_REGION, TWO_REGIONS], ids=["one region", "two regions"])
+def test_saved_file_has_the_same_servers_and_clients(tmp_path, attached):
+    path = tmp_path / "saved.yaml"
+    setup = fitted_setup(parse({"steps": [{"kill": "c1"}]}), attached, ())
+    path.write_text(to_yaml(detached(setup)))
+    simulated = [] if attached.cluster.regions else [load_scenario(path)]
+    for loaded in (load_attached(path, attached), *simulated):
+        assert set(loaded.cluster.node_places) == set(attached.members)
+        assert loaded.cluster.client_places == {"c1": "global", "c2": "global"}

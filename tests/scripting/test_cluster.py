@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import pickle
 import signal
 import socket
 import subprocess
 import sys
+import traceback
+from contextlib import suppress
 from pathlib import Path
 
 import httpx
+import psutil
 import pytest
 
 from swimnomad import Cluster, ExpectationFailed, checks
@@ -129,14 +133,21 @@ with Cluster(2, on="live") as cluster:
 
 
 @pytest.mark.parametrize(
-    "ending", [pytest.param(one, marks=REAL) for one in (signal.SIGINT, signal.SIGKILL)]
+    "ending",
+    [pytest.param(one, marks=REAL) for one in (signal.SIGINT, signal.SIGKILL, signal.SIGTERM)],
 )
 def test_agents_stop_when_the_script_is_interrupted_or_killed(ending):
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     with subprocess.Popen([sys.executable, "-c", INTERRUPTED], text=True, **pipes) as script:
         url = httpx.URL(script.stdout.readline().strip())
         was_listening = is_listening(url)
+        (worker,) = psutil.Process(script.pid).children()
+        if ending == signal.SIGTERM:  # A CI runner sends it to both at once.
+            worker.suspend()
+            worker.terminate()
         script.send_signal(ending)
+        with suppress(psutil.NoSuchProcess):
+            worker.resume()
         script.communicate(timeout=120)  # The pipes close when the clean-up has ended.
     assert (script.returncode, was_listening, is_listening(url)) == (-ending, True, False)
 
@@ -185,3 +196,25 @@ def test_remote_engine_requires_allow_remote_engine(monkeypatch, tmp_path):
         Cluster(attach=tmp_path)
     with pytest.raises(UsageError, match="cannot connect to the Docker engine"):
         Cluster(attach=tmp_path, allow_remote_engine=True)
+
+
+def test_check_has_no_truth_value():
+    with pytest.raises(TypeError, match=r"call cluster\.expect\(checks\.converged\(\)\)"):
+        assert checks.converged()
+
+
+def test_traceback_shows_the_public_name_of_a_failure():
+    with Cluster(2) as cluster, pytest.raises(ExpectationFailed) as raised:
+        cluster.expect(checks.status("s2", "failed"))
+    (line,) = traceback.format_exception_only(raised.value)
+    assert line.startswith("swimnomad.ExpectationFailed: FAIL")
+    assert pickle.loads(pickle.dumps(raised.value)).check == raised.value.check
+
+
+@pytest.mark.parametrize("check", [checks.status("s3", "failed"), checks.converged()])
+def test_check_gives_a_time_of_the_run_unless_it_counts_from_a_step(check):
+    with Cluster(3) as cluster:
+        cluster.kill("s3", at="60s")
+        from_step = cluster.expect(check, within="30s")
+        assert from_step.measured.endswith(f" after {from_step.after_s:.3g} s")
+        assert cluster.expect(check).measured.endswith(f" at {60 + from_step.after_s:.3g} s")

@@ -157,7 +157,7 @@ class LeaderCheck(CheckKind, tag="leader"):
             if self._leaders
             else "knew no leader"
         )
-        after = f" {since_text(self._since - self.scene.start)}" if self._has_failed else ""
+        after = f" {since_text(self._since, self.scene)}" if self._has_failed else ""
         return f"{self._servers()} {what}{after}"
 
 
@@ -251,7 +251,7 @@ class PeersCheck(CheckKind, tag="peers"):
         if self._since is None:
             wrong = grouped(self._wrong, "on {}, {}{}")
             return wrong or "no server was available to query"
-        after = f" {since_text(self._since - self.scene.start)}" if self._has_failed else ""
+        after = f" {since_text(self._since, self.scene)}" if self._has_failed else ""
         return f"the Raft peers matched the running servers{after}"
 
 

@@ -56,7 +56,7 @@ class ConvergedCheck(CheckKind, tag="converged"):
         scene, watch = self.scene, self._watch
         if watch.holds_since is None:
             return wrong_views(watch, scene.facts)
-        text = converged_text(watch.holds_since - scene.start)
+        text = converged_text(watch.holds_since, scene)
         if 0 < watch.holds_since <= scene.start:  # The summary may report an earlier divergence.
             text += f" from {show_seconds(scene.start)} on"
         return text
@@ -203,7 +203,7 @@ class StatusCheck(CheckKind, tag="status"):
     def passed_text(self, since: float) -> str:
         """Format the result of a check that has been passing since the given time."""
         listed = _lists(self.by, self.of, self.scene.facts, "listed")
-        return f"{listed} {_as(self.seen, ' or ')} {since_text(since - self.scene.start)}"
+        return f"{listed} {_as(self.seen, ' or ')} {since_text(since, self.scene)}"
 
 
 class TransitionsCheck(CheckKind, tag="transitions"):
@@ -308,13 +308,11 @@ def _judge_watch(watch: PairWatch) -> Judgement:
     )
 
 
-def converged_text(seconds: float) -> str:
-    """Return the result of a `converged` check that passed after this many seconds."""
-    return (
-        f"membership converged after {show_seconds(seconds)}"
-        if seconds > 0
-        else "membership stayed converged"
-    )
+def converged_text(time: float, scene: Scene) -> str:
+    """Return the result of a `converged` check that has passed since this time."""
+    if time <= scene.start:
+        return "membership stayed converged"
+    return f"membership converged {since_text(time, scene)}"
 
 
 def _lists(by: Targets, of: Targets, facts: Facts, verb: str) -> str:

@@ -61,7 +61,8 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
     if not {"nodes", "zones"} & found.keys() and isinstance(cluster.servers, int):
         cluster = msgspec.structs.replace(cluster, nodes=cluster.servers)
     total = size_of(cluster.clients) + sum(cluster.sizes.values())
-    if cluster.regions or not 1 <= total <= NODES_MAX:
+    # Validation decides on Nomad's clients, because an attached cluster may have several regions.
+    if (cluster.regions and cluster.definition is not NOMAD) or not 1 <= total <= NODES_MAX:
         reader.fail_at(
             "cluster.clients", f"expected a single region with at most {NODES_MAX} nodes"
         )

@@ -105,7 +105,8 @@ def _check_list(result: Result) -> Iterator[str]:
             check = replace(check, measured=f'after "{printable(check.step)}", {check.measured}')
         time = show_seconds(check.after_s or 0.0)
         if check.passed and time in stated:
-            check = replace(check, measured=check.measured.replace(f" after {time}", " in time"))
+            measured = re.sub(f" (after|at) {re.escape(time)}", " in time", check.measured)
+            check = replace(check, measured=measured)
         yield from check_lines(check)
     if skipped:
         names = ", ".join(dict.fromkeys(check.name for check in skipped))

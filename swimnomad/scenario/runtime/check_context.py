@@ -121,9 +121,11 @@ class TargetNodes:
         return (name in known[1]) != step.others
 
 
-def since_text(seconds: float) -> str:
-    """Return `after 4.87 s`, or `throughout` for a check that has passed since it started."""
-    return f"after {show_seconds(seconds)}" if seconds > 0 else "throughout"
+def since_text(time: float, scene: Scene) -> str:
+    """Say when a check started to pass: `after 4.87 s` from its step, or else `at 66.1 s`."""
+    if time <= scene.start:
+        return "throughout"
+    return f"{'after' if scene.place else 'at'} {show_seconds(time - scene.start)}"
 
 
 def wrong_views(watch: PairWatch, facts: Facts, *, alive: str = "alive") -> str:

@@ -58,7 +58,7 @@ class _Converged(ConvergedCheck, tag="converged"):
         scene, since = self.scene, self._views.holds_since
         if since is None:
             return _wrong_views(self._views, scene)
-        return converged_text(since - scene.start)
+        return converged_text(since, scene)
 
 
 class _Status(StatusCheck, tag="status"):

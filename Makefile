@@ -69,7 +69,7 @@ test: $(DEV)  ## the quick tests; those that need more are listed as skipped
 	$(PYTEST) -n $(TEST_WORKERS) --dist worksteal --stage quick $(TESTS)
 
 # These need only CPU time.
-test-slow test-long: TEST_WORKERS = 2
+test-long: TEST_WORKERS = 2
 
 test-integration test-slow test-smoke test-real-time test-long: test-%: $(DEV)
 	$(PYTEST) -n $(TEST_WORKERS) --dist worksteal --stage $* $(TESTS)

@@ -68,9 +68,9 @@ def test_short_run_has_no_stage_with_long_or_real_clock_tests(run_ci):
     assert pytest_stages(run_ci()) == ["compose", "integration", "quick", "slow", "smoke"]
 
 
-@pytest.mark.parametrize("stage", ["smoke", "slow"])
-def test_failed_stage_fails_the_run_and_appears_in_the_table(run_ci, stage):
-    done = run_ci(broken=f"test-{stage}")
+@pytest.mark.parametrize(("stage", "target"), [("smoke", "test-smoke"), ("check", "check")])
+def test_failed_stage_fails_the_run_and_appears_in_the_table(run_ci, stage, target):
+    done = run_ci(broken=target)
     table = done.stdout.partition("== summary")[2]
     assert done.returncode == 1
     assert re.findall(r"^(.+?) +FAILED +\d+$", table, re.M) == [stage, "short run"]

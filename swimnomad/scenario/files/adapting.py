@@ -28,12 +28,7 @@ from swimnomad.scenario.files.written_fields import (
     written_fields,
 )
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario
-from swimnomad.scenario.spec.cluster import (
-    JOINS_SKIPPED,
-    Adaptation,
-    Targets,
-)
-from swimnomad.scenario.spec.targets import is_late
+from swimnomad.scenario.spec.cluster import JOINS_SKIPPED, Adaptation, Targets
 from swimnomad.scenario.spec.units import write_duration
 from swimnomad.scenario.steps.loops import RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
@@ -200,13 +195,13 @@ class AdaptedFile:
         resized: dict[yaml.Node, Targets] = {}
         for group in self._rules.groups:
             selection = retargeting.selection(group)
-            if unknown := [target for target in group if not retargeting.selection((target,))]:
-                raise UsageError(f"adapt.groups: {unknown[0]!r} matches no node of the file")
+            if not selection:
+                got = ", ".join(map(repr, group)) or "nothing"
+                raise UsageError(f"adapt.groups: expected names or globs of nodes, got {got}")
             uses = [
                 field.node
                 for field in fields
                 if isinstance(field.value, tuple)
-                and not any(map(is_late, field.value))
                 and retargeting.selection(field.value) == selection
             ]
             resized |= dict.fromkeys(uses, retargeting.same_part(selection))

@@ -68,13 +68,17 @@ class Retargeting:
         self._new_names = role_names(replace(written, cluster=resized))
 
     def selection(self, targets: Targets) -> frozenset[str]:
-        """Return the nodes that targets select in the cluster as it is written."""
-        return frozenset(
-            self._old_names[name]
-            for target in targets
-            for name in matching(target, self._before, self._before)
-            or matching(target, self._old_names)
-        )
+        """Return the nodes that names and globs select in the cluster as it is written.
+
+        The result is empty if any target selects none, or is a zone, a role or a random pick.
+        """
+        selected: set[str] = set()
+        for target in targets:
+            names = matching(target, self._before) or matching(target, self._old_names)
+            if not names:
+                return frozenset()
+            selected.update(self._old_names[name] for name in names)
+        return frozenset(selected)
 
     def same_part(self, selection: Container[str]) -> Targets:
         """Return the corresponding part of the new cluster, such as its first half."""

@@ -89,9 +89,15 @@ def test_group_keeps_its_fraction_under_any_name(adapted, target):
     assert "with node-1, node-2 and node-3" in scenario.notes[0]
 
 
+def test_role_is_kept_although_it_has_the_nodes_of_a_group(adapted):
+    text = 'cluster: {nodes: 6, servers: 3}, steps: [pause: servers, kill: "node-[1-3]"]'
+    roles, group = targets(adapted(text, '{groups: ["node-[1-3]"]}', nodes=8))
+    assert (roles, len(group)) == (("servers",), 4)
+
+
 def test_unknown_group_is_refused_and_an_unused_one_is_noted(adapted):
     text = "cluster: {nodes: 4}, steps: [kill: node-1]"
-    with pytest.raises(UsageError, match=r"adapt\.groups: 'nope' matches no node"):
+    with pytest.raises(UsageError, match=r"adapt\.groups: expected names .* got 'nope'"):
         adapted(text, "{groups: [nope]}", nodes=6)
     assert "No target selects the group s2" in adapted(text, "{groups: [s2]}", nodes=6).notes[0]
 

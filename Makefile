@@ -65,20 +65,21 @@ demo: $(CHECKOUT)  ## five agents on loopback: kill, force-leave, leave, return
 	@$(BIN)/swimnomad demo
 
 # tests/stages.py defines the stages, and tests/README.md describes them.
+# Without the "=", pytest would take the stage `containers` for the directory.
 test: $(DEV)  ## the quick tests; those that need more are listed as skipped
-	$(PYTEST) -n $(TEST_WORKERS) --dist worksteal --stage quick $(TESTS)
+	$(PYTEST) -n $(TEST_WORKERS) --dist worksteal --stage=quick $(TESTS)
 
 # These need only CPU time.
 test-long: TEST_WORKERS = 2
 
 test-integration test-slow test-smoke test-real-time test-long: test-%: $(DEV)
-	$(PYTEST) -n $(TEST_WORKERS) --dist worksteal --stage $* $(TESTS)
+	$(PYTEST) -n $(TEST_WORKERS) --dist worksteal --stage=$* $(TESTS)
 
 test-compose test-containers test-kubernetes test-nomad-api: test-%: $(DEV)
-	$(PYTEST) --stage $* $(TESTS)
+	$(PYTEST) --stage=$* $(TESTS)
 
 test-attach: $(DEV)
-	$(PYTEST) -n 4 --dist loadfile --stage attach $(TESTS)
+	$(PYTEST) -n 4 --dist loadfile --stage=attach $(TESTS)
 
 test-needed: test-slow test-smoke test-real-time test-long  ## what `make test` can skip
 

@@ -1,4 +1,4 @@
-"""Assigns each test to one stage of CI, by its markers and its path: `pytest --stage NAME`.
+"""Assigns each test to one stage of CI, by its markers and its path: `pytest --stage=NAME`.
 
 A test that belongs to no stage fails wherever it is collected. `integration` collects all files.
 """

@@ -51,7 +51,7 @@ def pytest_stages(done):
     # Reading the Makefile can delete a stamp in VENV.
     command = ["make", "--dry-run", "VENV=build/unused", *targets]
     recipes = subprocess.check_output(command, cwd=ROOT, text=True)
-    return sorted(re.findall(r"--stage (\S+)", recipes))
+    return sorted(re.findall(r"--stage=(\S+)", recipes))
 
 
 def test_full_run_has_every_stage(run_ci):

@@ -26,6 +26,7 @@ settings.load_profile("swimnomad")
 settings.register_profile("fuzz", derandomize=False, database=None)
 # For `make test-properties`, which also fixes the random seed.
 settings.register_profile("deep", settings.get_profile("fuzz"), max_examples=300)
+settings.register_profile("verdicts", settings.get_profile("fuzz"), max_examples=2000)
 
 
 def pytest_addoption(parser):

@@ -106,3 +106,11 @@ class Overlay(MutableMapping[K, V]):
 def flattened(mapping: Mapping[K, V]) -> Mapping[K, V]:
     """Return an equivalent mapping that is optimized for bulk lookups."""
     return mapping.as_dict() if isinstance(mapping, Overlay) else mapping
+
+
+def differing_keys(one: Mapping[K, V], other: Mapping[K, V]) -> set[K]:
+    """Return the keys whose hashable values differ, or that only one mapping has."""
+    if isinstance(one, Overlay) and isinstance(other, Overlay) and one.base is other.base:
+        changed = (*one.changed_keys(), *other.changed_keys())
+        return {key for key in changed if one.find(key) != other.find(key)}
+    return {key for key, _ in flattened(one).items() ^ flattened(other).items()}

@@ -5,8 +5,9 @@ from __future__ import annotations
 import logging
 import secrets
 import shlex
+from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
 
 import trio
 
@@ -38,8 +39,9 @@ class Faults:
         self._is_in_run = False
         self._clients: dict[str, AttachedNode] = {}
         """The Nomad clients that take part in the run, or that have faults from an earlier one."""
-        self._change_lock = trio.Lock()
+        self._change_locks: defaultdict[str, trio.Lock] = defaultdict(trio.Lock)
         self._firewall_lock = trio.Lock()
+        self._updates_asked = self._updates_done = 0
 
     def start_run(self, clients: Iterable[str]) -> None:
         """Start a run. Its faults can affect only the members and these Nomad clients."""
@@ -71,7 +73,7 @@ class Faults:
         *,
         is_shielded: bool,
     ) -> None:
-        async with self._changing(is_shielded=is_shielded):
+        async with self._changing(node.name, is_shielded=is_shielded):
             with self.ledger.edit() as faults:
                 sidecars = self.place.sidecars(node)
                 faults.killed[node.name] = KilledNode(node.networks, node.command, sidecars)
@@ -84,7 +86,7 @@ class Faults:
 
     async def pause(self, name: str) -> None:
         node = self._nodes[name]
-        async with self._changing():
+        async with self._changing(name):
             with self.ledger.edit() as faults:
                 faults.paused.add(name)
             await self.place.pause(node)
@@ -92,7 +94,7 @@ class Faults:
 
     async def resume(self, name: str) -> None:
         node = self._nodes[name]
-        async with self._changing():
+        async with self._changing(name):
             await self.place.resume(node)
             node.condition = "running"
             with self.ledger.edit() as faults:
@@ -106,7 +108,7 @@ class Faults:
     async def start_process(self, name: str) -> None:
         """Restart a stopped node with its data and its link faults, and wait until it responds."""
         node = self._nodes[name]
-        async with self._changing():
+        async with self._changing(name):
             await self.place.start(node)
             node.condition = "running"
             with self.ledger.edit() as faults:
@@ -118,15 +120,15 @@ class Faults:
     async def finish_start(self, name: str) -> None:
         """Reconnect a restarted node's sidecars, and remove its kill from the ledger."""
         killed = self.ledger.read().killed.get(name, KilledNode())
-        async with self._changing():
+        async with self._changing(name):
             await self.place.reconnect(self._nodes[name], killed.sidecars)
             with self.ledger.edit() as faults:
                 faults.killed.pop(name, None)
 
     @asynccontextmanager
-    async def _changing(self, *, is_shielded: bool = True) -> AsyncIterator[None]:
+    async def _changing(self, name: str, *, is_shielded: bool = True) -> AsyncIterator[None]:
         """Change a process without interruption. `restore` waits for a change in progress."""
-        async with nullcontext() if self._is_temporary else self._change_lock:
+        async with nullcontext() if self._is_temporary else self._change_locks[name]:
             with trio.CancelScope(shield=is_shielded):
                 yield
 
@@ -174,9 +176,12 @@ class Faults:
 
     async def _update_firewalls(self) -> None:
         nodes = self._members | self._clients if self._is_in_run else self._nodes
+        self._updates_asked = number = self._updates_asked + 1
         async with self._firewall_lock:
-            links = self.ledger.read().links
-            await self.place.set_firewalls(nodes.values(), links, is_forced=False)
+            if number > self._updates_done:  # One update serves all callers that were waiting.
+                links, number = self.ledger.read().links, self._updates_asked
+                await self.place.set_firewalls(nodes.values(), links, is_forced=False)
+                self._updates_done = number
 
     async def _clear_firewalls(self, *, is_forced: bool) -> None:
         async with self._firewall_lock:
@@ -252,7 +257,9 @@ class Faults:
             except SwimnomadError as error:
                 errors.append(str(error))
 
-        async with self._change_lock:
+        async with AsyncExitStack() as changes:
+            for lock in list(self._change_locks.values()):
+                await changes.enter_async_context(lock)
             await attempt(self.place.refresh())
         faults = self.ledger.read()
         had_faults = bool(faults.killed or faults.paused or any(faults.links.values()))

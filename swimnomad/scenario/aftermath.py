@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 
-from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, POLL
-from swimnomad.scenario.pacer import Pacer
+from swimnomad.scenario.run_loop import RunLoop
+from swimnomad.scenario.runtime.agenda import EPSILON, POLL
 from swimnomad.scenario.runtime.app_failures import (
     lacks_member_lists,
 )
@@ -13,6 +14,9 @@ from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.bounds import heartbeat_bounds
 from swimnomad.sim.app.turns import AWAIT_SECONDS
+
+CLIENTS_POLL = 1.0
+"""Seconds between two evaluations of the clients' statuses."""
 
 
 class Aftermath:
@@ -25,29 +29,27 @@ class Aftermath:
         self,
         scenario: Scenario,
         context: StepContext,
-        pacer: Pacer,
+        loop: RunLoop,
         node_count: Callable[[], int],
         converged_since: Callable[[], float | None],
     ) -> None:
-        self._scenario, self._pacer, self._checker = scenario, pacer, pacer.checker
+        self._scenario, self._loop, self._checker = scenario, loop, loop.checker
         self._backend, self._facts, self._lasting = context.backend, context.facts, context.lasting
         self._node_count, self._converged_since = node_count, converged_since
 
     async def wait_for_effects(self) -> None:
         """Give peers time to react to the last step, then wait for convergence."""
         bound = self._scenario.cluster.bound(self._node_count())
-        await self._pacer.wait_until(self._pacer.calm_since + bound.detection)
+        await self._loop.wait_until(self._loop.calm_since + bound.detection)
         await self._wait_for_convergence()
         if self._facts.clients.lives:
             await self._wait_for_clients()
 
     async def wait_for_checks(self) -> None:
         """Wait until all timed checks are decided."""
-        self._pacer.agenda.clear()
         if undecided := self._checker.undecided():
             self._facts.on_progress(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
-        while self._checker.undecided():
-            await self._pacer.pause(POLL)
+        await self._loop.wait_until(math.inf, lambda: not self._checker.undecided())
 
     async def wait_for_summary(self) -> None:
         """Let a cluster without active faults converge, so that the summary can say when it did."""
@@ -55,7 +57,7 @@ class Aftermath:
             return
         # The run continues only for its summary, which must not fail a check.
         if not self._facts.app_errors:
-            await self._checker.finish_passing(self._pacer.calm_since)
+            await self._checker.finish_passing(self._loop.calm_since)
         await self._wait_for_convergence()
 
     async def wait_for_crashed_tasks(self) -> None:
@@ -65,7 +67,7 @@ class Aftermath:
         while not facts.app_errors and waiting.items() & facts.caught.crashed_tasks.items():
             if backend.now > limit:  # Its node is paused, or has a slow clock.
                 break
-            await self._pacer.poll(backend.now + POLL)
+            await self._loop.wait_until(backend.now + POLL)
         for node in facts.lives:
             for undecided in facts.caught.take_crashed(node):
                 facts.caught.add_logged(undecided)
@@ -74,16 +76,15 @@ class Aftermath:
         """Wait until a missed heartbeat has had its effect, and all statuses are right again."""
         clients = self._facts.clients
         usual, longest = heartbeat_bounds(self._scenario.cluster.agent_values, len(clients.lives))
-        await self._pacer.wait_until(self._pacer.calm_since + usual)
-        while self._backend.now < self._pacer.calm_since + longest - EPSILON:
+        await self._loop.wait_until(self._loop.calm_since + usual)
+        while self._backend.now < self._loop.calm_since + longest - EPSILON:
             # A new leader may still be waiting for a client that is cut off.
             if clients.are_settled and not self._lasting.steps_in_force():
                 return
-            await self._pacer.wait_until(self._backend.now + COSTLY_POLL)
+            await self._loop.wait_until(self._backend.now + CLIENTS_POLL)
 
     async def _wait_for_convergence(self) -> None:
         if lacks_member_lists(self._scenario, self._facts):
             return
-        limit = self._pacer.calm_since + self._scenario.cluster.bound(self._node_count()).total
-        while self._converged_since() is None and self._backend.now < limit - EPSILON:
-            await self._pacer.wait_until(min(self._backend.now + POLL, limit))
+        limit = self._loop.calm_since + self._scenario.cluster.bound(self._node_count()).total
+        await self._loop.wait_until(limit, lambda: self._converged_since() is not None)

@@ -1,35 +1,48 @@
-"""Starts, evaluates and finalizes the checks of a run as the runner advances."""
+"""Turns the steps of a run and the changes of its facts into the inputs of its checks.
+
+The facts announce each change before they make it. The first announcement with a later timestamp
+shows that the previous state was complete, and how long it lasted. Checks are evaluated on that
+interval, with its times, so they see every state and need no polling.
+"""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from copy import copy
 from functools import partial
+from typing import NamedTuple
 
-import msgspec
+from msgspec.structs import replace
 
+from swimnomad.errors import OperationError
 from swimnomad.scenario.expect.nodes import LoadCheck
-from swimnomad.scenario.runtime.agenda import Action, Agenda
-from swimnomad.scenario.runtime.backend import Backend, Inspection
+from swimnomad.scenario.runtime.agenda import EPSILON, POLL
+from swimnomad.scenario.runtime.backend import Backend, Inspection, Usage, Work
 from swimnomad.scenario.runtime.check_context import Counts, Scene
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, NETWORK_STALL, Fault
-from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Scenario, TimedStep
+from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.observer import CheckDecided
-from swimnomad.scenario.runtime.pending import Pending
+from swimnomad.scenario.runtime.pending import (
+    Disturbance,
+    Interval,
+    Moment,
+    Pending,
+    Phase,
+    StepPhase,
+)
 from swimnomad.scenario.runtime.result import NOT_REACHED, NOT_SET_UP, CheckResult
-from swimnomad.scenario.runtime.timeline import Subscriptions
+from swimnomad.scenario.runtime.timeline import Topic
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.links import HealStep
 
-POLL = 0.1
-"""Polling interval in seconds for checks and conditions."""
-COSTLY_POLL = 1.0
-"""Polling interval in seconds for checks that query every node."""
-EPSILON = 1e-9
-"""Tolerance for deadlines, in seconds, since the clock is a float."""
+
+class _Unexpired(NamedTuple):
+    """A step whose faults last until `end`."""
+
+    end: float
+    step: TimedStep
+    place: str
 
 
 class Checker:
@@ -44,38 +57,21 @@ class Checker:
         scenario: Scenario,
         backend: Backend,
         facts: Facts,
-        agenda: Agenda,
         node_count: Callable[[], int],
         converged_since: Callable[[], float | None],
     ) -> None:
-        self._scenario = scenario
-        self._backend = backend
-        self._facts = facts
-        self._observer = facts.observer
-        self._agenda = agenda
-        self._node_count = node_count
-        self._convergence = converged_since
+        self._scenario, self._backend, self._facts = scenario, backend, facts
+        self._node_count, self._converged_since = node_count, converged_since
         self._violations = backend.violations if isinstance(backend, Inspection) else tuple
         self._origin = scenario.settle
-        self._pending = [Pending(expectation, self._origin) for expectation in scenario.expect]
-        self._undecided = list(self._pending)
-        """The checks to poll. It is replaced, not changed, since a task may be iterating."""
-        self._overdue: list[Pending] = []
-        """The checks that have missed their limit, and are watched to say by how much."""
-        self._late: list[tuple[str, Action]] = []
-        """Deferred checks: the ID of the step whose fault must end first, and a start callback."""
-
-    # `LateChecker` answers the next three for a time in the past.
-
-    @property
-    def _now(self) -> float:
-        return self._backend.now
-
-    def _recent_faults(self) -> Sequence[Fault]:
-        return self._facts.faults.recent(self._now)
-
-    def _converged_since(self) -> float | None:
-        return self._convergence()
+        self._pending = [Pending(one, self._origin, node_count) for one in scenario.expect]
+        self._watching: list[Pending] = []
+        self._unexpired: list[_Unexpired] = []
+        self._time = 0.0
+        """The start of the current interval."""
+        self._topics: set[Topic] = set()
+        """What has changed at that time."""
+        self._was_converged = False
 
     def results(self) -> list[CheckResult]:
         """Return the results so far, in file order."""
@@ -83,273 +79,196 @@ class Checker:
 
     def undecided(self) -> list[str]:
         """Return the names of the running checks that must finish before the run ends."""
-        return [
-            pending.expectation.word
-            for pending in self._pending
-            if pending.is_open and pending.check
-        ]
+        return [pending.expectation.word for pending in self._watching if pending.is_open]
 
     @property
     def last(self) -> Pending:
         """The state of the scenario's last check."""
         return self._pending[-1]
 
-    def next_deadline(self) -> float:
-        """Return the next time at which a check is due; infinity if there is none."""
-        now = self._now + EPSILON  # A wait that is rounded to nanoseconds may end just before.
-        return min(
-            (pending.due for pending in self._undecided if pending.is_open and pending.due > now),
-            default=math.inf,
-        )
+    @property
+    def awaits_faults(self) -> bool:
+        """Whether a check may still start when the faults of its step end."""
+        return bool(self._unexpired)
 
-    def needs_polling(self) -> bool:
-        """Return whether a check may pass before its deadline although the cluster is idle."""
-        return any(
-            pending.is_unconfirmed or pending.judged_at <= pending.start or pending.check.IS_COSTLY
-            for pending in self._pending
-            if pending.is_open and pending.check and pending.expectation.within is not None
-        )
+    # --- time -------------------------------------------------------------------------------------
+
+    def next_time(self) -> float:
+        """Return when the loop should next call `take_turn`, so that no result is held back."""
+        time = self._time + POLL if self._topics else math.inf
+        for pending in self._watching:
+            time = min(time, pending.due)
+        for unexpired in self._unexpired:
+            time = min(time, unexpired.end)
+        return time
+
+    def take_turn(self, has_reached: Callable[[float], bool]) -> list[Work]:
+        """Decide the checks that are due, and return the tasks for those that need a sample.
+
+        `has_reached` returns whether the faults that expire by a time have ended.
+        """
+        now = self._backend.now
+        if not self._topics and self.next_time() > now + EPSILON:
+            return []
+        self._end_steps(lambda unexpired: has_reached(unexpired.end))
+        self._evaluate(Moment)
+        due = (pending for pending in self._watching if pending.due <= now + EPSILON)
+        return [partial(self._sample, pending) for pending in due]
+
+    def before_disturbance(self) -> None:
+        """Decide the checks of earlier steps where possible, before a fault starts or ends."""
+        self._evaluate(Disturbance)
+        self._topics.add("nodes")
+
+    def _on_change(self, now: float, topic: Topic) -> None:
+        self._advance(now)
+        self._topics.add(topic)
+
+    def _advance(self, now: float) -> None:
+        """End the current interval, unless it starts at `now`, or later on a real agent's clock."""
+        if now <= self._time + EPSILON:
+            return
+        is_converged = self._converged_since() is not None
+        if is_converged != self._was_converged:
+            self._topics.add("nodes")
+        interval = Interval(self._time, is_converged, now, tuple(self._topics))
+        self._time, self._was_converged = now, is_converged
+        self._topics.clear()
+        self._publish(interval)
+
+    def _evaluate(self, kind: type[Moment]) -> None:
+        self._advance(self._backend.now)
+        self._publish(kind(self._time, self._converged_since() is not None))
+
+    def _publish(self, moment: Moment) -> None:
+        self._facts.timeline.add(moment)
+        for pending in self._watching:
+            pending.take(moment)
+            if not pending.is_watching:
+                self._update_watching()
+
+    def _update_watching(self) -> None:
+        self._watching = [pending for pending in self._pending if pending.is_watching]
+
+    async def _sample(self, pending: Pending) -> None:
+        moment = Moment(self._backend.now, self._converged_since() is not None)
+        pending.due = math.inf
+        try:
+            await pending.sample()
+        except OperationError:
+            pending.stop()  # Otherwise the run would wait for it forever.
+            raise
+        else:
+            if pending.is_watching:
+                pending.evaluate(moment)
+        finally:
+            self._update_watching()
+
+    # --- steps ------------------------------------------------------------------------------------
 
     async def open(self, origin: float) -> None:
         """Start the checks that are not tied to a step. The scenario's time starts at `origin`."""
         self._origin = origin
+        scene = replace(self.scene(origin), usage=await self._usage_for(self._pending))
+        self._facts.before_change = self._on_change
+        self._on_change(self._backend.now, "nodes")
         for pending in self._pending:
-            pending.origin = origin
-            expectation = pending.expectation
+            pending.origin, expectation = origin, pending.expectation
             if not expectation.of and (expectation.within is None or not self._scenario.steps):
-                await self._begin(pending, self.scene(self._origin))
+                pending.begin(scene)
+        self._update_watching()
 
-    async def before_step(self, step: TimedStep, place: str) -> list[Pending]:
-        """Return the checks tied to a step, and start any that begin with the step."""
+    async def before_step(self, step: TimedStep, place: str) -> None:
+        """Start the checks that are tied to a step, unless they wait for the end of its faults."""
+        usage = await self._usage_for(self._tied_to(step))
+        self._evaluate(Moment)  # A check at the time of a step comes first.
         if step.args.DISTURBS:
-            await self.supersede()
-        checks = [pending for pending in self._pending if self._belongs(pending, step)]
-        # Start them first: a leave takes seconds, and what is seen meanwhile must count.
-        for pending in checks:
-            if not waits_for_end(pending.expectation, step):
-                await self._begin(pending, self._scene_of(step, place))
-        return checks
+            self.before_disturbance()
+        self.note_phase("started", step, place, usage)
 
-    async def after_step(
-        self, step: TimedStep, place: str, checks: Sequence[Pending], end: float
-    ) -> None:
-        """Update the checks that `before_step` returned. The step's faults last until `end`."""
-        for pending in checks:
-            if waits_for_end(pending.expectation, step):
-                await self._begin_later(pending, step, place, end)
-            else:
-                note_step_done(pending, step, self._now)
-        if isinstance(step.args, HealStep):
-            await self._begin_healed(step.args.step)
+    def after_step(self, step: TimedStep, place: str, end: float) -> None:
+        """Note that a step has returned, and that its faults last until `end`."""
+        self.note_phase("returned", step, place)
+        if step.args.RUNS_STEPS:
+            self.note_phase("ended", step, place)
+        elif self._needs_end_of(step):
+            self._unexpired.append(_Unexpired(end, step, place))
+        if isinstance(heal := step.args, HealStep):
+            self._end_steps(lambda unexpired: heal.ends(unexpired.step))
 
-    def step_failed(self, step: TimedStep, checks: Sequence[Pending]) -> None:
-        """Stop the checks that `before_step` returned."""
-        for pending in checks:
-            pending.check = None
-
-    def note_irregular_poll(self) -> None:
-        """Note that this evaluation has not come after the usual interval."""
-
-    async def after_faults(self, end: float) -> None:
+    def after_faults(self, end: float) -> None:
         """Start the checks whose time limit counts from the end of the last step or fault."""
+        self._on_change(self._backend.now, "nodes")
         for pending in self._pending:
             if pending.check is None and _follows_faults(pending.expectation):
-                await self._begin(pending, self.scene(end))
+                pending.begin(self.scene(end))
+        self._update_watching()
 
-    async def judge(self) -> None:
-        """Evaluate the running checks, and finalize any whose outcome is known."""
-        now = self._now
-        for pending in self._undecided:
-            if pending.result is None and pending.check is not None:
-                await self._judge(pending, now)
-        if self._overdue:
-            await self._judge_overdue(COSTLY_POLL)
+    def note_phase(
+        self, phase: Phase, step: TimedStep, place: str, usage: dict[str, Usage] | None = None
+    ) -> StepPhase:
+        """Pass a phase of a step to the checks that are tied to it, and return it."""
+        now, nodes = self._backend.now, step.args.DETECTED_NODES
+        self._on_change(now, "nodes")
+        scene = replace(self.scene(now), usage=usage, detected_nodes=nodes, place=place)
+        event = StepPhase(phase, step, scene, tuple(self._facts.faults.recent(now)))
+        for pending in self._tied_to(step):
+            pending.follow_step(event)
+        self._update_watching()
+        return event
 
-    async def _judge_overdue(self, costly_interval: float) -> None:
-        """Amend the results of the checks that have missed their limit, but pass now."""
-        now = self._now
-        for pending in self._overdue:
-            is_recent = now < pending.judged_at + costly_interval - EPSILON
-            if is_recent and pending.expectation.args.IS_COSTLY:
-                continue
-            pending.judged_at = now
-            if await pending.note_if_late(now):
-                self._overdue = [other for other in self._overdue if other is not pending]
-                self._unsubscribe(pending)
+    def scene(self, start: float) -> Scene:
+        """Return the context for a check with this start time."""
+        facts = self._facts
+        before = Counts(
+            flaps=facts.flaps.count,
+            false_positives=len(facts.false_positives),
+            errors=facts.error_count,
+            violations=len(self._violations()),
+            leader_changes=facts.leadership.changes,
+        )
+        return Scene(facts, self._backend, self._scenario.cluster, start, before)
 
-    async def _judge(self, pending: Pending, now: float) -> None:
-        expectation = pending.expectation
-        if expectation.at is not None:
-            if now >= pending.due - EPSILON:
-                judgement = await pending.judge()
-                self._decide(pending, judgement.holds, f"at {show_seconds(expectation.at)}")
-            return
-        rest = min(pending.judged_at + COSTLY_POLL, pending.deadline)
-        if expectation.args.IS_COSTLY and now < rest - EPSILON:
-            return
-        pending.judged_at = now
-        if expectation.within is not None:
-            await self._judge_within(pending, now)
-        elif expectation.always:
-            judgement = await pending.judge()
-            if not judgement.holds or judgement.broken is not None:
-                self._decide(pending, False, "always")
+    def _tied_to(self, step: TimedStep) -> list[Pending]:
+        """Return the undecided checks that count from a step; the default is the last step."""
+        is_last = any(step is last for last in self._scenario.steps[-1:])
 
-    async def _judge_within(self, pending: Pending, now: float, *, is_final: bool = False) -> None:
-        """Finalize a `within` check if possible. `is_final` means the next fault is imminent."""
-        judgement = await pending.judge()
-        since = now if judgement.since is None else judgement.since
-        when = f"within {show_seconds(pending.deadline - pending.start)}"
-        is_due = now >= pending.deadline - EPSILON
-        was_unconfirmed, pending.is_unconfirmed = pending.is_unconfirmed, False
-        if judgement.holds and judgement.looked and since <= pending.deadline + EPSILON:
-            is_confirmed = is_final and (pending.has_changed or is_due)
-            if is_confirmed or now >= self._trusted_from(pending) - EPSILON:
-                is_steady = pending.expectation.args.KIND == "state" and not pending.has_changed
-                self._decide(
-                    pending, True, when, 0.0 if is_steady else max(since - pending.acted, 0.0)
-                )
-            else:
-                pending.is_unconfirmed = True
-        elif is_due:
-            # A script gets its result at the limit, and its saved file must give the same one.
-            if not (was_unconfirmed or self._scenario.exact_timing):
-                self._overdue = [*self._overdue, pending]
-            late = f"the step took {show_seconds(now - pending.start)} to have this effect"
-            if judgement.holds:  # The measured state alone would read as a pass.
-                late = f"but it changed again after the limit, at {show_seconds(since)}"
-            self._decide(pending, False, when, hint=late if was_unconfirmed else "")
+        def is_tied(expectation: Expectation) -> bool:
+            if expectation.of:
+                return expectation.of == step.id
+            return is_last and not _follows_faults(expectation)
 
-    def _trusted_from(self, pending: Pending) -> float:
-        """Return the time from which a passing check no longer reflects the state before its step.
+        return [one for one in self._pending if one.result is None and is_tied(one.expectation)]
 
-        Peers take a while to notice a fault or a repair. Until then a check of the cluster's state
-        proves nothing, so it is watched for that long, if necessary beyond its deadline.
-        """
-        check = pending.expectation.args
-        if check.KIND != "state":
-            return -math.inf
-        if check.expects_health:
-            faults = self._recent_faults()
-            starts = [fault.start for fault in faults if self._may_still_act(fault, pending)]
-            reaction = check.reaction_time(self._scenario.cluster, self._node_count())
-            time = max(starts, default=-math.inf) + reaction
-        elif pending.follows_disturbance and not pending.has_changed:
-            time = pending.start + self._time_needed(check)
-        else:
-            return -math.inf
-        # Beyond the deadline, the effects of a later step would be blamed on this one.
-        return min(time, pending.deadline) if pending.is_superseded else time
+    def _needs_end_of(self, step: TimedStep) -> bool:
+        return any(pending.check is None for pending in self._tied_to(step))
 
-    def _may_still_act(self, fault: Fault, pending: Pending) -> bool:
-        """Return whether a fault could still make a currently passing check fail."""
-        # A leave has taken effect when its step returns.
-        if fault.start > pending.step_done or fault.kind in (LEAVE, NETWORK_STALL):
-            return False
-        has_ended = fault.end <= self._now
-        if fault.kind == CRASH and self._converged_since() is not None:
-            # Peers have detected the crash, or the node has rejoined.
-            return not (pending.has_changed or has_ended)
-        return not (pending.has_changed and has_ended)
+    def _end_steps(self, has_ended: Callable[[_Unexpired], bool]) -> None:
+        for unexpired in list(filter(has_ended, self._unexpired)):
+            self._unexpired.remove(unexpired)
+            self.note_phase("ended", unexpired.step, unexpired.place)
 
-    async def supersede(self) -> None:
-        """Finalize the checks of earlier steps where possible, before the next fault."""
-        for pending in self._undecided:
-            await self._supersede(pending)
+    async def _usage_for(self, checks: list[Pending]) -> dict[str, Usage] | None:
+        """Read the traffic counters if one of these checks needs them to start."""
+        waiting = (pending.expectation.args for pending in checks if pending.check is None)
+        is_needed = any(isinstance(check, LoadCheck) for check in waiting)
+        return await self._backend.usage() if is_needed else None
 
-    async def _supersede(self, pending: Pending) -> None:
-        if pending.is_open and pending.step_done < math.inf:
-            if pending.is_unconfirmed or self._may_have_passed(pending):
-                await self._judge_within(pending, self._now, is_final=True)
-            pending.superseded_at = self._now
-
-    def _may_have_passed(self, pending: Pending) -> bool:
-        """Return whether a `within` check may have passed since it was last evaluated.
-
-        A step's condition is polled separately, so the step can be due before the check has seen
-        the same state. Checks are also not polled while a step is in progress.
-        """
-        if pending.check is None or pending.expectation.within is None:
-            return False
-        return self._now > max(pending.start, pending.judged_at, pending.superseded_at) + EPSILON
-
-    def _decide(
-        self, pending: Pending, passed: bool, when: str, after: float | None = None, hint: str = ""
-    ) -> None:
-        """Record a result, as `Pending.decide` does, and notify the observer."""
-        self._undecided = [other for other in self._undecided if other is not pending]
-        if pending not in self._overdue:
-            self._unsubscribe(pending)
-        self._observer(CheckDecided(self._now, pending.decide(passed, when, after, hint=hint)))
-
-    def _unsubscribe(self, pending: Pending) -> None:
-        self._facts.unsubscribe(pending.subscriptions)
-        pending.subscriptions = Subscriptions()
-
-    async def _begin(self, pending: Pending, scene: Scene) -> None:
-        """Start a check. Its time limit is measured from the start of its context."""
-        expectation, start = pending.expectation, scene.start
-        if isinstance(expectation.args, LoadCheck) and scene.usage is None:
-            usage = await self._backend.usage()
-            scene = msgspec.structs.replace(scene, usage=usage)
-        begin = partial(expectation.args.begun, scene)
-        pending.check, pending.subscriptions = self._facts.subscribe(begin)
-        pending.start = pending.acted = start
-        if expectation.within == "bound":
-            pending.deadline = start + self._time_needed(expectation.args)
-        elif expectation.within is not None:
-            pending.deadline = start + expectation.within
-
-    async def _begin_later(self, pending: Pending, step: TimedStep, place: str, end: float) -> None:
-        """Start a check when the faults of its step have ended, at `end`."""
-
-        async def begin() -> None:
-            if pending.check is None:  # in a repeat, the first round to end counts
-                await self._begin(pending, self._scene_of(step, place))
-                pending.step_done, pending.follows_disturbance = self._now, True
-
-        if step.args.RUNS_STEPS:
-            await begin()
-            return
-        self._agenda.add(end, f"{place} ({step.word})", begin)
-        if step.args.is_ended_by(HealStep):
-            self._late.append((step.id, begin))
-
-    async def _begin_healed(self, steps: Sequence[str]) -> None:
-        """Start the checks that were waiting for the faults of these steps, or of all steps."""
-        for step, begin in self._late:
-            if not steps or step in steps:
-                await begin()
-
-    def _time_needed(self, check: CheckKind) -> float:
-        """Return the computed bound on a check's recovery time, in seconds."""
-        return check.time_needed(self._scenario.cluster, self._node_count())
-
-    def _belongs(self, pending: Pending, step: TimedStep) -> bool:
-        """Return whether an expectation is tied to this step; the default is the last step."""
-        of = pending.expectation.of
-        if pending.check is not None or pending.result is not None:
-            return False
-        if _follows_faults(pending.expectation):
-            return False
-        return step.id == of if of else step is self._scenario.steps[-1]
+    # --- results ----------------------------------------------------------------------------------
 
     async def finish(self, calm_since: float, *, is_set_up: bool = True) -> None:
         """Finalize the remaining checks. `calm_since` is the time of the run's last step."""
-        await self._judge_overdue(costly_interval=0.0)
         for pending in self._pending:
-            if pending.result is None:
-                pending.result = await self._final(pending, calm_since)
-                if not (is_set_up or pending.result.passed):  # It would repeat the step's failure.
-                    pending.result = msgspec.structs.replace(pending.result, measured=NOT_SET_UP)
-                self._observer(CheckDecided(self._now, pending.result))
+            result = await self.result_of(pending, calm_since)
+            if not (is_set_up or result.passed):  # It would repeat the step's failure.
+                result = replace(result, measured=NOT_SET_UP)
+            self._finalize(pending, result)
 
     async def finish_passing(self, calm_since: float) -> None:
         """Like `finish`, but leave open the checks that would fail, which may only need time."""
-        for pending, result in zip(self._pending, await self.preview(calm_since), strict=True):
-            if pending.result is None and result.passed:
-                pending.result = result
-                self._observer(CheckDecided(self._now, result))
+        for pending in self._pending:
+            if (result := await self.result_of(pending, calm_since)).passed:
+                self._finalize(pending, result)
 
     async def preview(self, calm_since: float) -> list[CheckResult]:
         """Return every check's result as if the run ended now, without finalizing any."""
@@ -357,22 +276,28 @@ class Checker:
 
     async def result_of(self, pending: Pending, calm_since: float) -> CheckResult:
         """Return one check's result as if the run ended now."""
-        return pending.result or await self._final(copy(pending), calm_since)
-
-    async def _final(self, pending: Pending, calm_since: float) -> CheckResult:
+        if pending.result is None:
+            await pending.sample()
+        self._advance(self._backend.now)
+        if pending.result is not None:
+            return pending.result
         if pending.check is None:
             return CheckResult(pending.expectation.word, False, "the check runs", NOT_REACHED)
-        judgement = await pending.judge()
-        if pending.expectation.always:
-            return pending.decide(judgement.holds and judgement.broken is None, "always")
         hint = self._why_too_soon(pending.expectation, calm_since)
-        return pending.decide(judgement.holds, "at the end", hint=hint)
+        return copy(pending).final_result(self._backend.now, hint)
+
+    def _finalize(self, pending: Pending, result: CheckResult) -> None:
+        if pending.result is None:
+            pending.result = result
+            self._facts.observer(CheckDecided(self._backend.now, result))
+        pending.stop()
+        self._update_watching()
 
     def _why_too_soon(self, expectation: Expectation, calm_since: float) -> str:
         """Return advice for a check that failed only because the run ended too soon."""
-        word, steps, now = expectation.word, self._scenario.steps, self._now
-        needed, passed = self._time_needed(expectation.args), now - calm_since
-        kind = expectation.args.KIND
+        word, steps, now = expectation.word, self._scenario.steps, self._backend.now
+        needed = expectation.args.time_needed(self._scenario.cluster, self._node_count())
+        kind, passed = expectation.args.KIND, now - calm_since
         if kind not in ("state", "news", "story") or passed >= needed:
             return ""
         since = "its last step" if steps else "the cluster was started"
@@ -384,45 +309,6 @@ class Checker:
             ways = f"`within: {within}` next to {word}, or {duration}"
         return f"the run ended {show_seconds(passed)} after {since}, possibly too soon; add {ways}"
 
-    def scene(self, start: float) -> Scene:
-        """Return the context for a check with this start time."""
-        facts = self._facts
-        before = Counts(
-            flaps=facts.flaps.count,
-            false_positives=len(facts.false_positives),
-            errors=facts.error_count,
-            violations=len(self._violations()),
-            leader_changes=facts.leadership.changes,
-            leaders=frozenset(region.claimant for region in facts.leadership.regions.values()),
-        )
-        return Scene(facts, self._backend, self._scenario.cluster, start, before)
-
-    def _scene_of(self, step: TimedStep, place: str) -> Scene:
-        """Return the context for a check that starts now, and is tied to a step."""
-        scene = self.scene(self._now)
-        return msgspec.structs.replace(scene, detected_nodes=step.args.DETECTED_NODES, place=place)
-
-
-def note_step_done(pending: Pending, step: TimedStep, time: float) -> None:
-    """Record when the step of a running check has returned."""
-    pending.step_done, pending.follows_disturbance = time, step.args.DISTURBS
-    # Starting a real process takes time, whereas a simulated one starts at once.
-    if isinstance(step.args, StartStep | RestartStep):
-        pending.acted = time
-
 
 def _follows_faults(expectation: Expectation) -> bool:
     return expectation.args.FOLLOWS_FAULTS and expectation.within is not None and not expectation.of
-
-
-def waits_for_end(expectation: Expectation, step: TimedStep) -> bool:
-    """Return whether a check's time limit starts when its step's faults have ended.
-
-    While more faults are still to come, a cluster that looks healthy proves nothing.
-    """
-    args, check = step.args, expectation.args
-    if expectation.within is None or not (check.KIND == "state" or check.FOLLOWS_FAULTS):
-        return False
-    if args.RUNS_STEPS or args.period:
-        return True
-    return (check.RECOVERS or check.FOLLOWS_FAULTS) and args.DISTURBS and args.length > 0

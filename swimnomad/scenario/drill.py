@@ -12,10 +12,11 @@ from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.scenario.checker import POLL
+from swimnomad.scenario.checker import Checker
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.runner import B_co, Run
+from swimnomad.scenario.runtime.agenda import POLL
 from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
@@ -104,9 +105,9 @@ class DrillRun(Run[B_co]):
     """A run that measures each kill, pause and partition, and waits for the recovery."""
 
     def __init__(
-        self, scenario: Scenario, backend: B_co, facts: Facts, seed: int, *, is_endless: bool
+        self, scenario: Scenario, backend: B_co, facts: Facts, seed: int, checker: type[Checker]
     ) -> None:
-        super().__init__(scenario, backend, facts, seed, is_endless=is_endless)
+        super().__init__(scenario, backend, facts, seed, checker)
         self._has_raft = scenario.cluster.raft
         self._costs: list[FaultCost] = []
         self._trial: _Trial | None = None
@@ -116,7 +117,7 @@ class DrillRun(Run[B_co]):
         self._raft_read_at = self._raft_healthy_since = 0.0
         self._writer = _Writer(backend)
         self._why_no_writes = _why_no_writes(scenario)
-        self._pacer.before_pause = self._report_wait
+        self.loop.before_poll = self._report_wait
         facts.listeners.append(self._on_report)
 
     # --- steps ------------------------------------------------------------------------------------

@@ -19,7 +19,7 @@ from swimnomad.scenario.spec.units import show_seconds
 
 NOTABLE_DELAY = 0.1
 """Seconds from which a delay is reported even if it does not fail the run."""
-OVERRUN = "the run was busy with a timed fault, a check or a recovery, or the machine stalled"
+OVERRUN = "a timed fault was still ending, a drill was recovering, or the machine stalled"
 """The reason for a delay that arose while the run was waiting for an `at`."""
 
 
@@ -64,8 +64,6 @@ class Lateness:
 
     def note_start(self, step: TimedStep, place: str, *, reached: float, started: float) -> None:
         """Record when the run reached a step, and when it started it, both counted as `at` is."""
-        if "." in place:  # The steps of a loop have no `at`.
-            return
         title = f"step {place} ({step.word})"
         if step.at is None:
             self._activities.append(_Activity(reached, f"{title} was still waiting to start"))

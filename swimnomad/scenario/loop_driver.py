@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Protocol
 
@@ -96,11 +96,9 @@ class RecurringFaults:
         self._steps[place] = step
         self._schedule(step, place, start, injections - 1)
 
-    def stop(self, ids: Sequence[str]) -> None:
-        """Stop the recurring faults of these steps, or of all steps."""
-        for place, step in list(self._steps.items()):
-            if step.args.is_ended_by(HealStep) and (not ids or step.id in ids):
-                del self._steps[place]
+    def stop(self, heal: HealStep) -> None:
+        """Stop the recurring faults that a step heals."""
+        self._steps = {place: step for place, step in self._steps.items() if not heal.ends(step)}
 
     def _schedule(self, step: TimedStep, place: str, previous: float, remaining: int) -> None:
         """Schedule the next injection of a recurring fault, if any remain."""

@@ -17,6 +17,7 @@ from swimnomad.base.names import Value
 from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
+from swimnomad.scenario.checker import Checker
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.files.loader import load_attached, load_scenario
@@ -29,7 +30,6 @@ from swimnomad.scenario.programs import (
 )
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.runner import B_co, Run
-from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.observer import (
@@ -60,14 +60,16 @@ class RunOptions(Value, frozen=True, kw_only=True):
     running: RunningCluster | None = None
     allow_commands: bool = False
     """Whether `run_scenario` may run the commands that the scenario names."""
-    is_endless: bool = False
-    """Whether the caller adds steps, and the run continues after one has failed."""
+    checker: type[Checker] = Checker
+    """`LateChecker` if the caller adds checks. Keeping the past for them costs memory."""
     watched_by: RunObserver = ignore
     on_progress: OnProgress = ignore
 
     # On real agents:
     keep_in: Path | None = None
     """Directory in which to keep their logs and journals."""
+    logs_waits: bool = True
+    """On an attached cluster, whether to log what a long wait is for."""
     base: str | None = None
     """On `live`, the first of their consecutive addresses; None picks any."""
 
@@ -79,8 +81,6 @@ class RunOptions(Value, frozen=True, kw_only=True):
     """Called with a message if the journal fills the disk. With None, the run fails instead."""
     has_invariants: bool = False
     """Whether to check invariants even if no check needs them. It takes a fifth of the run time."""
-    is_driven: bool = False
-    """Whether the caller advances the time, through `SimBackend.tasks`."""
     observe: Observe | None = None
     logs: NodeLogs | None = None
     trace: Trace | None = None
@@ -190,7 +190,7 @@ def build_run(
         from swimnomad.scenario.drill import DrillRun
 
         kind = DrillRun
-    run = kind(scenario, make_backend(facts), facts, seed, is_endless=options.is_endless)
+    run = kind(scenario, make_backend(facts), facts, seed, options.checker)
     run.stops_without_quorum = options.stops_without_quorum
     return run
 
@@ -208,7 +208,6 @@ def simulated_run(scenario: Scenario, seed: int, options: RunOptions = DEFAULTS)
         has_journal=options.has_journal,
         on_disk_full=(lambda error: report(_journal_error(options, error))) if report else None,
         has_invariants=options.has_invariants or expects_invariants(scenario),
-        is_driven=options.is_driven or any(step.background for step in scenario.steps),
         logs=options.logs,
         app=options.app,
     )
@@ -232,7 +231,7 @@ def real_agents(scenario: Scenario, options: RunOptions) -> AbstractContextManag
     if options.running is not None:
         from swimnomad.scenario.backends.attach.backend import attached_agents
 
-        return attached_agents(options.running, options.keep_in, logs_waits=not options.is_endless)
+        return attached_agents(options.running, options.keep_in, logs_waits=options.logs_waits)
     if options.on == "hosts":
         from swimnomad.scenario.backends.hosts.backend import hosts_agents
 
@@ -294,7 +293,7 @@ def _journal_error(options: RunOptions, error: OSError) -> str:
 def _run_modelled(scenario: Scenario, seed: int) -> Result:
     from swimnomad.scenario.backends.model.runner import ModelRun
 
-    result = run_to_end(ModelRun(scenario, seed, excuse_grace(scenario)).run())
+    result = ModelRun(scenario, seed, excuse_grace(scenario)).complete()
     if result.nodes > LARGE:
         gc.collect()  # The collector counts objects, not bytes, so large arrays would pile up.
     return result

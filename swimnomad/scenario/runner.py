@@ -1,30 +1,33 @@
 """Executes the steps of a scenario in order, on any backend.
 
-A `Run` decides what happens next. Its `Pacer` lets time pass, its `Checker` evaluates the checks,
-its `StepLog` records the outcomes, and its `Aftermath` waits after the last step.
+Files, scripts, the lab and served clusters submit steps to a `Run`. Its `RunLoop` owns the time,
+its `Checker` evaluates the checks, its `StepLog` records the outcomes, and its `Aftermath` waits
+after the last step.
 """
 
 from __future__ import annotations
 
 import math
 import random
-from contextlib import nullcontext, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Generic, TypeVar
 
 import msgspec
 
 from swimnomad.errors import OperationError, UsageError
+from swimnomad.scenario.actions import Action
 from swimnomad.scenario.aftermath import Aftermath
-from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, POLL, Checker
+from swimnomad.scenario.checker import Checker
 from swimnomad.scenario.expect.programs import with_test_check
 from swimnomad.scenario.lateness import Lateness
 from swimnomad.scenario.loop_driver import RecurringFaults, run_batches, run_rounds
 from swimnomad.scenario.outage_watch import OutageWatch
-from swimnomad.scenario.pacer import Pacer
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.figures import figures_of
 from swimnomad.scenario.results.summary import summarize, with_notes
+from swimnomad.scenario.run_loop import RunLoop
 from swimnomad.scenario.runtime.active_faults import StepIdentity
 from swimnomad.scenario.runtime.agenda import Agenda
 from swimnomad.scenario.runtime.app_failures import (
@@ -51,28 +54,15 @@ from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
 
-ELECTION_TIME = 5.0
-"""Seconds for which a step on real agents waits for the leader that it needs."""
+ELECTION_TIME, ELECTION_POLL = 5.0, 0.5
+"""Seconds for which a step on real agents waits for a leader, and between two requests."""
 B_co = TypeVar("B_co", bound=Backend, covariant=True)
 
 
-def _to_nanoseconds(time: float) -> float:
-    return round(time, 9)
-
-
-def _checker_class(scenario: Scenario, *, is_endless: bool) -> type[Checker]:
-    # Only a script adds checks later, and keeping the past for them costs memory.
-    if is_endless and scenario.exact_timing and not scenario.settle:
-        from swimnomad.scenario.late_checker import LateChecker
-
-        return LateChecker
-    return Checker
-
-
 class Run(Generic[B_co]):
-    """One run of one scenario, as `run.build_run` makes it. `run` is a loop over `do`.
+    """One run of one scenario, as `run.build_run` makes it.
 
-    With `is_endless`, as in the lab, a failed step is recorded and the run continues.
+    `run` does all of it, as for a file. Other callers use `open`, `play`, `submit` and `close`.
     """
 
     def __init__(
@@ -81,53 +71,44 @@ class Run(Generic[B_co]):
         backend: B_co,
         facts: Facts,
         seed: int,
-        *,
-        is_endless: bool = False,
+        checker: type[Checker] = Checker,
     ) -> None:
         self.scenario = scenario = with_test_check(scenario)
         self.backend = backend
         self.facts = facts
         self._seed = seed
-        self._is_endless = is_endless or scenario.exact_timing  # A script may catch a failure.
+        self._is_simulated = capabilities(backend.name).is_simulated
         self.stops_without_quorum = False
         """Whether the run ends, with its checks undecided, once it has lost its quorum."""
         self._progress = facts.on_progress
         self._observer = facts.observer
         rng = random.Random(f"{seed}/scenario")
-        self._agenda = Agenda(_to_nanoseconds if scenario.exact_timing else float)
+        self._agenda = Agenda()
         self._context = StepContext(scenario.cluster, backend, facts, self._agenda, rng)
         self._outages = OutageWatch(self._context)
         self.origin = scenario.settle
         """The origin for the times in the scenario file."""
         self._traffic = TrafficMeter(backend, facts)
-        self._checker = _checker_class(scenario, is_endless=is_endless)(
-            scenario, backend, facts, self._agenda, self._node_count, self._converged_since
-        )
+        self._checker = checker(scenario, backend, facts, self._node_count, self._converged_since)
         self._log = StepLog(self._context)
         self._lateness = Lateness(self._observer)
-        self._pacer = Pacer(
-            backend,
-            self._agenda,
-            self._checker,
-            self._outages,
-            self._log,
-            must_stop=self._must_stop,
-            is_endless=self._is_endless,
-            calm_since=self.origin,
-            restarts=Agenda(self._agenda.snap),
+        self.loop = RunLoop(
+            backend, self._agenda, self._checker, self._outages, self._log, self.origin
         )
         if scenario.cluster.runs_commands or scenario.cluster.programs:
             from swimnomad.scenario.supervisor import plan_restart
 
-            facts.on_exit = partial(plan_restart, self._context, self._pacer.restarts)
+            facts.on_exit = partial(plan_restart, self._context, self.loop.restarts)
         self._recurring = RecurringFaults(self._context, self._log, self._execute)
         self._aftermath = Aftermath(
-            scenario, self._context, self._pacer, self._node_count, self._converged_since
+            scenario, self._context, self.loop, self._node_count, self._converged_since
         )
         self.failed_steps = self._log.failures
-        self.step_ends: list[float] = []
-        """The time at which each of the scenario's steps returned, as far as `run` has got."""
-        self._background_steps = 0
+        self.actions: list[Action] = []
+        """The steps that have been submitted, in order."""
+        self.on_action: Callable[[Action], None] = lambda _: None
+        """Called when an action starts, and when it ends."""
+        self.opened_at = 0.0
         if loss := scenario.network.highest_loss:
             facts.faults.add(Fault(NETWORK_LOSS._replace(severity=loss), -math.inf, None))
 
@@ -138,13 +119,14 @@ class Run(Generic[B_co]):
             OperationError: If the cluster could not be started.
         """
         scenario, backend = self.scenario, self.backend
+        is_strict = not scenario.exact_timing  # A script may have caught a failure.
+        self.loop.must_stop = lambda: (
+            self._must_stop() or (is_strict and self.loop.has_failed_action)
+        )
         try:
             await self.open()
             try:
-                for number, step in enumerate(scenario.steps, 1):
-                    with suppress(StepFailed) if self._is_endless else nullcontext():
-                        await self.do(step, f"step {number}", str(number))
-                    self.step_ends.append(backend.now)
+                await self.play(stops_at_failure=is_strict)
                 if scenario.attached:  # There a lasting status is printed, so it must be current.
                     self._progress("waiting for the scenario's duration and timed steps to end")
                 await self.wait_until(self.origin + scenario.duration)
@@ -160,14 +142,16 @@ class Run(Generic[B_co]):
                     await self._aftermath.wait_for_summary()
                 self._lateness.finish(backend.now, self.origin + scenario.duration)
             except StepFailed:  # Already recorded as a failure. The checks are still decided.
+                self.loop.must_stop = self._must_stop
                 with suppress(StepFailed):
                     await self._aftermath.wait_for_checks()
-            await self.wait_for_crashed_tasks()
+            with suppress(StepFailed):
+                await self.wait_for_crashed_tasks()
             if app_checks(self.scenario, self.facts, self._seed) == [APP_PASSED]:
                 self._observer(CheckDecided(backend.now, APP_PASSED))
             if not self._must_stop():
-                is_set_up = bool(self._log.executed or self._is_endless or not self.failed_steps)
-                await self._checker.finish(self._pacer.calm_since, is_set_up=is_set_up)
+                is_set_up = bool(self._log.executed or not is_strict or not self.failed_steps)
+                await self._checker.finish(self.loop.calm_since, is_set_up=is_set_up)
             return await self._with_summary(await self._result(), is_over=True)
         finally:
             await self.close()
@@ -207,89 +191,139 @@ class Run(Generic[B_co]):
         if scenario.skip_idle and isinstance(backend, IdleSkipping):
             # A script does not know its length, and its saved file must repeat its run.
             planned = 0.0 if scenario.exact_timing else planned_seconds(scenario)
-            self._pacer.idle = backend.skip_idle(planned)
+            self.loop.idle = backend.skip_idle(planned)
+        await self.loop.start()
         if scenario.settle:
-            await self.wait_until(self.origin)
+            with suppress(StepFailed):  # The next wait raises it again.
+                await self.wait_until(self.origin)
             await self._traffic.begin()
         await self._checker.open(self.origin)
+        self.opened_at = backend.now
+        self.loop.wake()
 
     async def _become_ready(self) -> None:
         await wait_until_ready(self._context)
         scenario, now = self.scenario, self.backend.now
         if now and not scenario.exact_timing:  # A script's times are those of its events.
-            self.origin = self._pacer.calm_since = now + scenario.settle
+            self.origin = self.loop.calm_since = now + scenario.settle
             note = f"The cluster was ready at {show_seconds(now)}; `at` counts from then."
             self.scenario = msgspec.structs.replace(scenario, notes=(*scenario.notes, note))
 
     # --- steps ------------------------------------------------------------------------------------
 
-    async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
-        """Wait until a step is due, execute it, and return the nodes it acted on.
+    async def play(self, *, stops_at_failure: bool = False) -> None:
+        """Submit the scenario's steps in order, each when it is due.
 
         Raises:
-            StepFailed: If the step failed. The failure is already recorded.
+            StepFailed: With `stops_at_failure`, if a foreground step has failed.
         """
-        await self.wait_for_turn(step, label, place)
-        if not step.background:
-            return await self.carry_out(step, label, place)
-        self._background_steps += 1
-        self.backend.start_soon(partial(self._run_in_background, step, label, place))
-        return ()
+        for number, step in enumerate(self.scenario.steps, 1):
+            action = Action(self.backend.now, step, str(number), is_planned=True)
+            reached = self.backend.now - self.origin
+            try:
+                await self.wait_for(step, f"step {number}")
+            except StepFailed as failure:
+                if stops_at_failure:
+                    raise
+                action.at = action.ended = self.backend.now
+                action.problem = str(failure)
+                self._add_action(action)
+                continue
+            action.at = self.backend.now
+            started = action.at - self.origin
+            self._lateness.note_start(step, action.place, reached=reached, started=started)
+            await self.submit(action)
+            if action.problem and stops_at_failure and not step.background:
+                raise StepFailed(action.problem)
 
-    async def _run_in_background(self, step: TimedStep, label: str, place: str) -> None:
-        """Execute a background step."""
-        with suppress(StepFailed):  # Already recorded as a failure.
-            await self.carry_out(step, label, place)
-        self._background_steps -= 1
+    async def submit(self, action: Action) -> None:
+        """Start an action now, and wait for its outcome unless it is a background step."""
 
-    async def carry_out(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
-        """Execute a step that is due, and start its checks; see `do`."""
-        title = f"{label} ({step.word})"
+        async def carry_out() -> None:
+            label = f"step {action.place}"
+            try:
+                action.nodes = await self._carry_out(action.step, label, action.place, may_reject)
+            except (StepFailed, UsageError) as error:
+                action.problem, action.is_rejected = str(error), isinstance(error, UsageError)
+            action.ended = self.backend.now
+            self.on_action(action)
+
+        may_reject = not (action.is_planned or action.step.background)
+        self._add_action(action)
+        await (self.backend.start_task(carry_out) if action.step.background else carry_out())
+
+    async def repeat(self, action: Action) -> None:
+        """Submit an action of an earlier run with the same seed, at the same time."""
+        await self.wait_for(action.step, f"step {action.place}")  # A condition may pick nodes.
+        await self.wait_until(action.at)
+        await self.submit(action.again())
+
+    def _add_action(self, action: Action) -> None:
+        self.actions.append(action)
+        self.on_action(action)
+
+    async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
+        """Wait until a step inside a loop is due, execute it, and return the nodes it acted on.
+
+        Raises:
+            StepFailed: If the step failed.
+        """
+        await self.wait_for(step, label)
+        return await self._carry_out(step, label, place)
+
+    async def _carry_out(
+        self, step: TimedStep, label: str, place: str, may_reject: bool = False
+    ) -> tuple[str, ...]:
+        """Execute a step. With `may_reject`, raise `UsageError` if it fails without any effect."""
+        title, start = f"{label} ({step.word})", self.backend.now
         self._progress(title)
-        self._observer(StepStarted(self.backend.now, step.word, step.planned_text()))
-        checks = await self._checker.before_step(step, place)
-        start = self.backend.now
+        self._observer(StepStarted(start, step.word, step.planned_text()))
+        processes = dict(self.facts.processes) if may_reject else None
         hit: tuple[str, ...] = ()
         is_reported = True
         try:
-            if isinstance(step.args, RepeatStep):
-                hit = await run_rounds(self, step, step.args, label, place)
-            elif isinstance(step.args, RollingStep):
-                hit = await self._select(step.args)
-                await run_batches(self, step, step.args, hit, label, place)
-            elif isinstance(step.args, RolloutStep):
-                from swimnomad.scenario.rollout_driver import RolloutDriver
-
-                hit = await self._select(step.args)
-                await RolloutDriver(self, self._context, step.args, label, place).roll_out(hit)
-            else:
-                hit = await self._inject(step, place)
+            await self._checker.before_step(step, place)
+            self.loop.wake()
+            hit = await self._dispatch(step, label, place)
             if not isinstance(step.args, RolloutStep):  # That has only been waiting for a while.
-                self._pacer.calm_since = self.backend.now
-            await self._checker.after_step(step, place, checks, self.end_of(step, start))
+                self.loop.calm_since = self.backend.now
+            self._checker.after_step(step, place, self.end_of(step, start))
+        except StepFailed:  # One of its inner steps.
+            self._checker.note_phase("returned", step, place)
+            raise
         except (OperationError, UsageError) as error:
-            self._checker.step_failed(step, checks)
+            self._checker.note_phase("failed", step, place)
+            has_acted = self._is_simulated and self.backend.now > start
+            if (
+                isinstance(error, UsageError)
+                and self.facts.processes == processes
+                and not has_acted
+            ):
+                is_reported = False
+                raise
             self._log.fail(title, "the step succeeds", str(error))
         except GeneratorExit:  # The run ended during this background step.
             is_reported = not self.scenario.exact_timing  # A script lists only finished steps.
             raise
         finally:
+            self.loop.wake()
             if is_reported:
                 self._log.report_step(step, place, start, hit)
         return hit
 
-    async def act(self, step: TimedStep, place: str) -> tuple[str, ...]:
-        """Execute a step that is not part of the scenario, and return the nodes it acted on.
+    async def _dispatch(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
+        args = step.args
+        if isinstance(args, RepeatStep):
+            return await run_rounds(self, step, args, label, place)
+        if not isinstance(args, RollingStep | RolloutStep):
+            return await self._inject(step, place)
+        hit = await self._select(args)
+        if isinstance(args, RollingStep):
+            await run_batches(self, step, args, hit, label, place)
+        else:
+            from swimnomad.scenario.rollout_driver import RolloutDriver
 
-        Raises:
-            UsageError: If its nodes are not in a suitable state.
-            OperationError: If it failed.
-        """
-        start = self.backend.now
-        self._observer(StepStarted(start, step.word, step.planned_text()))
-        hit = await self._inject(step, place)
-        self._pacer.calm_since = self.backend.now
-        self._log.report_step(step, place, start, hit)
+            await RolloutDriver(self, self._context, args, label, place).roll_out(hit)
         return hit
 
     async def _inject(self, step: TimedStep, place: str) -> tuple[str, ...]:
@@ -297,7 +331,7 @@ class Run(Generic[B_co]):
         start = self.backend.now
         hit = await self._execute(step, place)
         if isinstance(step.args, HealStep):
-            self._recurring.stop(step.args.step)
+            self._recurring.stop(step.args)
         elif step.args.period:
             self._recurring.add(step, place, start, self._injections(step, start))
         return hit
@@ -332,11 +366,11 @@ class Run(Generic[B_co]):
 
     async def _wait_for_election(self, args: StepKind) -> None:
         """Let real agents finish an election, which any stall of their machine can cause."""
-        if capabilities(self.backend.name).is_simulated:
+        if self._is_simulated:
             return
         limit = self.backend.now + ELECTION_TIME
         while self.backend.now < limit and await self._context.lacks_leader(args):
-            await self._pacer.pause(COSTLY_POLL, limit)
+            await self.backend.wait_until(self.backend.now + ELECTION_POLL)
 
     async def _select(self, args: RollingStep | RolloutStep) -> tuple[str, ...]:
         """Return the nodes of a rolling step or a rollout, in processing order."""
@@ -349,23 +383,16 @@ class Run(Generic[B_co]):
 
     # --- waiting ----------------------------------------------------------------------------------
 
-    async def wait_for_turn(self, step: TimedStep, label: str, place: str) -> None:
-        """Wait until a step is due, and record whether it is late; see `do`."""
-        reached = self.backend.now - self.origin
-        await self.wait_for(step, label)
-        started = self.backend.now - self.origin
-        self._lateness.note_start(step, place, reached=reached, started=started)
-
     async def wait_for(self, step: TimedStep, label: str) -> None:
         """Wait until a step is due; see `do`."""
-        await self._do_deferred()
         label = f"{label} ({step.word})"
         if waiting := step.waiting(label):
             self._progress(waiting)
         match step.after:
             case None:
-                if step.at is not None:
-                    await self.wait_until(self.origin + step.at)
+                await self.wait_until(
+                    self.backend.now if step.at is None else self.origin + step.at
+                )
             case Condition():
                 if failure := await self.wait_for_condition(step.after, step.timeout):
                     self._log.fail(label, failure.expected, failure.measured)
@@ -374,7 +401,6 @@ class Run(Generic[B_co]):
 
     async def wait_for_condition(self, condition: Condition, timeout: float) -> CheckResult | None:
         """Wait until a condition is met. Return the failure, without recording it, if it is not."""
-        await self._do_deferred()
         word, limit = condition.word, self.backend.now + timeout
         try:
             args = await self._context.settled(condition.args)
@@ -382,41 +408,22 @@ class Run(Generic[B_co]):
             return CheckResult(word, False, f"after {word}", str(error))
         scene = self._checker.scene(args.waits_from(self.facts, self.backend.now))
         with self.facts.briefly(partial(args.begun, scene)) as check:
-            while not (await check.judge()).holds:
-                if self.backend.now >= limit - EPSILON:
-                    wanted = f"after {word}, within {show_seconds(timeout)}"
-                    return CheckResult(word, False, wanted, check.measured())
-                await self._pacer.pause(COSTLY_POLL if check.IS_COSTLY else POLL, limit)
-        return None
-
-    async def _do_deferred(self) -> None:
-        if self.scenario.exact_timing and self._agenda.next_time <= self.backend.now + EPSILON:
-            # A script may wait between two steps without advancing time, which runs the entries
-            # that the previous step has deferred. Its file must run them at the same point.
-            await self._pacer.run_agenda()
-            await self._checker.judge()
+            if await self.loop.poll(lambda: check.judge().holds, limit, check.WAIT_INTERVAL):
+                return None
+            wanted = f"after {word}, within {show_seconds(timeout)}"
+            return CheckResult(word, False, wanted, check.measured())
 
     async def wait_until(self, time: float) -> None:
-        """Advance to `time`, running the agenda and evaluating checks along the way."""
-        await self._pacer.wait_until(time)
-
-    async def poll_now(self) -> None:
-        """Run what is due and evaluate the checks, without waiting."""
-        await self._pacer.poll(self.backend.now)
-
-    async def wait_for_app_error(self, limit: float) -> None:
-        """Like `wait_until`, but stop early if the application fails."""
-        known = len(self.facts.app_errors)
-        while self.backend.now < limit - EPSILON and len(self.facts.app_errors) == known:
-            await self._pacer.poll(limit)
+        """Wait until a time, and until the faults that expire by then have ended."""
+        await self.loop.wait_until(time)
 
     async def wait_for_timed_faults(self) -> None:
         """After the last step, wait until the faults with `for` have ended."""
-        while self._agenda.next_time < math.inf and not self.scenario.exact_timing:
-            await self.wait_until(self._agenda.next_time)
-            # An overdue entry does not make `wait_until` run the agenda.
-            await self._pacer.run_agenda()
-        await self._checker.after_faults(self._pacer.calm_since)
+        loop, checker = self.loop, self._checker
+        if not self.scenario.exact_timing:
+            await loop.wait_until(math.inf, lambda: not (loop.has_actions or checker.awaits_faults))
+        checker.after_faults(loop.calm_since)
+        loop.wake()
 
     async def wait_for_recovery(self) -> None:
         """In a drill, wait until the cluster has recovered from the latest fault."""
@@ -425,25 +432,29 @@ class Run(Generic[B_co]):
         """Continue until each task that has raised an exception is awaited, or fails the run."""
         await self._aftermath.wait_for_crashed_tasks()
 
-    async def add_check(self, expectation: Expectation) -> None:
+    def add_check(self, expectation: Expectation) -> None:
         """Start a check in a script's run, at its step or at the start; see `LateChecker.add`."""
         from swimnomad.scenario.late_checker import LateChecker
 
         assert isinstance(self._checker, LateChecker)
-        await self._checker.add(expectation)
+        self._checker.add(expectation)
+        self.loop.wake()
         expect = (*self.scenario.expect, expectation)
         self.scenario = msgspec.structs.replace(self.scenario, expect=expect)
 
     async def wait_for_last_check(self, earliest: float) -> CheckResult:
         """Advance to `earliest`, or further for `within`, and return the last check's result."""
         last = self._checker.last
-        # Poll at the same times as a file would; stopping at `earliest` first would shift them.
-        while last.is_open and last.expectation.within is not None:
-            if not (last.check or self._background_steps or self._agenda.next_time < math.inf):
-                break
-            await self._pacer.poll(math.inf)
+
+        def is_settled() -> bool:
+            if last.check is not None:
+                return not (last.is_open and last.is_watching)
+            may_start = any(action.ended == math.inf for action in self.actions)
+            return not (last.is_open and (may_start or self._checker.awaits_faults))
+
+        await self.loop.wait_until(math.inf, is_settled)
         await self.wait_until(earliest)
-        return await self._checker.result_of(last, self._pacer.calm_since)
+        return await self._checker.result_of(last, self.loop.calm_since)
 
     # --- state ------------------------------------------------------------------------------------
 
@@ -454,7 +465,7 @@ class Run(Generic[B_co]):
     def _must_stop(self) -> bool:
         if self.stops_without_quorum and self.facts.lost_quorum:
             return True
-        return bool(self.facts.app_errors) and not self._is_endless
+        return bool(self.facts.app_errors) and not self.scenario.exact_timing
 
     def _node_count(self) -> int:
         return len(self.facts.lives) - len(self.facts.successors)
@@ -475,7 +486,7 @@ class Run(Generic[B_co]):
             *crashed_task_checks(self.facts, self._seed),
             *self.failed_steps,
             *self._lateness.failures,
-            *await self._checker.preview(self._pacer.calm_since),
+            *await self._checker.preview(self.loop.calm_since),
         )
         passed = all(check.passed for check in checks)
         result = msgspec.structs.replace(await self._result(), checks=checks, passed=passed)
@@ -503,7 +514,7 @@ class Run(Generic[B_co]):
             *self._lateness.failures,
             *self._checker.results(),
         ]
-        since, pacer = self._converged_since(), self._pacer
+        since, loop = self._converged_since(), self.loop
         figures = figures_of(
             self.scenario,
             self.backend,
@@ -511,10 +522,12 @@ class Run(Generic[B_co]):
             checks,
             seed=self._seed,
             nodes=self._node_count(),
-            convergence_s=None if since is None else round(max(since - pacer.calm_since, 0.0), 6),
-            idle=pacer.idle,
+            convergence_s=None if since is None else round(max(since - loop.calm_since, 0.0), 6),
+            idle=loop.idle,
         )
-        return msgspec.structs.replace(figures, late_steps=self._lateness.steps)
+        return msgspec.structs.replace(
+            figures, late_steps=self._lateness.steps, unobserved=tuple(self.facts.unobserved)
+        )
 
     async def _with_summary(self, result: Result, *, is_over: bool) -> Result:
         causes = await self._outages.leaderless_causes()

@@ -16,7 +16,7 @@ from swimnomad.scenario.steps.links import HealStep
 
 
 class StepFailed(Exception):
-    """A step failed, which ends the run."""
+    """A step has failed, which is already recorded, or the run has stopped."""
 
 
 class StepLog:
@@ -77,7 +77,7 @@ class StepLog:
     def fail(self, label: str, expected: str, measured: str) -> NoReturn:
         """Record that a step has failed, and raise `StepFailed`."""
         self.note_failure(label, expected, measured)
-        raise StepFailed
+        raise StepFailed(measured)
 
 
 def _is_caused_by(fault: Fault, args: StepKind, hit: Sequence[str]) -> bool:

@@ -22,7 +22,9 @@ def plan_restart(run: StepContext, restarts: Agenda, name: str, delay: float) ->
             await run.backend.kill(name)  # This ends the faults of its process.
             await RestartStep((name,)).act(run, name, "")
 
-    restarts.add(now + delay, f"restart-after ({name})", restart, disturbs=False)
+    restarts.add(
+        now + delay, f"restart-after ({name})", restart, disturbs=False, is_background=True
+    )
 
 
 def _exits_text(name: str, count: int) -> str:

@@ -16,8 +16,8 @@ import httpx
 from starlette.types import Message, Scope
 
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.checker import EPSILON
 from swimnomad.scenario.runner import Run
+from swimnomad.scenario.runtime.agenda import EPSILON
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
 from swimnomad.scripting.http import advance_until
 from swimnomad.scripting.script import PLACES, Script

@@ -222,9 +222,8 @@ class Cluster(StepMethods[StepResult]):
     ) -> CheckResult:
         """Assert that a check passes now, and add it to the result and the saved scenario.
 
-        A check starts in the past, from the history of the member lists. If it needs more, as
-        `leader` does with `within` once time has passed, a simulation is repeated, though not its
-        `app`. Real agents are asked from now on, if that can still decide the check.
+        A check starts in the past, from the history of the run. If it needs more, as `load` may, a
+        simulation is repeated, though not its `app`.
 
         Args:
             check: A check from `checks`.

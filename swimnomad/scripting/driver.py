@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, TypeV
 
 from msgspec.structs import replace
 
+from swimnomad.scenario.actions import Action
 from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.files.attaching import renamed
 from swimnomad.scenario.files.role_names import role_names, uses_role_names
@@ -81,7 +82,7 @@ class Driver(ABC):
         """Run a method to its end."""
 
     @abstractmethod
-    def do(self, step: TimedStep, before: Script) -> tuple[str, ...] | None:
+    def do(self, step: TimedStep, before: Script) -> Action:
         """Run a step as `Playback.do` does. `before` is the script before the step's wait.
 
         Raises:

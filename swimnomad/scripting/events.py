@@ -84,7 +84,12 @@ def event_records(
         for time in times
     ]
     # Steps and operations are written when they end, with the time at which they started.
-    return sorted(events, key=lambda event: event["time"])
+    return sorted(events, key=_order)
+
+
+def _order(event: EventRecord) -> tuple[float, str]:
+    """Put checks after simultaneous events, since a script may add them much later."""
+    return event["time"], f"{event['status']} {event['detail']}" if event["kind"] == "check" else ""
 
 
 def _events(line: record.RecordLine, names: Mapping[int, str]) -> Iterator[EventRecord]:

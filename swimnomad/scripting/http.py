@@ -12,7 +12,7 @@ from typing import Any, Protocol, TypeVar
 
 import httpx
 
-from swimnomad.scenario.checker import POLL
+from swimnomad.scenario.runtime.agenda import POLL
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
 
 T = TypeVar("T")

@@ -6,6 +6,8 @@ from msgspec.structs import replace
 
 from swimnomad.protocol.cluster_events import Life, RunEvent
 from swimnomad.protocol.cluster_views import OutsideMember
+from swimnomad.scenario.actions import Action
+from swimnomad.scenario.late_checker import LateChecker
 from swimnomad.scenario.run import RunOptions, with_context
 from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.app_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
@@ -14,7 +16,6 @@ from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, T
 from swimnomad.scenario.runtime.observer import CheckDecided
 from swimnomad.scenario.runtime.result import AppError, CheckResult, Result
 from swimnomad.scenario.spec.units import DURATION_MAX
-from swimnomad.scenario.step_log import StepFailed
 from swimnomad.scripting.events import EventRecord, event_records
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker
@@ -32,23 +33,24 @@ class Playback:
     def __init__(self, scenario: Scenario, options: RunOptions) -> None:
         # The end is not known yet, and recurring faults must continue until then.
         self.scenario = replace(scenario, duration=DURATION_MAX)
-        self.options = replace(options, is_endless=True, watched_by=self._observe)
+        self.options = replace(options, checker=LateChecker, watched_by=self._observe)
         self._lines: list[RecordLine] = []
-        self._line_maker = LineMaker(self._add_line)
+        self._line_maker = LineMaker(self._lines.append)
         self._failures: list[CheckResult] = []
 
     # --- advancing --------------------------------------------------------------------------------
 
-    async def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
-        """Run a step, and return the nodes that it acted on, or None if it failed."""
-        try:
-            return await self.run.do(step, f"step {number}", str(number))
-        except StepFailed:  # Already in `failures`.
-            return None
+    async def do(self, step: TimedStep, number: int) -> Action:
+        """Run a step now, and return it with its outcome."""
+        await self.run.wait_for(step, f"step {number}")
+        action = Action(self.now(), step, str(number))
+        await self.run.submit(action)
+        return action
 
     async def wait_until(self, time: float) -> None:
         """Advance to a time, or until the application fails."""
-        await self.run.wait_for_app_error(time)
+        errors, known = self.run.facts.app_errors, len(self.run.facts.app_errors)
+        await self.run.loop.wait_until(time, lambda: len(errors) > known)
 
     async def wait_for_crashed_tasks(self) -> None:
         """Advance until each task that has raised an exception is awaited, or fails the run."""
@@ -60,11 +62,8 @@ class Playback:
 
     async def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
         """Add a check, and return its result; see `Run.add_check` and `last_check`."""
-        await self._add_check(expectation)
+        self.run.add_check(expectation)
         return await self.last_check(earliest)
-
-    async def _add_check(self, expectation: Expectation) -> None:
-        await self.run.add_check(expectation)
 
     async def last_check(self, earliest: float) -> CheckResult:
         """Advance to `earliest` at least, and return the result of the last check."""
@@ -109,9 +108,6 @@ class Playback:
     async def result(self) -> Result:
         """Return the result so far."""
         return with_context(await self.run.preview(), self.scenario, self.options)
-
-    def _add_line(self, line: RecordLine) -> None:
-        self._lines.append(line)
 
     def _observe(self, event: RunEvent) -> None:
         self._line_maker(event)

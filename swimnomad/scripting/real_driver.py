@@ -20,6 +20,7 @@ from swimnomad.base.children import module_command
 from swimnomad.errors import ConfigError, OperationError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.runtime.interrupts import interrupts_deferred
+from swimnomad.scenario.actions import Action
 from swimnomad.scenario.files.attaching import numbered_names
 from swimnomad.scenario.late_checker import PastNotKept
 from swimnomad.scenario.programs import as_configured, requirements_of, with_real_version
@@ -118,7 +119,7 @@ class RealDriver(Driver):
             command = isolation.isolated(worker.__name__)
         self._worker = _Worker(command, resources)
         weakref.finalize(self, self._worker.close)
-        self.script = Script(self._worker.ask(start))
+        self.script = Script(self._worker.ask(start), is_real_time=True)
         self._start_seconds = perf_counter() - began - self.now
 
     @property
@@ -137,7 +138,7 @@ class RealDriver(Driver):
     def call(self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         return cast(T, self._worker.call(method, *args, **kwargs))
 
-    def do(self, step: TimedStep, before: Script) -> tuple[str, ...] | None:
+    def do(self, step: TimedStep, before: Script) -> Action:
         if self.on == "hosts":
             from swimnomad.scenario.backends.hosts.backend import check_requirements
 
@@ -148,9 +149,10 @@ class RealDriver(Driver):
                     "prepared before the nodes start; use a scenario file"
                 )
             check_requirements(alone)
-        nodes: tuple[str, ...] | None
-        nodes = self._worker.call(RealTimePlayback.do, step, len(self.script.steps) + 1)
-        return nodes
+        action = self.call(Playback.do, step, len(self.script.actions) + 1)
+        if action.is_rejected:
+            raise UsageError(f"{python_name(step.word)}: {action.problem}")
+        return action
 
     def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
         try:

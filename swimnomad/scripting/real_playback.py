@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Coroutine
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
-from functools import partial
 from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, TypeVar
 
 import httpx
-import outcome
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.names import Address
@@ -20,19 +18,14 @@ from swimnomad.clusters.api import request_json
 from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.http_probe import NoAnswer
-from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.products.state.hashicorp import MEMBERS
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
-from swimnomad.scenario.checker import POLL
 from swimnomad.scenario.programs import as_configured
 from swimnomad.scenario.run import RunOptions, real_run
 from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
-from swimnomad.scenario.step_log import StepFailed
-from swimnomad.scripting.arguments import python_name
+from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.playback import Playback
-from swimnomad.tools.report.record import CheckLine, StepLine
 
 T = TypeVar("T")
 
@@ -42,52 +35,13 @@ class RealTimePlayback(Playback, ABC):
 
     def __init__(self, scenario: Scenario, options: RunOptions) -> None:
         super().__init__(scenario, options)
-        self._polled_at = 0.0
         self._numbers = count()
         self._transports: list[httpx.AsyncHTTPTransport] = []
         self._responses: dict[int, tuple[httpx.Response, AsyncIterator[bytes]]] = {}
 
-    async def while_polling(self, work: Callable[[], Awaitable[T]]) -> T:
-        """Await something, while timed faults end and checks are evaluated."""
-        outcomes: list[outcome.Outcome[T]] = []
-        done = trio.Event()
-
-        async def keep_outcome() -> None:
-            try:
-                outcomes.append(outcome.Value(await work()))
-            except Exception as error:  # It must not cancel the end of a fault.
-                outcomes.append(outcome.Error(error))
-            done.set()
-
-        async with plain_nursery() as nursery:
-            nursery.start_soon(keep_outcome)
-            while not done.is_set():
-                with trio.move_on_after(max(self._polled_at + POLL - self.now(), 0.0)):
-                    await done.wait()
-                if self.now() >= self._polled_at + POLL:
-                    await self.run.poll_now()
-                    self._polled_at = self.now()
-        return outcomes[0].unwrap()
-
-    async def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
-        """Run a step. If its nodes are in the wrong state, raise `UsageError` and forget it."""
-        processes = dict(self.run.facts.processes)
-        try:
-            return await self.run.do(step, f"step {number}", str(number))
-        except StepFailed as failure:
-            cause = failure.__context__
-        may_have_acted = step.args.RUNS_STEPS or self.run.facts.processes != processes
-        if may_have_acted or not isinstance(cause, UsageError):
-            return None
-        self._forget_failed_step()
-        raise UsageError(f"{python_name(step.word)}: {cause}")
-
-    def _forget_failed_step(self) -> None:
-        self.run.failed_steps.pop()
-        self._failures.pop()
-        for kind in (StepLine, CheckLine):
-            last = max(index for index, line in enumerate(self._lines) if type(line) is kind)
-            del self._lines[last]
+    async def complete(self, call: Coroutine[Any, Any, T]) -> T:
+        """Await a method of `Playback` or of the run."""
+        return await call
 
     @abstractmethod
     def built(self) -> AbstractAsyncContextManager[None]:
@@ -130,14 +84,14 @@ class RealTimePlayback(Playback, ABC):
         """Send a request. Return the number of its response, the status and the headers."""
         request.stream, request.extensions = httpx.ByteStream(request.content), extensions
         send = self._transports[transport].handle_async_request
-        response, number = await self.while_polling(partial(send, request)), next(self._numbers)
+        response, number = await send(request), next(self._numbers)
         self._responses[number] = response, response.aiter_raw()
         return number, response.status_code, response.headers
 
     async def read_chunk(self, response: int) -> bytes:
         """Return the next part of a response's body; empty at its end."""
         _, chunks = self._responses[response]
-        return await self.while_polling(lambda: anext(chunks, b""))
+        return await anext(chunks, b"")
 
     async def close_response(self, number: int) -> None:
         """Close a response, whose body may be endless."""
@@ -182,10 +136,10 @@ class RealPlayback(RealTimePlayback):
         if facts.lives[name] != "running":
             raise UsageError(f"{name} has no member list, because it is not running")
         try:
-            entries = await self.while_polling(roster.nodes[name].members)
+            entries = await roster.nodes[name].members()
         except NoAnswer as error:
             raise OperationError(f"{name}: {error}", may_have_happened=False) from None
-        tags = await self.while_polling(partial(_tags_of_members, roster.nodes[name]))
+        tags = await _tags_of_members(roster.nodes[name])
         events = (
             event for event in self.events() if event["kind"] == "member" and event["node"] == name
         )

@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
-import math
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from swimnomad.scenario.actions import Action, scenario_of_actions
+from swimnomad.scenario.expect import CONDITIONS
+from swimnomad.scenario.expect.views import AgreeCheck
 from swimnomad.scenario.runtime.kinds import (
-    ROUNDING,
     STEP_TIMEOUT,
     Condition,
     Expectation,
     Scenario,
     TimedStep,
 )
+from swimnomad.scenario.spec.units import DURATION_MAX
 
 PLACES = 9
 """Decimal places of a time, which remove the rounding errors of the simulated clock."""
+CALL_OVERHEAD = 1.0
+"""Seconds that may pass between two steps in real time without counting as a wait."""
 
 
 @dataclass
@@ -26,78 +30,95 @@ class Script:
 
     Attributes:
         setup: The cluster and the network, without steps or checks.
-        now: The simulated time, in seconds.
+        is_real_time: Whether a condition takes another time in each run.
+        now: The run's time, in seconds.
     """
 
     setup: Scenario
+    is_real_time: bool = False
     now: float = 0.0
-    _steps: list[tuple[TimedStep, float]] = field(default_factory=list)
-    """Each step with its start time."""
+    actions: list[Action] = field(default_factory=list)
     _checks: list[Expectation] = field(default_factory=list)
-    _step_ended: float = 0.0
+    _opened: float = 0.0
     _condition: tuple[Condition, float] | None = None
-    """The condition and its timeout, if the script waited for nothing else since the last step."""
+    """The condition that the script has waited for since the last step, and its timeout."""
+    _delay: float = 0.0
+    """The seconds since that step which the condition does not explain."""
 
     @property
     def steps(self) -> tuple[TimedStep, ...]:
-        """The steps so far."""
-        return tuple(step for step, _ in self._steps)
+        """The steps so far, without their times."""
+        return tuple(action.step for action in self.actions)
 
     @property
     def has_waited(self) -> bool:
         """Whether time has passed since the last step, or since the cluster was started."""
-        return self.now > self._step_ended
-
-    def start_of(self, number: int) -> float:
-        """Return the time at which a step started. The first has the number 1."""
-        return self._steps[number - 1][1]
+        return self.now > (self.actions[-1].released if self.actions else self._opened)
 
     def started(self, now: float) -> None:
         """Record that all nodes have been started."""
-        self.now = self._step_ended = now
+        self.now = self._opened = now
 
     def waited(self, now: float, condition: tuple[Condition, float] | None = None) -> None:
         """Record a wait, with the condition and timeout that ended it, if any."""
-        if now > self.now or condition:
-            self._condition = None if self.has_waited else condition
+        if self.is_real_time:  # Of several conditions, the last to be met counts.
+            is_decisive = self._condition is None or now - self.now > CALL_OVERHEAD / 4
+        else:
+            is_decisive = not self.has_waited
+        if condition and is_decisive:
+            self._condition = condition
+        else:
+            self._delay += now - self.now
         self.now = now
 
-    def add_step(self, step: TimedStep, ended: float) -> None:
-        """Record a step that started at `now`."""
-        after = round(self.now - self._step_ended, PLACES) or None
-        if self._condition is not None:
-            step = replace(step, after=self._condition[0], timeout=self._condition[1])
-        else:
-            step = replace(step, after=after, timeout=STEP_TIMEOUT)
-        self._steps.append((step, self.now))
-        self._condition = None
-        self.started(ended)
+    def add_step(self, action: Action) -> None:
+        """Record a step that has just returned."""
+        after, timeout = self._awaited() or (None, STEP_TIMEOUT)
+        action.step = replace(action.step, after=after, timeout=timeout)
+        self.actions.append(action)
+        self.now, self._condition, self._delay = action.released, None, 0.0
 
-    def add_check(self, expectation: Expectation, decided: float) -> None:
+    def add_check(self, expectation: Expectation, decided: float, *, has_passed: bool) -> None:
         """Record a check, and the wait for its result."""
+        condition = None
+        if self.is_real_time and has_passed and self._can_await(expectation):
+            last = self.actions[-1].step.id
+            if expectation.within is not None and expectation.of == last:
+                condition = Condition(expectation.args), STEP_TIMEOUT
+            elif (
+                expectation.at is not None and self._awaited() and expectation.args.KIND == "state"
+            ):
+                expectation = replace(expectation, at=None, within=STEP_TIMEOUT, of=last)
         self._checks.append(expectation)
-        self.waited(decided)
+        self.waited(decided, condition)
 
     def scenario(self) -> Scenario:
-        """Return the scenario that leads to the current state."""
-        return replace(
-            self.setup,
-            steps=self.steps,
-            expect=tuple(self._checks),
-            duration=round(self.now, PLACES),
-        )
+        """Return the steps and checks so far, for validation and replay."""
+        duration = round(self.now, PLACES)
+        return replace(self.setup, steps=self.steps, expect=tuple(self._checks), duration=duration)
 
     def finished(self) -> Scenario:
-        """Return the scenario with each recurring fault limited to its rounds so far."""
-        steps = []
-        for step, start in self._steps:
-            if is_endless(step):
-                rounds = math.floor((self.now - start) / step.args.period + ROUNDING) + 1
-                step = replace(step, args=replace(step.args, times=rounds))
-            steps.append(step)
-        return replace(self.scenario(), steps=tuple(steps))
+        """Return the scenario that leads to the current state."""
+        setup = replace(self.scenario(), duration=DURATION_MAX)
+        return scenario_of_actions(
+            setup, self.actions, origin=0.0, opened=self._opened, now=self.now
+        )
 
+    def _awaited(self) -> tuple[Condition, float] | None:
+        """Return the condition, if the script has waited for nothing else since the last step."""
+        return (
+            None if self._delay > (CALL_OVERHEAD if self.is_real_time else 0) else self._condition
+        )
 
-def is_endless(step: TimedStep) -> bool:
-    """Return whether a step recurs until the end of the run."""
-    return bool(step.args.period) and getattr(step.args, "times", None) is None
+    def _can_await(self, expectation: Expectation) -> bool:
+        """Return whether a check is a condition that cannot be met before the last step acts."""
+        check = expectation.args
+        if not self.actions or expectation.word not in CONDITIONS:
+            return False
+        step = self.actions[-1].step
+        if step.background or step.args.period:
+            return False
+        if check.KIND != "state" or not check.expects_health:
+            return True
+        has_stopped_nodes = step.args.fault_kind.ends_process and not isinstance(check, AgreeCheck)
+        return not step.args.span and (has_stopped_nodes or not step.args.ENDED_BY)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
+from typing import Any
 
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
@@ -13,7 +14,7 @@ from swimnomad.scenario.run import RunOptions
 from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scripting.driver import MemberView
-from swimnomad.scripting.real_playback import RealTimePlayback
+from swimnomad.scripting.real_playback import RealTimePlayback, T
 from swimnomad.scripting.sim_playback import member_list
 from swimnomad.sim.collector import collect_in_short_pauses
 from swimnomad.tools.served.api.agent import SimAgent
@@ -39,6 +40,9 @@ class ServedPlayback(RealTimePlayback):
         collect_in_short_pauses()
         async with self._cluster.running():
             yield
+
+    async def complete(self, call: Coroutine[Any, Any, T]) -> T:
+        return await self._cluster.complete(call)
 
     async def open(self) -> None:
         await self._cluster.join()

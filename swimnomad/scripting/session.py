@@ -13,9 +13,9 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swimnomad.errors import ConfigError, SwimnomadError
-from swimnomad.scenario.checker import EPSILON, POLL
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.results.terminal import check_lines
+from swimnomad.scenario.runtime.agenda import EPSILON, POLL
 from swimnomad.scenario.runtime.app_failures import app_check
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult
@@ -25,7 +25,7 @@ from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scripting.arguments import CheckSpec, StepSpec, given, parse, python_name, validate
 from swimnomad.scripting.driver import Driver
 from swimnomad.scripting.playback import Playback
-from swimnomad.scripting.script import PLACES, Script, is_endless
+from swimnomad.scripting.script import PLACES, Script
 
 MOMENT = 0.001
 """Seconds between a step and a check that follows it immediately."""
@@ -99,10 +99,10 @@ class Session:
         self.raise_failures()
         step, start = replace(step, at=None, after=None), self.now
         with self._driver.advancing():
-            nodes = self._driver.do(step, before)
-            script.add_step(step, self._driver.now)
+            action = self._driver.do(step, before)
+            script.add_step(action)
         self.raise_failures()
-        return StepResult(step.id, start, nodes or ())
+        return StepResult(step.id, start, () if step.background else action.nodes)
 
     def expect(
         self, check: CheckSpec, within: Duration | None, *, always: bool, of: str
@@ -134,12 +134,12 @@ class Session:
         kind = expectation.args
         if within is not None and (kind.KIND == "state" or kind.FOLLOWS_FAULTS):
             for step in all_steps(scenario.steps):
-                if step.id == of and is_endless(step):
+                if step.id == of and step.args.period and not getattr(step.args, "times", None):
                     text = f"{step.word} recurs without end, and `within` counts from its end"
                     raise ConfigError(f"within: {text}; pass `times` to the step")
         with self._driver.advancing():
             result = self._driver.expect(expectation, end)
-            script.add_check(expectation, self._driver.now)
+            script.add_check(expectation, self._driver.now, has_passed=result.passed)
         self.raise_app_failure()
         if not result.passed:
             self._reported = len(self._driver.read(Playback.failures))

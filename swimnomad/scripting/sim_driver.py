@@ -22,6 +22,7 @@ from typing import (
 from msgspec.structs import replace
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.actions import Action
 from swimnomad.scenario.backends.sim.app_choice import application_of
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.expect.programs import with_test_check
@@ -65,8 +66,6 @@ class SimDriver(Driver):
     ) -> None:
         self.script, self._seed = Script(setup), seed
         self._wall_seconds = 0.0
-        self._exact_failures = 0
-        """The number of failures that a replay has confirmed."""
         self._playback: SimPlayback | None = None
         self._outside: Outside | None = None
         self._requests: AgentRequests | None = None
@@ -118,34 +117,22 @@ class SimDriver(Driver):
         """Call a function that may run the `app`, which is tied to the thread that started it."""
         return self._home.call(function) if self._home else function()
 
-    def do(self, step: TimedStep, before: Script) -> tuple[str, ...] | None:
-        nodes = self.call(Playback.do, step, len(self.script.steps) + 1)
-        if nodes is None and self.now == self.script.now:
+    def do(self, step: TimedStep, before: Script) -> Action:
+        action = self.call(Playback.do, step, len(self.script.actions) + 1)
+        if action.problem and action.ended == action.at and not step.background:
             if self.app is None:  # An application cannot go back in time.
                 self.script = before  # Undo the wait for the step as well.
-            problem = self.read(Playback.failures)[-1].measured
-            raise UsageError(f"{python_name(step.word)}: {problem}")
-        return nodes
+            raise UsageError(f"{python_name(step.word)}: {action.problem}")
+        return action
 
     def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
         before = self.script.scenario()
         scenario = replace(before, expect=(*before.expect, expectation))
-        # The end of a wait adds an evaluation that a file lacks, and shifts the later ones. So a
-        # check with `always` may fail at another time than in the file, and with other figures.
-        has_always = any(earlier.always for earlier in before.expect)
-        failures = self.read(Playback.failures)  # This list grows as the run continues.
-        known = len(failures)
-        is_exact = known == self._exact_failures or not has_always
-        if is_exact and _build_of(scenario) == _build_of(before):
+        if _build_of(scenario) == _build_of(before):
             with suppress(PastNotKept):
-                result = self.call(Playback.expect, expectation, earliest)
-                if not has_always or all(failure is result for failure in failures[known:]):
-                    return result
-        self._replay_steps(scenario)
-        result = self.call(Playback.last_check, earliest)
-        if not self._current().has_just_failed():  # The end of a replay is such an evaluation too.
-            self._exact_failures = len(self.read(Playback.failures))
-        return result
+                return self.call(Playback.expect, expectation, earliest)
+        self._replay(scenario)
+        return self.call(Playback.last_check, earliest)
 
     def members(self, node: str) -> list[MemberView]:
         with self._read_lock:
@@ -198,7 +185,8 @@ class SimDriver(Driver):
     def logs(self) -> dict[str, str]:
         lines: dict[str, list[str]] = {}
         previous = self._playback
-        self._replay(NodeLogs(lambda node, line: lines.setdefault(node, []).append(f"{line}\n")))
+        logs = NodeLogs(lambda node, line: lines.setdefault(node, []).append(f"{line}\n"))
+        self._replay(self.script.scenario(), logs)
         # Otherwise processes or requests have moved to the new cluster.
         if self.app is None and self._requests is None:
             self._playback = previous
@@ -222,37 +210,29 @@ class SimDriver(Driver):
         return self._current().run
 
     def _current(self) -> SimPlayback:
-        return self._playback or self._replay()
+        return self._playback or self._replay(self.script.scenario())
 
-    def _replay(self, logs: NodeLogs | None = None) -> SimPlayback:
-        scenario = self.script.scenario()
+    def _replay(self, scenario: Scenario, logs: NodeLogs | None = None) -> SimPlayback:
+        """Repeat the script's actions and requests in a new run with the checks of a scenario."""
+        options = RunOptions(has_journal=False, logs=logs, app=self.app)
+        self._playback = playback = SimPlayback(scenario, self._seed, options)
         try:
-            playback = self._replay_steps(scenario, logs)
+            self.call(lambda its: its.run.open())
+            for number, action in enumerate(self.script.actions):
+                self._repeat_requests(number)
+                self.call(lambda its, one: its.run.repeat(one), action)
+            self._repeat_requests(len(self.script.actions))
             self.call(lambda its: its.run.wait_until(scenario.duration))
         except BaseException:
             self._playback = None
             raise
         return playback
 
-    def _replay_steps(self, scenario: Scenario, logs: NodeLogs | None = None) -> SimPlayback:
-        options = RunOptions(has_journal=False, is_driven=True, logs=logs, app=self.app)
-        self._playback = playback = SimPlayback(scenario, self._seed, options)
-        playback.run.backend.complete(playback.run.open())
-        for number, step in enumerate(scenario.steps, 1):
-            if self._repeat_requests(number - 1):  # They took a part of the step's wait.
-                self.call(Playback.wait_until, self.script.start_of(number))
-                step = replace(step, after=None)
-            self.call(Playback.do, step, number)
-        self._repeat_requests(len(scenario.steps))
-        return playback
-
-    def _repeat_requests(self, steps: int) -> bool:
-        """Repeat the requests that followed this many steps; return whether there were any."""
-        actions = self._requests.actions_after(steps) if self._requests else []
-        for time, action in actions:
+    def _repeat_requests(self, steps: int) -> None:
+        """Repeat the requests that followed this many steps."""
+        for time, request in self._requests.actions_after(steps) if self._requests else ():
             self.call(Playback.wait_until, time)
-            action()
-        return bool(actions)
+            request()
 
 
 def _build_of(scenario: Scenario) -> tuple[bool, tuple[Expectation, ...]]:

@@ -103,7 +103,7 @@ def _disconnect_on_signals(script: Connection) -> None:
 
 
 def _run(start: Start, script: Connection, ended: Ended) -> None:
-    setup, options = start.setup, RunOptions(on=start.on, is_endless=True)
+    setup, options = start.setup, RunOptions(on=start.on, logs_waits=False)
     with ExitStack() as stack:
         if start.attach is not None:
             from swimnomad.scenario.backends.attach import describe
@@ -147,8 +147,7 @@ async def _play(playback: RealTimePlayback, script: Connection, ended: Ended) ->
         cleanup.push_async_callback(playback.close_http)
         cleanup.push_async_callback(_keep_answers, playback, ended)
         script.send(outcome.Value(playback.scenario))
-        while True:
-            request = await playback.while_polling(requests.receive)
+        async for request in requests:
             script.send(await _answer(playback, request))
 
 
@@ -156,15 +155,19 @@ async def _keep_answers(playback: RealTimePlayback, ended: Ended) -> None:
     """Store what the script can still ask for when the agents are gone."""
     ended.result = playback.run.summary()  # In case the agents do not reply.
     with trio.move_on_after(RESULT_TIME), suppress(OperationError):
-        ended.result = await playback.run.preview()
+        ended.result = await playback.complete(playback.run.preview())
     ended.answers = {query: query(playback) for query in QUERIES}
+    playback.run.loop.raise_error()
 
 
 async def _answer(playback: RealTimePlayback, request: Request) -> outcome.Outcome[object]:
     method, args, kwargs = request
     try:
         answer = getattr(playback, method.__name__)(*args, **kwargs)  # It may be overridden.
-        return outcome.Value(await answer if inspect.isawaitable(answer) else answer)
+        if inspect.iscoroutine(answer):
+            uses_run = hasattr(Playback, method.__name__)
+            answer = await (playback.complete(answer) if uses_run else answer)
+        return outcome.Value(answer)
     except (SwimnomadError, httpx.HTTPError) as error:
         return outcome.Error(error)
 

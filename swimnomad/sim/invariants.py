@@ -163,6 +163,7 @@ class Invariants:
     ) -> None:
         self.violations: list[Violation] = []
         """The first `VIOLATIONS_MAX` violations, in order of detection."""
+        self.before_violation: Callable[[], None] = lambda: None
         self._world = world
         self._bound_of = bound
         self._bound = 0.0
@@ -206,6 +207,7 @@ class Invariants:
     def report(self, invariant: str, node: str, expected: str, found: str) -> None:
         """Record a violation at the current time."""
         if len(self.violations) < VIOLATIONS_MAX:
+            self.before_violation()
             self.violations.append(
                 Violation(invariant, self._world.now, node, expected, found[:1000])
             )

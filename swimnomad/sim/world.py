@@ -190,14 +190,18 @@ class World:
         Returns:
             True if the condition became false, False if it is still true at `until`.
         """
-        schedule = self.schedule
         with collected_rarely():
-            while condition():
-                due = schedule.next_time()
-                if due is None or due > until:
-                    schedule.run_until(until)
-                    return not condition()
-                schedule.step()
+            is_stopped = not condition() or not self.run(until, lambda: not condition())
+            return is_stopped or not condition()
+
+    def run(self, until: float, must_stop: Callable[[], object] | None) -> bool:
+        """Run until a time and return True, unless `must_stop()` is true after an action."""
+        schedule = self.schedule
+        while must_stop and (due := schedule.next_time()) is not None and due <= until:
+            schedule.step()
+            if must_stop():
+                return False
+        schedule.run_until(until)
         return True
 
     def note_remark(self, node: str, remark: Remark) -> None:

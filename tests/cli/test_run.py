@@ -75,6 +75,7 @@ FIELDS = [
     "failure_spread",
     "outside",
     "late_steps",
+    "unobserved",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

@@ -16,7 +16,6 @@ from swimnomad.protocol.serf.events import Status
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from tests.properties.random_scenarios import DELAY_MAX, scenarios
 
@@ -46,7 +45,7 @@ def check_convergence(document, seed):
     note(f"# To reproduce: swimnomad run FILE --seed {seed}\n{text}")
     scenario, facts = load_text(text), Facts(0.0)
     backend = SimBackend(facts, seed, has_journal=False, has_invariants=True)
-    result = run_to_end(Run(scenario, backend, facts, seed).run())
+    result = backend.complete(Run(scenario, backend, facts, seed).run())
     failed = [f"{check.name}: {check.measured}" for check in result.checks if not check.passed]
     assert not failed, failed[0]
 

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from msgspec.structs import replace
 
-from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
 
@@ -135,20 +133,7 @@ def test_check_sees_the_state_that_was_reached_during_a_step():
     assert check.passed, check
 
 
-def test_check_sees_an_election_that_ends_between_its_query_and_that_of_a_condition(monkeypatch):
-    raft_views, hidden = SimBackend.raft_views, []
-
-    async def slow_and_once_outdated(backend, names):
-        await backend.wait_until(backend.now + 0.001)
-        views = await raft_views(backend, names)
-        leaders = {view.leader for view in views.values()}
-        if len(names) == 2 and len(leaders) == 1 and leaders <= set(names) and not hidden:
-            hidden.append(views)
-            return {name: replace(view, leader=None) for name, view in views.items()}
-        return views
-
-    monkeypatch.setattr(SimBackend, "raft_views", slow_and_once_outdated)
+def test_check_sees_the_election_that_the_next_fault_has_waited_for():
     steps = "{after: peers, kill: leader, id: crash}, {after: leader, kill: leader}"
     (check,) = run(steps, "{leader: , within: 10s, of: crash}").checks
-    assert hidden
     assert check.passed, check

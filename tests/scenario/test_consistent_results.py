@@ -68,7 +68,7 @@ expect: [{agree: , within: 1s}, {converged: , within: 1s}]
 """)
     agree, converged = result.checks
     assert converged.late_s > 0
-    assert agree.late_s == pytest.approx(converged.late_s, abs=1)
+    assert agree.late_s == pytest.approx(converged.late_s)
 
 
 def test_broken_leader_check_names_the_time_and_the_dead_leader():
@@ -77,7 +77,7 @@ cluster: {nodes: 3, raft: true, start: ready}
 steps: [{after: 1s, kill: leader}]
 expect: [{leader: , always: true}]
 """)
-    assert re.search(r"follow \S+ \(killed\) \(seen at 2.\d+ s\)", result.checks[0].measured)
+    assert re.search(r"follow \S+ \(killed\) \(first wrong at 2.5 s\)", result.checks[0].measured)
 
 
 def test_check_that_starts_after_a_recovery_says_since_when_it_watched():
@@ -89,11 +89,11 @@ expect: [{converged: , within: 5s}]
     assert result.checks[0].measured == "membership stayed converged from 30 s on"
 
 
-def test_failed_check_whose_state_is_right_says_why_it_failed():
+def test_check_that_breaks_after_its_limit_says_when():
     result = simulate("""
 cluster: {nodes: 3, profile: lan, start: converged}
 steps: [kill: node-1]
 expect: [{agree: , within: 1s}]
 """)
     assert not result.passed
-    assert "same member list; but it changed again after the limit" in result.checks[0].measured
+    assert "as failed; the step took 5.78 s to have this effect" in result.checks[0].measured

@@ -5,7 +5,6 @@ from __future__ import annotations
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 
 TEXT = """
@@ -24,7 +23,7 @@ def test_steps_waits_and_checks_are_reported_in_order() -> None:
     facts = Facts(30.0)
     facts.on_progress = reports.append
     runner = Run(load_text(TEXT), SimBackend(facts, 1), facts, 1)
-    assert run_to_end(runner.run()).passed
+    assert runner.backend.complete(runner.run()).passed
     assert reports == [
         "starting 3 nodes",
         "step 1 (pause) waits up to 60 s for converged",

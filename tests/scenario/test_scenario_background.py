@@ -6,11 +6,11 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_events import LifeChanged, RunEvent
-from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
+from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import RunOptions, run_scenario
-from swimnomad.sim.schedule import Schedule
+from swimnomad.sim.world import World
 
 SCENARIO = """
 cluster: {{nodes: 5, start: converged}}
@@ -59,19 +59,19 @@ def test_only_steps_with_a_duration_can_run_in_the_background(step: str) -> None
 
 def test_outcome_does_not_depend_on_the_simulation_step_size() -> None:
     def event_order(portions: list[float]) -> list[tuple[float, str]]:
-        schedule, order = Schedule(), list[tuple[float, str]]()
-        tasks = VirtualTasks(schedule)
+        world, order = World(1), list[tuple[float, str]]()
+        schedule, tasks = world.schedule, VirtualTasks(world)
         flags: set[str] = set()
         for time in (1.0, 2.0, 3.0, 3.0):
             schedule.at(time, lambda: order.append((schedule.now, "event")))
         schedule.at(2.0, flags.add, "ready")
 
         async def wait_for_time(name: str, time: float) -> None:
-            await TimePasses(time)
+            await VirtualAlarm().wait(time)
             order.append((schedule.now, name))
 
         async def wait_for_flag() -> None:
-            await TimePasses(9.0, lambda: not flags)
+            await VirtualAlarm().wait(9.0, lambda: not flags)
             order.append((schedule.now, "flag"))
 
         tasks.start(wait_for_time("late", 3.0))

@@ -14,7 +14,6 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
 from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -197,7 +196,8 @@ expect:{APART}
   - agree:
 """)
     facts = Facts(0.0)
-    result = run_to_end(Run(scenario, SimBackend(facts, 1), facts, 1).run())
+    backend = SimBackend(facts, 1)
+    result = backend.complete(Run(scenario, backend, facts, 1).run())
     assert result.passed, result.checks
     assert any(
         node == "a-2" and "label b'red' is not ours" in error for _, node, error in facts.errors
@@ -259,7 +259,7 @@ def test_failure_of_a_relabelled_member_is_not_a_false_positive() -> None:
     assert facts.running_with("a") == ["a", "b"]
     facts.set_lives(1.0, {"b": "killed"})
     assert facts.outages.of("b")[0].observers == ("a",)
-    facts.set_label("b", "blue")
+    facts.set_label(1.0, "b", "blue")
     facts.set_lives(2.0, {"b": "running"})
     assert [(o, s) for o, s, _ in facts.converged.differences("abc")] == [
         ("a", "b"),

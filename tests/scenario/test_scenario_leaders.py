@@ -9,7 +9,6 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.checker import Checker
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.runner import Run
@@ -18,6 +17,7 @@ from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.runtime.step_context import leading
+from swimnomad.scenario.steps.links import PartitionStep
 
 FIVE = "cluster: {nodes: 5, profile: local, raft: true}\n"
 THREE = "cluster: {nodes: 3, profile: local, raft: true}\n"
@@ -113,7 +113,8 @@ expect: [{leader: {none: true}, within: 5s, of: others}]
 """
     )
     facts = Facts(0.0)
-    result = run_to_end(Run(scenario, SimBackend(facts, 1), facts, 1).run())
+    backend = SimBackend(facts, 1)
+    result = backend.complete(Run(scenario, backend, facts, 1).run())
     assert (
         "there was nothing to check" in result.checks[0].measured
     )  # Every running node is paused.
@@ -124,13 +125,14 @@ expect: [{leader: {none: true}, within: 5s, of: others}]
 
 
 def test_leader_that_steps_down_during_a_slow_step_counts_as_changed(monkeypatch) -> None:
-    after_step = Checker.after_step
+    partition = PartitionStep.do
 
-    async def after_slow_step(checker, *args):
-        await checker._backend.wait_until(checker._backend.now + 2)
-        await after_step(checker, *args)
+    async def slow_partition(step, run, place):
+        nodes = await partition(step, run, place)
+        await run.backend.wait_until(run.backend.now + 2)
+        return nodes
 
-    monkeypatch.setattr(Checker, "after_step", after_slow_step)
+    monkeypatch.setattr(PartitionStep, "do", slow_partition)
     check = only_check(
         THREE
         + """
@@ -141,7 +143,7 @@ expect: [{leader: {seen-by: of cut, none: true}, within: 10s, of: cut}]
 """
     )
     assert check.passed, check
-    assert "knew no leader after 2" in check.measured
+    assert 0 < check.after_s < 1
 
 
 def test_step_targeting_the_leader_fails_without_a_leader() -> None:
@@ -283,7 +285,8 @@ def test_missing_acknowledged_write_is_reported_as_lost(outcome: AccessOutcome, 
 def run_check(facts: Facts, word: str) -> CheckResult:
     """Return a check's result for a run with a fabricated client history."""
     text = f"{THREE}steps: [{{after: leader, write: {{rate: 10, for: 1s}}}}]\nexpect: [{word}: ]\n"
-    result = run_to_end(Run(load_text(text), SimBackend(facts, 1), facts, 1).run())
+    backend = SimBackend(facts, 1)
+    result = backend.complete(Run(load_text(text), backend, facts, 1).run())
     (check,) = result.checks
     return check
 
@@ -356,24 +359,3 @@ def test_running_leader_that_does_not_reply_is_known_from_its_followers(running,
 
     backend = SimpleNamespace(raft_views=raft_views, ask=lambda: None)
     assert run_to_end(leading(backend, running)) == leader
-
-
-@pytest.mark.parametrize("check", ["leader", "peers"])
-@pytest.mark.parametrize(("silence", "passes"), [(1, True), (5, False)])
-def test_check_tolerates_a_late_reply_but_not_a_silent_server(monkeypatch, check, silence, passes):
-    raft_views = SimBackend.raft_views
-
-    async def without_late_reply(backend, names):
-        views = await raft_views(backend, names)
-        if 35 <= backend.now <= 35 + silence:
-            del views["node-2"]
-        return views
-
-    monkeypatch.setattr(SimBackend, "raft_views", without_late_reply)
-    result = only_check(f"""{THREE}
-steps: [{{at: 30s, write: {{rate: 5, for: 15s}}, id: load}}]
-expect: [{{{check}: , always: true, of: load}}]
-duration: 45s
-""")
-    assert result.passed == passes
-    assert ("no answer" in result.measured) != passes

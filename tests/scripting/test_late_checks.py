@@ -39,6 +39,9 @@ def runs(monkeypatch):
         (checks.false_positives(0), {"of": "crash"}, True),
         (checks.load(bytes_per_second=10), {}, False),
         (checks.agree(), {}, True),
+        (checks.agree(), {"always": True}, False),
+        (checks.agree(), {"within": 30, "of": "crash"}, True),
+        (checks.health_score(0), {"within": 30, "of": "crash"}, True),
     ],
 )
 def test_check_of_earlier_steps_needs_no_replay(runs, tmp_path, check, timing, passes):
@@ -64,13 +67,13 @@ def test_limit_counts_from_the_end_of_a_timed_fault(runs, tmp_path, wait):
     assert_replays(sim, 1, tmp_path)
 
 
-def test_check_that_queries_the_nodes_replays_only_after_a_wait(runs, tmp_path):
+def test_leader_check_has_the_same_result_after_a_wait(runs, tmp_path):
     sim = Simulation(3, raft=True, start="ready")
     sim.kill("leader")
     at_once = sim.expect(checks.leader(), within=30)
     assert len(runs) == 1
     assert sim.expect(checks.leader(), within=30) == at_once
-    assert len(runs) == 2
+    assert len(runs) == 1
     assert_replays(sim, 1, tmp_path)
 
 
@@ -96,18 +99,18 @@ def test_condition_by_name_two_sides_and_role_names():
     assert sim.members("s4") == sim.members("node-4")
 
 
-def test_sampled_check_that_fails_during_another_fails_when_the_file_does(tmp_path):
+def test_check_that_fails_during_another_fails_when_the_file_does(tmp_path):
     sim = Simulation(4)
     sim.expect(checks.health_score(0), always=True)
     sim.partition("node-3", at=1, duration=12)
-    sim.run(0.25)  # The file does not stop here, so it polls at other times from now on.
+    sim.run(0.25)  # The file does not stop here.
     with pytest.raises(ExpectationFailed, match="health-score") as failure:
         sim.expect(checks.converged(), within=60)
     assert failure.value.check == sim.result().checks[0]
     assert_replays(sim, 1, tmp_path)
 
 
-def test_failure_at_the_end_of_a_replay_is_corrected_by_a_later_check(tmp_path):
+def test_failure_at_the_time_of_a_step_is_the_same_in_the_saved_file(tmp_path):
     sim = Simulation(4, start="converged")
     event = sim.event("deploy", at=1)
     sim.restart("node-3", at=10)
@@ -124,3 +127,22 @@ def test_load_with_always_does_not_fail_before_time_has_passed():
     assert sim.expect(checks.load(messages_per_second=100), always=True).passed
     sim.run(3)
     assert sim.result().passed
+
+
+@pytest.mark.parametrize("check", [checks.converged(), checks.agree()])
+def test_check_reaches_back_beyond_a_change_of_address(runs, tmp_path, check):
+    sim = Simulation(4, start="converged")
+    sim.restart("node-3", address="new", at=1)
+    sim.run(90)
+    assert sim.expect(check, within=90).after_s > 0
+    assert len(runs) == 1
+    assert_replays(sim, 1, tmp_path)
+
+
+def test_count_that_has_failed_in_the_past_gets_the_time_of_the_file(tmp_path):
+    sim = Simulation(4, start="converged")
+    sim.pause("node-3", duration=12)
+    sim.run(30)
+    with pytest.raises(ExpectationFailed, match="first wrong at"):
+        sim.expect(checks.flaps(0), always=True)
+    assert_replays(sim, 1, tmp_path)

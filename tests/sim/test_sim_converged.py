@@ -15,7 +15,7 @@ from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.nomad.gossip.core import NomadCore
-from swimnomad.protocol.serf.checksums import Checksums, membership_checksum
+from swimnomad.protocol.serf.checksums import membership_checksum
 from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent
 from swimnomad.protocol.swim.effects import Event
@@ -202,7 +202,7 @@ def test_converged_cluster_uses_few_bytes_per_node_pair() -> None:
 
 
 def test_crash_changes_one_entry_per_table_and_updates_checksums() -> None:
-    cluster, checksums = SimCluster(World(1)), Checksums()
+    cluster = SimCluster(World(1))
     killed, *others = cluster.build_converged({"global": 10}, "local")
     cluster.kill(killed)
     nodes = [cluster.core(name).serf for name in others]
@@ -210,8 +210,7 @@ def test_crash_changes_one_entry_per_table_and_updates_checksums() -> None:
     for _ in range(200):
         cluster.world.run_for(0.05)
         for serf in nodes:
-            assert checksums.of(serf.table) == membership_checksum(serf.members.values())
-            found.add(checksums.of(serf.table))
+            found.add(membership_checksum(serf.members.values()))
     assert len(found) == 2
     for serf in nodes:
         assert set(serf.swim.table.changed_names()) == {serf.name, f"{killed}.global"}

@@ -12,6 +12,7 @@ import os
 import signal
 import socket
 import subprocess
+import threading
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -93,6 +94,7 @@ class HostNetwork:
         assert 1 <= count <= HOSTS_MAX
         self.hosts = [address_of(number) for number in range(count)]
         self._faults = {host: FaultTable() for host in self.hosts}
+        self._forwarder_lock = threading.Lock()
         self._carrier: subprocess.Popen[bytes] | None = None
         # Named namespaces are files under /run; keep ours hidden from the real machine.
         _run(["mount", "-t", "tmpfs", "tmpfs", "/run"])
@@ -155,6 +157,10 @@ class HostNetwork:
         _run(["nft", "-f", "-"], host_rules(host, self._faults[host].list_faults()))
 
     def _update_forwarder(self, change: Change) -> None:
+        with self._forwarder_lock:  # Threads change the faults of different hosts concurrently.
+            self._send_to_forwarder(change)
+
+    def _send_to_forwarder(self, change: Change) -> None:
         if self._carrier is None:
             if change.fault is None:
                 return

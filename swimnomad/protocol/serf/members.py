@@ -15,7 +15,7 @@ Source: serf v0.9.5, serf/serf.go, Member, memberState.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Mapping, MutableMapping
+from collections.abc import Callable, Mapping, MutableMapping
 from types import MappingProxyType
 from typing import Final
 
@@ -35,7 +35,16 @@ class SerfMemberTable:
     encoded state.
     """
 
-    __slots__ = ("_failed", "_left", "_members", "_view", "get", "stale_joins", "version")
+    __slots__ = (
+        "_failed",
+        "_left",
+        "_members",
+        "_view",
+        "get",
+        "on_leaving",
+        "stale_joins",
+        "version",
+    )
 
     def __init__(self) -> None:
         self._members: MutableMapping[str, Member] = {}
@@ -46,6 +55,8 @@ class SerfMemberTable:
         self._failed: dict[str, None] = {}
         self._left: dict[str, None] = {}
         self.version = 0
+        self.on_leaving: Callable[[str, bool], None] | None = None
+        """Called when a member starts or stops being LEAVING, for which Serf has no event."""
         self.stale_joins: set[bytes] = set()
         """Encoded join intents that cannot change the table, unless a member is erased first."""
 
@@ -101,17 +112,6 @@ class SerfMemberTable:
             or known.status is leaving
         ]
 
-    def status_key(self) -> Hashable | None:
-        """Return a key that is equal for tables with the same roster and the same statuses.
-
-        Returns None if the table was not filled from a roster.
-        """
-        members = self._members
-        if not isinstance(members, Overlay):
-            return None
-        found = ((name, members.get(name)) for name in members.changed_keys())
-        return id(members.base), frozenset((name, one and one.status) for name, one in found)
-
     def has_alive_besides(self, name: str) -> bool:
         """Return whether any member other than `name` is alive."""
         return any(
@@ -125,6 +125,8 @@ class SerfMemberTable:
         self._members[member.name] = member
         if member.status is not (_ALIVE if known is None else known.status):
             self._file(member)
+            self._note_leaving(known, is_leaving=False)
+            self._note_leaving(member, is_leaving=True)
         self.version += 1
         return member
 
@@ -146,6 +148,7 @@ class SerfMemberTable:
         self._left.pop(name, None)
         self.stale_joins.clear()
         self.version += 1
+        self._note_leaving(self.get(name), is_leaving=False)
         return self._members.pop(name, None)
 
     def oldest_gone(self) -> str | None:
@@ -154,6 +157,10 @@ class SerfMemberTable:
             for name in side_list:
                 return name
         return None
+
+    def _note_leaving(self, member: Member | None, *, is_leaving: bool) -> None:
+        if member is not None and member.status is Status.LEAVING and self.on_leaving is not None:
+            self.on_leaving(member.name, is_leaving)
 
     def _file(self, member: Member) -> None:
         self._failed.pop(member.name, None)

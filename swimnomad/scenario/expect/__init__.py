@@ -9,5 +9,9 @@ from swimnomad.scenario.expect import failures, nodes, programs, servers, views
 from swimnomad.scenario.runtime.kinds import CheckKind, by_word
 
 CHECKS = by_word(CheckKind, views, failures, nodes, servers, programs)
-CONDITIONS = [word for word, kind in CHECKS.items() if kind.KIND in ("state", "news")]
+CONDITIONS = [
+    word
+    for word, kind in CHECKS.items()
+    if kind.KIND in ("state", "news") or kind is failures.DetectedCheck
+]
 """Checks that a step can wait for."""

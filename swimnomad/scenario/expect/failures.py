@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from itertools import islice
 from typing import ClassVar, Literal
 
 from swimnomad.base.prose import all_of, plural, some_names
@@ -35,7 +36,7 @@ class DetectedCheck(CheckKind, tag="detected"):
     """Every peer that has been running since the step marks the step's nodes failed.
 
     These are the killed, paused or partitioned nodes, or those among them that `of` selects.
-    Requires `within`.
+    Requires `within`. In `after`, it refers to the latest such fault that is still active.
     """
 
     HAS_HISTORY: ClassVar[bool] = True
@@ -82,12 +83,17 @@ class DetectedCheck(CheckKind, tag="detected"):
         """The first outage of each node, since a `repeat` may kill a node again."""
         self._before: set[tuple[str, str]] = set()
         """(observer, node) pairs where the node was already marked failed before the outage."""
+        # As a step's condition, it takes the ongoing outages of the latest step that has any.
+        ongoing = [] if scene.place else scene.facts.outages.ongoing()
+        self._place = ongoing[-1].place if ongoing else scene.place
+        for outage in ongoing:
+            self._follow(outage)
         scene.facts.outages.followers.append(self._follow)
 
     def _follow(self, outage: Outage) -> None:
         """Record an outage only if this check's step caused it."""
         subject, views = outage.subject, self.scene.facts.views
-        if outage.place == self.scene.place and subject not in self._outages:
+        if outage.place == self._place and subject not in self._outages:
             self._outages[subject] = outage
             gave_up = [one for one in outage.observers if views[one].get(subject) == "failed"]
             self._before.update((one, subject) for one in gave_up)
@@ -115,12 +121,12 @@ class DetectedCheck(CheckKind, tag="detected"):
     def _times(self) -> list[tuple[Outage, float]]:
         return [(one, seconds) for one in self._selected() for seconds in one.reported.values()]
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         observers = self._observers()
+        if unaware := next((pair for pair in observers if not self._knows(*pair)), None):
+            return Judgement(False, still_fails=lambda: not self._knows(*unaware))
         ends = [outage.time + seconds for outage, seconds in self._times()]
-        since = max(ends, default=self.scene.start)
-        is_known = all(self._knows(outage, observer) for outage, observer in observers)
-        return Judgement(is_known and bool(ends or observers), since=since)
+        return Judgement(bool(ends or observers), since=max(ends, default=self.scene.start))
 
     def measured(self) -> str:
         """Return the time of the last failure event, or the peers that have not reported one."""
@@ -158,7 +164,7 @@ class FlapsCheck(CheckKind, tag="flaps"):
         """Describe the limit."""
         return f"at most {plural(self.max, 'flap')}" if self.max else "no flaps"
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         """Compare the number of flaps with the limit."""
         count = self.scene.facts.flaps.count - self.scene.before.flaps
         return Judgement(count <= self.max, looked=self.scene.backend.now > self.scene.start)
@@ -188,10 +194,11 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
         """Describe the limit."""
         return f"at most {plural(self.max, 'false positive')}" if self.max else NO_FALSE_POSITIVES
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         """Compare the number of false positives with the limit."""
         facts = self.scene.facts
-        looked = self.scene.backend.now > self.scene.start and len(facts.running) > 1
+        running = (name for name, life in facts.lives.items() if life == "running")
+        looked = self.scene.backend.now > self.scene.start and len([*islice(running, 2)]) == 2
         count = len(facts.false_positives) - self.scene.before.false_positives
         return Judgement(count <= self.max, looked=looked)
 
@@ -208,6 +215,7 @@ class ClientsDownCheck(CheckKind, tag="clients-down"):
     """At most `max` Nomad clients are marked down while their process is running or paused."""
 
     NEEDS_RAFT: ClassVar[bool] = True
+    READS: ClassVar = ("errors",)
     KIND: ClassVar = "count"
     COUNTS_EFFECTS: ClassVar[bool] = True
     SHORT: ClassVar[str] = "max"
@@ -228,7 +236,7 @@ class ClientsDownCheck(CheckKind, tag="clients-down"):
         downs = self.scene.facts.clients.running_downs
         return clients_in([one for one in downs if one.start_s >= self.scene.start])
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         """Compare the number of clients with the limit."""
         looked = self.scene.backend.now > self.scene.start
         return Judgement(len(self._clients()) <= self.max, looked=looked)
@@ -287,9 +295,12 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         times = self._times[subject].values()
         return max(times) - min(times)
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         subjects = self._subjects()
-        if not subjects or self._missing() or any(one not in self._times for one in subjects):
+        if missing := self._missing():
+            peer, node, _ = missing[-1]
+            return Judgement(False, still_fails=lambda: peer not in self._times.get(node, ()))
+        if not subjects or any(one not in self._times for one in subjects):
             return Judgement(False)
         last = max(max(self._times[one].values()) for one in subjects)
         return Judgement(max(map(self._spread, subjects)) <= self.max, since=last)

@@ -25,7 +25,8 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
     """No node's average send rate exceeds `messages-per-second` or `bytes-per-second`."""
 
     NEEDS_MEMBER: ClassVar[bool] = True
-    IS_COSTLY: ClassVar[bool] = True
+    READS: ClassVar = ()
+    IS_SAMPLED: ClassVar[bool] = True
     NEEDS_TIME: ClassVar[bool] = True
     messages_per_second: float | None = None
     bytes_per_second: float | None = None
@@ -47,14 +48,11 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
         self._rates: dict[str, tuple[float, float]] = {}
         """Each node's messages and bytes per second."""
 
-    async def judge(self) -> Judgement:
+    async def sample(self) -> None:
         scene = self.scene
         usage = await scene.backend.usage()
-        elapsed = scene.backend.now - scene.start
-        if elapsed <= 0:  # There is no rate yet, which must not fail `always`.
-            return Judgement(True, looked=False)
-        if not usage:
-            return Judgement(False, looked=False)
+        if (elapsed := scene.backend.now - scene.start) <= 0:
+            return
         before = scene.usage or {}
         self._rates = {
             name: (
@@ -63,7 +61,9 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
             )
             for name, one in usage.items()
         }
-        return Judgement(not self._busy())
+
+    def judge(self) -> Judgement:
+        return Judgement(not self._busy(), looked=bool(self._rates))
 
     def _busy(self) -> list[str]:
         """Return the nodes that exceed a limit."""
@@ -105,6 +105,7 @@ class ArrivalCheck(CheckKind):
     HAS_HISTORY: ClassVar[bool] = True
     NEEDS_SERF: ClassVar[bool] = True
     KIND: ClassVar = "news"
+    READS: ClassVar = ("news",)
     SHORT: ClassVar[str] = "name"
     SENT_BY: ClassVar[type[EventStep]]
     """The type of step that sends the event or query."""
@@ -133,18 +134,19 @@ class ArrivalCheck(CheckKind):
         targets, self._arrivals = self.arrivals()
         self._nodes = TargetNodes(targets, scene.facts)
 
-    def _firsts(self) -> dict[str, float]:
-        """Return the first arrival time at each expected node; infinity if there is none yet."""
-        arrived, start = self._arrivals.get(self.name, {}), self.scene.start
-        return {
-            name: min((time for time in arrived.get(name, ()) if time >= start), default=math.inf)
-            for name in self.scene.facts.running
-            if name in self._nodes
-        }
+    def _first(self, node: str) -> float:
+        """Return the first arrival time at a node; infinity if there is none yet."""
+        times = self._arrivals.get(self.name, {}).get(node, ())
+        return min((time for time in times if time >= self.scene.start), default=math.inf)
 
-    async def judge(self) -> Judgement:
-        last = max(self._firsts().values(), default=math.inf)
-        return Judgement(last < math.inf, since=last if last < math.inf else None)
+    def _firsts(self) -> dict[str, float]:
+        return {name: self._first(name) for name in self.scene.facts.running if name in self._nodes}
+
+    def judge(self) -> Judgement:
+        firsts = self._firsts()
+        if missing := [name for name, time in firsts.items() if time == math.inf]:
+            return Judgement(False, still_fails=lambda: self._first(missing[-1]) == math.inf)
+        return Judgement(bool(firsts), since=max(firsts.values(), default=None))
 
     def measured(self) -> str:
         """Return the time of the last arrival, or the nodes that are missing."""
@@ -191,9 +193,10 @@ class NoErrorsCheck(CheckKind, tag="no-errors"):
     NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = Inspection
     KIND: ClassVar = "count"
+    READS: ClassVar = ("errors",)
     EXPECTED: ClassVar[str] = "no errors"
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         """Evaluate the check against the current count."""
         facts = self.scene.facts
         looked = self.scene.backend.now > self.scene.start and bool(facts.running)
@@ -215,7 +218,9 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
     NEEDS_MEMBER: ClassVar[bool] = True
     KIND: ClassVar = "state"
     SHORT: ClassVar[str] = "max"
-    IS_COSTLY: ClassVar[bool] = True
+    READS: ClassVar = ("health",)
+    HAS_HISTORY: ClassVar[bool] = True
+    WAIT_INTERVAL: ClassVar[float] = 1.0
     EXPECTED: ClassVar[str] = "no local health score is above {check.max}"
     max: int = 0
 
@@ -230,19 +235,15 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
             text = f"expected 0 to {worst - 1}, since no score exceeds {worst}; got {self.max}"
             yield Problem(f"{key}.health-score.max", text)
 
-    def begin(self, scene: Scene) -> None:
-        super().begin(scene)
-        self._scores: dict[str, int] = {}
-
-    async def judge(self) -> Judgement:
-        backend = self.scene.backend
-        self._scores = {name: await backend.health_score(name) for name in self.scene.facts.running}
+    def judge(self) -> Judgement:
+        health, lives = self.scene.facts.health, self.scene.facts.lives
+        self._scores = {name: health[name] for name in health if lives.get(name) == "running"}
         worst = max(self._scores.values(), default=0)
-        return Judgement(worst <= self.max, looked=bool(self._scores))
+        return Judgement(worst <= self.max, looked="running" in lives.values())
 
     def measured(self) -> str:
         """Return the worst score, or the nodes above the limit."""
-        worst_first = sorted(self._scores.items(), key=lambda item: -item[1])
+        worst_first = sorted(self._scores.items(), key=lambda item: (-item[1], item[0]))
         over = [f"{score} at {name}" for name, score in worst_first if score > self.max]
         if over:
             return f"local health scores were {some(over)}"
@@ -255,6 +256,7 @@ class InvariantsCheck(CheckKind, tag="invariants"):
     NEEDS_MEMBER: ClassVar[bool] = True
     NEEDS: ClassVar = Inspection
     KIND: ClassVar = "count"
+    READS: ClassVar = ("errors",)
     EXPECTED: ClassVar[str] = "no invariant is violated"
 
     def begin(self, scene: Scene) -> None:
@@ -265,7 +267,7 @@ class InvariantsCheck(CheckKind, tag="invariants"):
     def _found(self) -> Sequence[str]:
         return ability(self.scene.backend, Inspection).violations()[self._before :]
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         """Evaluate the check against the current count."""
         looked = self.scene.backend.now > self.scene.start
         return Judgement(not self._found(), looked=looked)

@@ -33,6 +33,7 @@ class FinishedCheck(CheckKind, tag="finished"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "news"
+    READS: ClassVar = ()
     SHORT: ClassVar[str] = "of"
     NEEDS_LISTS: ClassVar[bool] = False
     FOLLOWS_FAULTS: ClassVar[bool] = True
@@ -70,7 +71,7 @@ class FinishedCheck(CheckKind, tag="finished"):
         times = [self.scene.facts.finished.get(name) for name in self._nodes]
         return None if None in times else max(time or 0.0 for time in times)
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         last = self._last_exit()
         return Judgement(last is not None, since=last)
 

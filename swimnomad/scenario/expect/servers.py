@@ -7,16 +7,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import ClassVar
 
+from msgspec.structs import replace
+
 from swimnomad.base.prose import listed, plural
 from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.scenario.runtime.backend import Backend, RaftAccess, ability
+from swimnomad.scenario.runtime.backend import RaftAccess, ability
 from swimnomad.scenario.runtime.check_context import (
     Judgement,
     Scene,
     TargetNodes,
     grouped,
     named,
-    since_text,
     some,
 )
 from swimnomad.scenario.runtime.clients import KEPT
@@ -38,28 +39,6 @@ LOOK_INTERVAL = 0.1
 _SILENT = "no leader (no answer)"
 _NO_LEADER = ""
 """Placeholder for when no server reports a leader in the group. It matches no response."""
-VIEW_LIFETIME = 3.0
-"""Seconds for which a server's reply is used while later requests time out."""
-
-
-class RecentViews:
-    """The servers' latest Raft status. A late reply on a busy machine does not fail a check."""
-
-    def __init__(self, backend: Backend) -> None:
-        self._backend = backend
-        self._replies: dict[str, tuple[float, RaftInfo]] = {}
-
-    async def read(self, names: Sequence[str]) -> dict[str, RaftInfo]:
-        """Query some servers, and return the status of those that have replied recently."""
-        views = await ability(self._backend, RaftAccess).raft_views(names)
-        now = self._backend.now
-        self._replies = {
-            name: (time, view)
-            for name, (time, view) in self._replies.items()
-            if name in names and now - time < VIEW_LIFETIME
-        }
-        self._replies |= {name: (now, view) for name, view in views.items()}
-        return {name: view for name, (_, view) in self._replies.items()}
 
 
 class LeaderCheck(CheckKind, tag="leader"):
@@ -70,6 +49,8 @@ class LeaderCheck(CheckKind, tag="leader"):
 
     NEEDS: ClassVar = RaftAccess
     KIND: ClassVar = "state"
+    READS: ClassVar = ("raft",)
+    HAS_HISTORY: ClassVar[bool] = True
     NEEDS_RAFT: ClassVar[bool] = True
     by: Targets = ("*",)
     none: bool = False
@@ -102,29 +83,17 @@ class LeaderCheck(CheckKind, tag="leader"):
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
         self._by = TargetNodes(self.by, scene.facts)
-        self._views = RecentViews(scene.backend)
-        self._since: float | None = None
-        self._has_failed = False
         self._leaders: list[str] = []
         self._wrong: list[tuple[str, str, str]] = []
         """The servers that report a different leader, as input for `grouped`."""
 
-    async def judge(self) -> Judgement:
-        facts, backend = self.scene.facts, self.scene.backend
-        asked = [name for name in facts.running_servers if name in self._by]
-        views = await self._views.read(asked)
+    def judge(self) -> Judgement:
+        facts = self.scene.facts
+        self._asked = asked = [name for name in facts.running_servers if name in self._by]
         self._leaders, self._wrong = [], []
         for servers in facts.groups(asked):
-            self._look(servers, views)
-        if self._wrong or not asked:
-            self._since, self._has_failed = None, True
-        elif self._since is None:
-            self._since = max(self.scene.start, backend.now)
-        # On real agents a step takes time, so a leader may step down before it is first asked.
-        broken = None
-        if self.none and not self.scene.before.leaders.isdisjoint(asked):
-            broken, self._has_failed = self.scene.start, True
-        return Judgement(self._since is not None, self._since, broken, looked=bool(asked))
+            self._look(servers, facts.raft)
+        return Judgement(bool(asked) and not self._wrong, looked=bool(asked))
 
     def _look(self, servers: Sequence[str], views: Mapping[str, RaftInfo]) -> None:
         """Evaluate the servers of one region."""
@@ -148,8 +117,8 @@ class LeaderCheck(CheckKind, tag="leader"):
             self._leaders.append(leader)
 
     def measured(self) -> str:
-        """Return the leader and when it was agreed on, or the servers that disagree."""
-        if self._since is None:
+        """Return the leader, or the servers that disagree."""
+        if self._wrong or not self._asked:
             wrong = grouped(self._wrong, "{} follows {}{}", "{} follow {}{}")
             return wrong or "no server was available to query"
         what = (
@@ -157,8 +126,7 @@ class LeaderCheck(CheckKind, tag="leader"):
             if self._leaders
             else "knew no leader"
         )
-        after = f" {since_text(self._since, self.scene)}" if self._has_failed else ""
-        return f"{self._servers()} {what}{after}"
+        return f"{self._servers()} {what}"
 
 
 class LeaderChangesCheck(CheckKind, tag="leader-changes"):
@@ -166,6 +134,7 @@ class LeaderChangesCheck(CheckKind, tag="leader-changes"):
 
     NEEDS: ClassVar = RaftAccess
     KIND: ClassVar = "count"
+    READS: ClassVar = ("raft",)
     COUNTS_EFFECTS: ClassVar[bool] = True
     SHORT: ClassVar[str] = "max"
     NEEDS_RAFT: ClassVar[bool] = True
@@ -174,7 +143,7 @@ class LeaderChangesCheck(CheckKind, tag="leader-changes"):
     def expected(self) -> str:
         return f"at most {plural(self.max, 'leader change')}" if self.max else "no leader change"
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         leadership = self.scene.facts.leadership
         self._count = leadership.changes - self.scene.before.leader_changes
         return Judgement(self._count <= self.max, looked=bool(leadership.regions))
@@ -192,7 +161,9 @@ class PeersCheck(CheckKind, tag="peers"):
 
     NEEDS: ClassVar = RaftAccess
     KIND: ClassVar = "state"
-    IS_COSTLY: ClassVar[bool] = True
+    READS: ClassVar = ("raft", "server-views")
+    HAS_HISTORY: ClassVar[bool] = True
+    WAIT_INTERVAL: ClassVar[float] = 1.0
     NEEDS_TWO: ClassVar[bool] = True
     NEEDS_RAFT: ClassVar[bool] = True
     HAS_BOUND: ClassVar[bool] = True
@@ -203,30 +174,18 @@ class PeersCheck(CheckKind, tag="peers"):
         """Return the convergence bound plus the time that the leader takes to react."""
         return peers_bound(cluster.bound(count), cluster.agent_values["raft_multiplier"])
 
-    def begin(self, scene: Scene) -> None:
-        super().begin(scene)
-        self._views = RecentViews(scene.backend)
-        self._since: float | None = None
-        self._has_failed = False
-        self._wrong: list[tuple[str, str, str]] = []
-        """The wrong entries of each server, as input for `grouped`."""
+    def judge(self) -> Judgement:
+        has_servers = bool(self.scene.facts.running_servers)
+        return Judgement(has_servers and not any(self._wrong()), looked=has_servers)
 
-    async def judge(self) -> Judgement:
-        scene, facts = self.scene, self.scene.facts
-        running = facts.running_servers
-        views = await self._views.read(running)
+    def _wrong(self) -> Iterator[tuple[str, str, str]]:
+        """Yield the wrong entries of each server, as input for `grouped`."""
+        facts = self.scene.facts
         paused = {name for name, life in facts.lives.items() if life == "paused"}
-        self._wrong = [
-            (name, "", difference)
-            for servers in facts.groups(running)
-            for name in servers
-            for difference in self._differences(name, views.get(name), set(servers), paused)
-        ]
-        if self._wrong or not running:
-            self._since, self._has_failed = None, True
-        elif self._since is None:
-            self._since = max(scene.start, scene.backend.now)
-        return Judgement(self._since is not None, since=self._since, looked=bool(running))
+        for servers in facts.groups(facts.running_servers):
+            for name in servers:
+                for text in self._differences(name, facts.raft.get(name), set(servers), paused):
+                    yield name, "", text
 
     def _differences(
         self, name: str, view: RaftInfo | None, servers: AbstractSet[str], paused: AbstractSet[str]
@@ -247,18 +206,16 @@ class PeersCheck(CheckKind, tag="peers"):
                 yield f"unexpected {what}: {some(extra)}"
 
     def measured(self) -> str:
-        """Describe the convergence time, or the first few differences."""
-        if self._since is None:
-            wrong = grouped(self._wrong, "on {}, {}{}")
-            return wrong or "no server was available to query"
-        after = f" {since_text(self._since, self.scene)}" if self._has_failed else ""
-        return f"the Raft peers matched the running servers{after}"
+        """Describe the first few differences, if there are any."""
+        if not self.scene.facts.running_servers:
+            return "no server was available to query"
+        return grouped(self._wrong(), "on {}, {}{}") or "the Raft peers matched the running servers"
 
 
 class WritesCheck(CheckKind):
     """Base class for checks on the complete history of client operations."""
 
-    IS_COSTLY: ClassVar[bool] = True
+    IS_SAMPLED: ClassVar[bool] = True
     NEEDS_RAFT: ClassVar[bool] = True
 
     def problems_expected(
@@ -284,7 +241,7 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
 
     EXPECTED: ClassVar[str] = "all client operations are linearizable"
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         accesses = self.scene.facts.history.registers
         judgement = judge_registers(accesses)
         done = [access.key for access in accesses if access.outcome is AccessOutcome.DONE]
@@ -307,11 +264,21 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
         "every acknowledged write is stored once, and no failed write is stored"
     )
 
-    async def judge(self) -> Judgement:
+    async def sample(self) -> None:
+        self._asked_at = self.scene.backend.now
+        self._answer = await self._all_tokens()
+
+    def judge(self) -> Judgement:
         """Compare the acknowledged writes with the leader's list of tokens."""
-        writes = self.scene.facts.history.kept
+        answer = self._answer
+        # The list need not have a write that was acknowledged after it was requested.
+        writes = [
+            replace(write, outcome=AccessOutcome.UNKNOWN)
+            if write.outcome is AccessOutcome.DONE and (write.returned or 0.0) > self._asked_at
+            else write
+            for write in self.scene.facts.history.kept
+        ]
         looked = any(access.outcome is AccessOutcome.DONE for access in writes)
-        answer = await self._all_tokens()
         if answer.outcome is not AccessOutcome.DONE:
             self._found = f"cannot read the tokens: {answer.why}"
             return Judgement(False, looked=looked)

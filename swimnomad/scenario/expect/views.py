@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from copy import copy
+from functools import partial
+from itertools import chain
 from typing import ClassVar, Literal
 
+from swimnomad.base.overlay import differing_keys
 from swimnomad.base.prose import plural
 from swimnomad.scenario.runtime.check_context import (
     Judgement,
@@ -48,7 +51,7 @@ class ConvergedCheck(CheckKind, tag="converged"):
         super().begin(scene)
         self._watch = scene.facts.watch(scene.facts.expected_view, scene.start, scene.facts.kind_of)
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         return _judge_watch(self._watch)
 
     def measured(self) -> str:
@@ -67,74 +70,82 @@ class AgreeCheck(CheckKind, tag="agree"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "state"
-    IS_COSTLY: ClassVar[bool] = True
+    HAS_HISTORY: ClassVar[bool] = True
+    WAIT_INTERVAL: ClassVar[float] = 1.0
     NEEDS_TWO: ClassVar[bool] = True
     RECOVERS: ClassVar[bool] = True
     EXPECTED: ClassVar[str] = "all nodes have the same member list"
 
-    def begin(self, scene: Scene) -> None:
-        super().begin(scene)
-        self._found: dict[str, list[str]] = {}
-        self._wrong_addresses: list[tuple[str, str, str]] = []
-        self._since = scene.start
-
-    async def judge(self) -> Judgement:
-        """Compare the checksums of all nodes, separately for each label."""
-        found: dict[str, list[str]] = {}
-        clusters: dict[str, dict[str, int]] = {}
-        facts = self.scene.facts
-        for name in facts.running:
-            checksum = await self.scene.backend.checksum(name)
-            found.setdefault(checksum, []).append(name)
-            checksums = clusters.setdefault(facts.labels.get(name, ""), {})
-            checksums[checksum] = checksums.get(checksum, 0) + 1
-        # The checksum is part of the HTTP API, and does not cover addresses.
-        wrong_addresses = [
-            (observer, subject, "")
-            for subject in facts.wrong_addresses
-            for observer in facts.running_with(subject)
-            if facts.has_wrong_address(observer, subject)
-        ]
-        if self._found and (found, wrong_addresses) != (self._found, self._wrong_addresses):
-            self._since = self.scene.backend.now
-        self._found, self._wrong_addresses = found, wrong_addresses
-        return Judgement(
-            not wrong_addresses and all(len(checksums) == 1 for checksums in clusters.values()),
-            since=self._since,
-            looked=any(sum(checksums.values()) > 1 for checksums in clusters.values()),
-        )
+    def judge(self) -> Judgement:
+        """Compare each node with the first that has the same label."""
+        facts, pools = self.scene.facts, self._pools()
+        if outdated := next(self._outdated(), None):
+            return Judgement(False, still_fails=partial(facts.has_wrong_address, *outdated))
+        for first, *others in pools:
+            for other in others:
+                if member := self._difference(first, other):
+                    return Judgement(False, still_fails=partial(self._differ, first, other, member))
+        return Judgement(True, looked=any(len(pool) > 1 for pool in pools))
 
     def measured(self) -> str:
         """Describe which nodes disagree with the majority, with one example."""
-        if self._wrong_addresses:
+        if outdated := [(observer, subject, "") for observer, subject in self._outdated()]:
             what = "an outdated address for {}{}"
-            return grouped(self._wrong_addresses, "{} has " + what, "{} have " + what)
-        facts = self.scene.facts
-        pools: dict[str, list[list[str]]] = {}
-        for names in sorted(self._found.values(), key=len):
-            pools.setdefault(facts.labels.get(names[0], ""), []).append(names)
-        for *odd, usual in pools.values():
+            return grouped(outdated, "{} has " + what, "{} have " + what)
+        for pool in (pools := self._pools()):
+            groups: dict[frozenset[tuple[str, str]], list[str]] = {}
+            for name in pool:
+                changes = (
+                    (one, self._status(name, one)) for one in self._differences(pool[0], name)
+                )
+                groups.setdefault(frozenset(changes), []).append(name)
+            *odd, usual = sorted(groups.values(), key=len)
             if odd:
-                differing = [name for names in odd for name in names]
-                difference = next(self._differences(odd[0][0], usual[0]), "")
-                lists = plural(len(odd) + 1, "different member list")
-                return f"{lists}; {some(differing)} against {some(usual)}{difference}"
+                one, other = odd[0][0], usual[0]
+                member, lists = self._difference(one, other), len(groups)
+                return (
+                    f"{lists} different member lists; {some([*chain(*odd)])} against"
+                    f" {some(usual)}; {one} lists {member} as {self._status(one, member)},"
+                    f" {other} as {self._status(other, member)}"
+                )
         if len(pools) > 1:
             return f"all nodes of each of the {len(pools)} clusters have the same member list"
-        return (
-            f"all {plural(sum(map(len, self._found.values())), 'node')} have the same member list"
-        )
+        return f"all {plural(sum(map(len, pools)), 'node')} have the same member list"
 
-    def _differences(self, odd: str, usual: str) -> Iterator[str]:
-        """Yield the members that two nodes list differently, if both are in one cluster."""
+    def _pools(self) -> list[list[str]]:
         facts = self.scene.facts
-        if facts.is_apart(odd, usual):
-            return
-        views, others = facts.views.get(odd, {}), facts.views.get(usual, {})
-        for name in facts.lives:
-            seen, wanted = views.get(name, "none"), others.get(name, "none")
-            if name not in (odd, usual) and seen != wanted:
-                yield f"; {odd} lists {name} as {seen}, {usual} as {wanted}"
+        pools: dict[str, list[str]] = {}
+        for name in facts.running:
+            pools.setdefault(facts.labels.get(name, ""), []).append(name)
+        return list(pools.values())
+
+    def _outdated(self) -> Iterator[Pair]:
+        facts = self.scene.facts
+        for subject, observers in facts.wrong_addresses.items():
+            for observer in facts.running_with(subject) if observers else ():
+                if facts.has_wrong_address(observer, subject):
+                    yield observer, subject
+
+    def _status(self, observer: str, member: str) -> str:
+        facts = self.scene.facts
+        seen = "alive" if observer == member else facts.views[observer].get(member, "none")
+        status = facts.other_views.get(observer, {}).get(member, seen)
+        return status if facts.lists_keep_dead or status == "alive" else "not alive"
+
+    def _differ(self, one: str, other: str, member: str) -> bool:
+        return self._status(one, member) != self._status(other, member)
+
+    def _differences(self, one: str, other: str) -> list[str]:
+        """Return the members that two nodes list differently, in no particular order."""
+        facts = self.scene.facts
+        members = {one, other, *differing_keys(facts.views[one], facts.views[other])}
+        members.update(facts.other_views.get(one, ()), facts.other_views.get(other, ()))
+        return [member for member in members if self._differ(one, other, member)]
+
+    def _difference(self, one: str, other: str) -> str:
+        """Return one such member, if possible a third one; empty if there is none."""
+        members = self._differences(one, other)
+        return min(members, key=lambda member: (member in (one, other), member), default="")
 
 
 class StatusCheck(CheckKind, tag="status"):
@@ -190,7 +201,7 @@ class StatusCheck(CheckKind, tag="status"):
         follows_steps = of.follows_steps or by.follows_steps
         self._watch = facts.watch(wanted, scene.start, of.__contains__, follows_steps=follows_steps)
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         return _judge_watch(self._watch)
 
     def measured(self) -> str:
@@ -242,7 +253,8 @@ class TransitionsCheck(CheckKind, tag="transitions"):
         self._of, self._by = TargetNodes((self.of,), facts), TargetNodes(self.by, facts)
         self._since: float | None = None
         # The nodes a step acts on are known once it is done: until then any node may be meant.
-        self._first = {name: copy(facts.views.get(name, {})) for name in facts.running}
+        present = (name for name, life in facts.lives.items() if life in ("running", "paused"))
+        self._first = {name: copy(facts.views.get(name, {})) for name in present}
         self._later: dict[Pair, list[str]] = {}
         facts.listeners.append(self._listen)
 
@@ -257,15 +269,19 @@ class TransitionsCheck(CheckKind, tag="transitions"):
         subjects = [name for name in facts.lives if name in self._of]
         return [(one, other) for other in subjects for one in observers if one != other]
 
-    async def judge(self) -> Judgement:
-        pairs, wanted = self._pairs(), list(self.seen)
-        holds = bool(pairs) and all(self._story(*pair) == wanted for pair in pairs)
-        return Judgement(holds, since=self._since, looked=bool(pairs))
+    def judge(self) -> Judgement:
+        pairs = self._pairs()
+        if wrong := next(filter(self._deviates, pairs), None):
+            return Judgement(False, still_fails=partial(self._deviates, wrong))
+        return Judgement(bool(pairs), since=self._since, looked=bool(pairs))
+
+    def _deviates(self, pair: Pair) -> bool:
+        return self._story(*pair) != list(self.seen)
 
     def measured(self) -> str:
         """Return the sequences of statuses that differ from the expected one, if any do."""
-        pairs, wanted = self._pairs(), list(self.seen)
-        shown = [pair for pair in pairs if self._story(*pair) != wanted]
+        pairs = self._pairs()
+        shown = list(filter(self._deviates, pairs))
         if not shown:
             return f"{_lists(self.by, (self.of,), self.scene.facts, 'listed')} {_as(self.seen)}"
         # A single subject need not be named.

@@ -26,6 +26,7 @@ from swimnomad.scenario.results import (
 )
 from swimnomad.scenario.results.executed import ObservedRun, describe_steps
 from swimnomad.scenario.results.topics import LABELS, Clauses, Topic
+from swimnomad.scenario.runtime.check_context import some
 from swimnomad.scenario.runtime.kinds import word_of
 from swimnomad.scenario.runtime.result import SHORTENED_FAULT, LateStep, Result
 from swimnomad.scenario.spec.units import show_seconds
@@ -147,6 +148,8 @@ def _notes(run: ObservedRun) -> Iterator[str]:
     yield printable(describe_steps(run))
     if run.result.late_steps:
         yield _late_note(run.result.late_steps)
+    if periods := [period.text for period in run.result.unobserved]:
+        yield printable(f"Changes may have been missed: {some(periods, '; ')}.")
     yield from availability.notes(run)
     yield from run.scenario.notes
     if not (run.facts.has_membership or run.result.app_errors or run.checks(FinishedCheck)):

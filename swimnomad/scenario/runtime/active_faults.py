@@ -78,7 +78,9 @@ class LastingFaults:
         self._node_faults: dict[tuple[str, str], _NodeFault] = {}
         """The other faults, by their name and their node."""
         self._installed: dict[tuple[str, str], LinkFault] = {}
-        self._is_installing = False
+        self._wanted: dict[tuple[str, str], LinkFault] = {}
+        self._updating: set[str] = set()
+        """The nodes on which a link fault is being changed."""
 
     async def install_network(self, network: NetworkSpec) -> None:
         """Install the rules of the `network` section on the running nodes."""
@@ -153,40 +155,40 @@ class LastingFaults:
         Raises:
             OperationError: If a node could not be updated. The other nodes were.
         """
-        while self._is_installing:  # On real agents this takes time, and a stall may start.
-            await self.backend.wait_until(self.backend.now + TURN)
-        self._is_installing = True
-        try:
-            await self._install()
-        finally:
-            self._is_installing = False
-
-    async def _install(self) -> None:
         lives, installed = self.facts.link_ends, self._installed
         all_nodes = tuple(lives)
-        wanted = {
+        self._wanted = wanted = {
             (node, f"{rule_name}.{suffix}"): fault
             for rule_name, rule in (*self._standing.items(), *self._rules.items())
             for (node, suffix), fault in rule.faults(self._host_of, all_nodes).items()
             if lives[node] == "running"
         }
-        failures: list[OperationError] = []
-        for node, name in list(installed):
-            if (node, name) not in wanted and lives[node] == "running":
-                try:
+        obsolete = [key for key in installed if key not in wanted]
+        changed = [key for key, fault in wanted.items() if installed.get(key) != fault]
+        await self.backend.for_each(self._update, obsolete + changed)
+
+    async def _update(self, key: tuple[str, str]) -> None:
+        """Set or clear one fault of a node. On real agents, the rules may change meanwhile."""
+        node, name = key
+        while node in self._updating:
+            await self.backend.wait_until(self.backend.now + TURN)
+        self._updating.add(node)
+        try:
+            while self._is_running(node) and self._wanted.get(key) != self._installed.get(key):
+                if fault := self._wanted.get(key):
+                    await self.backend.set_fault(node, name, fault)
+                    self._installed[key] = fault
+                else:
                     await self.backend.clear_fault(node, name)
-                    installed.pop((node, name), None)
-                except OperationError as error:
-                    failures.append(error)
-        for key, fault in wanted.items():
-            if installed.get(key) != fault:
-                try:
-                    await self.backend.set_fault(*key, fault)
-                    installed[key] = fault
-                except OperationError as error:
-                    failures.append(error)
-        if failures:
-            raise failures[0]
+                    self._installed.pop(key, None)
+        except OperationError:
+            if self._is_running(node):
+                raise
+        finally:
+            self._updating.remove(node)
+
+    def _is_running(self, node: str) -> bool:
+        return node not in self.facts.life_faults
 
     def _host_of(self, name: str) -> str:
         is_outside = name == OUTSIDE and self.facts.has_outside
@@ -227,6 +229,7 @@ class LastingFaults:
         self._logged[cause] = self.facts.faults.add(fault)
 
     def _log_ends(self) -> None:
+        self.facts.before_change(self.backend.now, "nodes")
         active = set(self._active_causes())
         for cause in [one for one in self._logged if one not in active]:
             self._logged.pop(cause).end = self.backend.now
@@ -266,8 +269,9 @@ class LastingFaults:
     async def _clear_node_faults(self, has_ended: Callable[[Cause], bool]) -> None:
         faults = self._node_faults
         ended = [key for key, fault in faults.items() if has_ended(fault.cause)]
-        for word, name in sorted(ended, key=lambda key: faults[key].order):
-            await faults.pop((word, name)).undo(name)
+        ended.sort(key=lambda key: faults[key].order)
+        undos = [partial(faults.pop((word, name)).undo, name) for word, name in ended]
+        await self.backend.for_each(lambda undo: undo(), undos)
 
     def _active_causes(self) -> list[Cause]:
         return [*self._causes.values(), *(fault.cause for fault in self._node_faults.values())]

@@ -3,55 +3,70 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import NamedTuple
 
-Action = Callable[[], Awaitable[None]]
+from swimnomad.scenario.runtime.backend import Work
+
+POLL = 0.1
+"""Seconds between two evaluations of a step's condition, and at most between two turns."""
+EPSILON = 1e-9
+"""Tolerance for deadlines, in seconds, since the clock is a float."""
+
+
+def to_nanoseconds(time: float) -> float:
+    """Round a time, so that floating-point errors cannot reorder simultaneous actions."""
+    return round(time, 9)
 
 
 class Entry(NamedTuple):
     """A scheduled action; see `Agenda.add`."""
 
+    time: float
+    sequence: int
     step: str
-    action: Action
+    action: Work
     disturbs: bool
+    is_background: bool
 
 
 class Agenda:
-    """A queue of actions, ordered by their time since the start of the run.
+    """A queue of actions, ordered by their time since the start of the run."""
 
-    Args:
-        snap: Rounds the time of each action.
-    """
-
-    def __init__(self, snap: Callable[[float], float] = float) -> None:
-        self.snap = snap
-        self._heap: list[tuple[float, int, Entry]] = []
+    def __init__(self) -> None:
+        self.on_added: Callable[[float], None] = lambda _: None
+        self._heap: list[Entry] = []
         self._sequence = 0
 
     @property
     def next_time(self) -> float:
         """The time of the next action; infinity if there is none."""
-        return self._heap[0][0] if self._heap else math.inf
+        return self._heap[0].time if self._heap else math.inf
 
-    def add(self, time: float, step: str, action: Action, *, disturbs: bool = True) -> None:
-        """Schedule an action. Actions with equal times run in insertion order.
+    def add(
+        self,
+        time: float,
+        step: str,
+        action: Work,
+        *,
+        disturbs: bool = True,
+        is_background: bool = False,
+    ) -> None:
+        """Schedule an action. Actions with equal times start in insertion order.
 
         Args:
             time: Seconds since the start of the run.
             step: The name of its step, for error messages.
             action: The function to await.
             disturbs: Whether the cluster may need time to converge again afterwards.
+            is_background: Whether later steps may start before it has finished.
         """
         self._sequence += 1
-        heappush(self._heap, (self.snap(time), self._sequence, Entry(step, action, disturbs)))
-
-    def clear(self) -> None:
-        self._heap.clear()
+        entry = Entry(to_nanoseconds(time), self._sequence, step, action, disturbs, is_background)
+        heappush(self._heap, entry)
+        self.on_added(entry.time)
 
     def take(self, now: float) -> Entry | None:
         """Remove and return the next entry if it is due."""
-        if self.next_time > now:
-            return None
-        return heappop(self._heap)[2]
+        return heappop(self._heap) if self.next_time <= now + EPSILON else None

@@ -176,7 +176,7 @@ def write_outages(
 
 
 def _pauses(accesses: Sequence[KeyAccess]) -> Iterator[tuple[float, float]]:
-    """Yield the periods in which a step such as `leave` kept all clients from sending."""
+    """Yield the periods in which no client sent anything, as when this machine stalls."""
     busy_until = math.inf
     for number, one in enumerate(sorted(accesses, key=lambda one: one.invoked)):
         if one.invoked > busy_until + IDLE_MAX:

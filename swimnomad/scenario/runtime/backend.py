@@ -1,7 +1,7 @@
 """The interface between the runner and a cluster, whether simulated or real.
 
-The methods are async because real nodes take time. The simulator's methods never suspend, so
-`run_to_end` can drive the same runner in virtual time, without an event loop.
+The methods are async because nodes take time. Real agents run on trio, and simulated ones on
+`VirtualTasks`.
 
 Every backend implements `Backend`. The other protocols are optional: a step or check names the one
 that it uses as `NEEDS`, and is accepted on the backends whose class has its methods. A protocol
@@ -10,7 +10,7 @@ that only one step uses is defined next to that step.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast, runtime_checkable
 
 from swimnomad.base.faults import LinkFault
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from swimnomad.sim.idle import IdleSkipper
 
 T = TypeVar("T")
+Work = Callable[[], Coroutine[Any, Any, None]]
 
 
 class Usage(Value, frozen=True):
@@ -33,6 +34,18 @@ class Usage(Value, frozen=True):
     bytes: int
     added_bytes: int = 0
     """The part of `bytes` that was not sent, but that the product would have sent."""
+
+
+class Alarm(Protocol):
+    """A wait of one task, which another task can end early."""
+
+    def wait(self, time: float, condition: Callable[[], bool] | None = None) -> Awaitable[None]:
+        """Wait until `time` or the next `ring`. On `sim`, a false `condition` ends it too."""
+        ...
+
+    def ring(self) -> None:
+        """End the current wait, if there is one."""
+        ...
 
 
 class Backend(Protocol):
@@ -56,17 +69,30 @@ class Backend(Protocol):
         """Stop every node."""
         ...
 
+    def new_alarm(self) -> Alarm:
+        """Return an alarm on this backend's clock."""
+        ...
+
     async def wait_until(self, time: float) -> None:
-        """Advance to `time`. Afterwards the facts include everything that nodes observed."""
+        """Suspend the current task until `time`."""
+        await self.new_alarm().wait(time)
+
+    async def start_task(self, work: Work) -> None:
+        """Start a task, and return when it first waits. Closing the backend cancels it."""
         ...
 
-    def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Run an action in the background. It is cancelled when the backend is closed."""
+    def do_at(self, time: float, action: Work) -> None:
+        """Schedule an action that never waits in virtual time, and that no run waits for."""
         ...
 
-    def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Schedule an instantaneous action, which runs even while a step is in progress."""
-        ...
+    async def for_each(self, work: Callable[[T], Awaitable[None]], items: Sequence[T]) -> None:
+        """Do the work for all items: in order in virtual time, and otherwise concurrently."""
+        for item in items:
+            await work(item)
+
+    def inspect_nodes(self) -> None:
+        """Update what depends on the age of observations, and raise a program's failure."""
+        return
 
     async def restart(
         self,
@@ -110,14 +136,6 @@ class Backend(Protocol):
 
     def host_of(self, name: str) -> str:
         """Return a node's IP address."""
-        ...
-
-    async def checksum(self, name: str) -> str:
-        """Return a digest of the names and statuses in a running node's member list."""
-        ...
-
-    async def health_score(self, name: str) -> int:
-        """Return a running node's local health score; 0 is healthy."""
         ...
 
     async def usage(self) -> dict[str, Usage]:
@@ -210,10 +228,6 @@ class IdleSkipping(Protocol):
         """Skip idle time from now on, in a run of at least `planned` seconds."""
         ...
 
-    async def wait_while(self, condition: Callable[[], bool], time: float) -> None:
-        """Advance to `time`, or until `condition` is false."""
-        ...
-
 
 def ability(backend: Backend, kind: Callable[..., T]) -> T:
     """Return a backend as one of the optional protocols, which validation has found in it."""
@@ -221,7 +235,7 @@ def ability(backend: Backend, kind: Callable[..., T]) -> T:
 
 
 def run_to_end(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine that never suspends, such as the simulator's, and return its result."""
+    """Return the result of a coroutine that never suspends, such as a query of the simulator."""
     try:
         coroutine.send(None)
     except StopIteration as stop:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
@@ -22,6 +22,8 @@ class Judgement(Value, frozen=True):
     `since`: when it started to pass, if that is known exactly. `broken`: when it first failed since
     it started, for `always`. `looked`: whether there was anything to check; a check that never had
     anything fails regardless of `holds`. `breach`: what happened at `broken`, if that is known.
+    `still_fails`: a quick test that one cause of the failure remains, given the same nodes. It
+    spares a large cluster a whole evaluation after each change.
     """
 
     holds: bool
@@ -29,17 +31,17 @@ class Judgement(Value, frozen=True):
     broken: float | None = None
     looked: bool = True
     breach: str = ""
+    still_fails: Callable[[], bool] | None = None
 
 
 class Counts(Value, frozen=True):
-    """The counters of a run, and its leaders, at one time."""
+    """The counters of a run at one time."""
 
     flaps: int
     false_positives: int
     errors: int
     violations: int
     leader_changes: int
-    leaders: frozenset[str | None]
 
 
 class Scene(Value, frozen=True):

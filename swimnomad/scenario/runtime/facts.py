@@ -39,7 +39,7 @@ from swimnomad.protocol.cluster_events import (
     SuspicionResolved,
     ignore,
 )
-from swimnomad.protocol.cluster_views import Seen
+from swimnomad.protocol.cluster_views import RaftInfo, Seen
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.runtime.agent_warnings import AgentWarnings
 from swimnomad.scenario.runtime.caught import CaughtErrors
@@ -48,18 +48,19 @@ from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, PAUSE, Fault, Fau
 from swimnomad.scenario.runtime.flaps import FlapLog, FlapTracker
 from swimnomad.scenario.runtime.leadership import Leadership
 from swimnomad.scenario.runtime.nomad_clients import NomadClients
-from swimnomad.scenario.runtime.observer import OnProgress
+from swimnomad.scenario.runtime.observer import OnProgress, RaftViewChanged
 from swimnomad.scenario.runtime.outage_causes import CauseLog
 from swimnomad.scenario.runtime.outages import Cause, Outage, Outages
 from swimnomad.scenario.runtime.pair_watch import Allowed, KindOf, PairWatch
-from swimnomad.scenario.runtime.result import AppError
+from swimnomad.scenario.runtime.result import AppError, Unobserved
 from swimnomad.scenario.runtime.timeline import (
-    HitsChanged,
     LivesChanged,
     LivesChanging,
     Report,
+    RulesChanged,
     Subscriptions,
     Timeline,
+    Topic,
     ViewReported,
 )
 from swimnomad.scenario.runtime.tokens import History
@@ -83,6 +84,8 @@ class Facts:
 
     def __init__(self, excuse_grace: float) -> None:
         self.timeline = Timeline()
+        self.before_change: Callable[[float, Topic], None] = lambda *_: None
+        """Must be called, with the time of the change, before anything that checks read changes."""
         self.lives: dict[str, Life] = {}
         """The process of each member of the gossip pool."""
         self.clients = NomadClients()
@@ -103,6 +106,15 @@ class Facts:
         self.leaving: set[str] = set()
         """The nodes that count as left, but whose process has not stopped yet."""
         self.views: dict[str, MutableMapping[str, Seen]] = {}
+        self.other_views: dict[str, dict[str, str]] = {}
+        """What simulated nodes list beyond `views`: `leaving`, and members that are not nodes."""
+        self.lists_keep_dead = True
+        """Whether all nodes list dead members for long enough to agree on them, as Serf does."""
+        self.raft: dict[str, RaftInfo] = {}
+        """The leader and the peers of each server that responds. Terms are not recorded."""
+        self.health: dict[str, int] = {}
+        """The local health scores that are not 0."""
+        self.unobserved: list[Unobserved] = []
         self.outages = Outages()
         """The ongoing kills, pauses and partitions, and which peers have detected them."""
         self.outages.followers.append(self.timeline.add)
@@ -122,7 +134,7 @@ class Facts:
         self.mtu_counts: Mapping[int, MtuCounts] | None = None
         """The UDP packets on the links with each MTU; None if the backend cannot count them."""
         self.warnings = AgentWarnings()
-        self.wrong_addresses: dict[str, set[str]] = {}
+        self.wrong_addresses: dict[str, dict[str, bool]] = {}
         """Maps each node that has had multiple addresses to the peers with an incorrect address."""
         self.observer: RunObserver = ignore
         """The observer of the run. This class reports lives, errors and ended suspicions to it;
@@ -224,10 +236,11 @@ class Facts:
         self.origins[new] = origin
         return new
 
-    def set_label(self, name: str, label: str) -> None:
+    def set_label(self, now: float, name: str, label: str) -> None:
         """Set the label that a stopped node will boot with."""
         assert self.lives.get(name) not in ("running", "paused")
         if label or self.labels:
+            self.before_change(now, "nodes")
             self.timeline.put(self.labels, name, label)
 
     def is_apart(self, one: str, other: str) -> bool:
@@ -277,11 +290,13 @@ class Facts:
         """Record the nodes that a step acts on."""
         if self.hits.get(step) == names:
             return
+        self.before_change(now, "nodes")
         self.timeline.put(self.hits, step, names)
-        self.timeline.add(HitsChanged(now))
-        for watch in self.watches:
-            if watch.follows_steps:
-                watch.recount(now)
+        self._recount(RulesChanged(now, is_step=True))
+
+    def _recount(self, change: RulesChanged) -> None:
+        self.timeline.add(change)
+        change.recount(self.watches)
 
     def pool_of(self, name: str) -> str:
         """Return the name of a node's Raft cluster, derived from its region and label."""
@@ -303,6 +318,7 @@ class Facts:
             lives: The new state of each node.
             place: The position of the responsible step in the file, if there is one.
         """
+        self.before_change(now, "nodes")
         for name in filter(self.clients.lives.__contains__, lives):
             self._note_life_fault(now, name, lives[name])
             self.clients.lives[name] = lives[name]
@@ -319,6 +335,7 @@ class Facts:
                 self.outages.end(name, "kill", "pause")
             if life == "running" and before != "paused":
                 self.timeline.put(self.views, name, {})
+                self.timeline.put(self.raft, name, None)
                 self.finished.pop(name, None)
             if life == "running" and before == "killed":
                 self.close_calls.restarted(name, now + self._grace)
@@ -352,26 +369,23 @@ class Facts:
         elif life in ("killed", "left"):
             self._flap_tracker.exited(now, name)
             for observers in self.wrong_addresses.values():
-                if name in observers:
-                    observers.remove(name)
-                    self.timeline.forget()
+                self.timeline.put(observers, name, None)
 
     def moves(self, name: str) -> None:
         """Note that a dead node is about to restart at a new address."""
-        self.timeline.forget()
-        self.wrong_addresses[name] = {one for one, views in self.views.items() if name in views}
+        observers = {one: True for one, views in self.views.items() if name in views}
+        self.timeline.put(self.wrong_addresses, name, observers)
 
     def saw_address(self, now: float, observer: str, subject: str, *, is_right: bool) -> None:
         """Note whether a peer has the current address of a node in `wrong_addresses`."""
         observers = self.wrong_addresses[subject]
         if (observer not in observers) == is_right or observer == subject:
             return
-        observers ^= {observer}
-        self.timeline.forget()
+        self.before_change(now, "views")
+        self.timeline.put(observers, observer, None if is_right else True)
         # With any other status the view is wrong, or right, at either address.
         if self.views.get(observer, {}).get(subject) == "alive":
-            for watch in self.watches:
-                watch.recount(now)
+            self._recount(RulesChanged(now, is_step=False))
 
     def has_wrong_address(self, observer: str, subject: str) -> bool:
         """Return whether a peer lists a running node at an outdated address."""
@@ -399,6 +413,7 @@ class Facts:
         further: Iterable[Iterable[str]] = (),
     ) -> None:
         """Record the start of a partition between two sides, and any `further` ones."""
+        self.before_change(now, "nodes")
         running = self.running
         sides = [
             [name for name in running if name in names]
@@ -429,6 +444,9 @@ class Facts:
         before = views.get(subject, "none")
         if before == seen:
             return
+        self.before_change(now, "views")
+        if subject in self.places.servers and observer in self.places.servers:
+            self.before_change(now, "server-views")
         report = Report(now, observer, subject, seen)
         if seen == "failed":
             self._ever_failed.add(subject)
@@ -445,6 +463,44 @@ class Facts:
         for listener in self.listeners:
             listener(report)
 
+    def saw_other(self, now: float, observer: str, member: str, status: str | None) -> None:
+        """Set an entry of `other_views`, or remove it with None."""
+        self.before_change(now, "views")
+        if observer not in self.other_views:
+            self.timeline.put(self.other_views, observer, {})
+        self.timeline.put(self.other_views[observer], member, status)
+
+    def saw_raft(self, now: float, server: str, view: RaftInfo | None) -> None:
+        """Record a server's leader and peers. None means that it does not respond."""
+        view = view and RaftInfo(view.leader, 0, view.peers, view.non_voters)
+        if view != self.raft.get(server):
+            self.before_change(now, "raft")
+            self.timeline.put(self.raft, server, view)
+            self.observer(RaftViewChanged(now, server, view))
+
+    def saw_claim(self, now: float, server: str, *, is_leader: bool) -> None:
+        """Record whether a server claims to be the leader."""
+        self.before_change(now, "raft")
+        if is_leader:
+            self.leadership.elected(now, server, self.pool_of(server))
+        else:
+            self.leadership.stepped_down(now, server)
+
+    def saw_health(self, now: float, node: str, score: int) -> None:
+        """Record a node's local health score."""
+        self.before_change(now, "health")
+        self.timeline.put(self.health, node, score or None)
+
+    def saw_clients(self, now: float, statuses: Mapping[str, str]) -> None:
+        """Record the status of Nomad clients, as a leader reports it."""
+        self.before_change(now, "errors")
+        self.clients.saw(now, statuses)
+
+    def saw_finish(self, now: float, node: str) -> None:
+        """Record that a node's process has ended by itself, without an error."""
+        self.before_change(now, "nodes")
+        self.finished[node] = now
+
     def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
         """Record that an observer no longer suspects a member; see `SuspicionResolved`."""
         self.on_suspicion_ended(ended)
@@ -457,14 +513,17 @@ class Facts:
 
     def saw_user_event(self, now: float, observer: str, name: str) -> None:
         """Record that a user event reached a node."""
+        self.before_change(now, "news")
         self.timeline.append(self.deliveries.setdefault(name, {}).setdefault(observer, []), now)
 
     def saw_reply(self, now: float, node: str, query: str) -> None:
         """Record that a node's reply reached the sender of a query."""
+        self.before_change(now, "news")
         self.timeline.append(self.replies.setdefault(query, {}).setdefault(node, []), now)
 
     def saw_error(self, now: float, observer: str, text: str) -> None:
         """Count an error that a node reported, and keep the first few messages."""
+        self.before_change(now, "errors")
         self.error_count += 1
         self.observer(ErrorOccurred(now, observer, text))
         if len(self.errors) < ERRORS_KEPT_MAX:

@@ -16,10 +16,13 @@ import msgspec
 from swimnomad.base.names import OUTSIDE, Value
 from swimnomad.base.prose import some_names
 from swimnomad.protocol.cluster_events import Life
-from swimnomad.scenario.runtime.check_context import Judgement, Scene, target_text
+from swimnomad.scenario.runtime.agenda import POLL
+from swimnomad.scenario.runtime.check_context import Judgement, Scene, TargetNodes, target_text
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import LEAVE, FaultKind
+from swimnomad.scenario.runtime.result import Unobserved
 from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.runtime.timeline import Topic
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster, Setup, Targets
 from swimnomad.scenario.spec.problem import Problems
 from swimnomad.scenario.spec.targets import matching
@@ -86,6 +89,8 @@ class StepKind(Value, frozen=True, rename=_key):
     """Whether the step adds or removes members without stopping a process."""
     TAKES_TIME: ClassVar[bool] = False
     """Whether the step has to wait for a node to report completion."""
+    STARTS_NODES: ClassVar[bool] = False
+    """Whether its checks measure from its return, since starting real processes takes time."""
     RUNS_STEPS: ClassVar[bool] = False
     """Whether the runner executes the step as a series of other steps."""
     RESOLVES_TARGETS: ClassVar[bool] = False
@@ -179,7 +184,7 @@ class StepKind(Value, frozen=True, rename=_key):
 
 
 class NodeStep(StepKind, frozen=True):
-    """Base class for steps that act on each selected node in turn."""
+    """Base class for steps that act on each selected node, concurrently on real agents."""
 
     SHORT: ClassVar[str] = "target"
     target: Targets
@@ -190,8 +195,7 @@ class NodeStep(StepKind, frozen=True):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = self.select(run)
-        for name in names:
-            await self.act(run, name, place)
+        await run.backend.for_each(lambda name: self.act(run, name, place), names)
         return names
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
@@ -216,10 +220,14 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     KIND: ClassVar[Literal["state", "news", "story", "count", ""]] = ""
     """What is checked: the current state, an arrival (`news`), a sequence (`story`), or a count
     that only grows. Steps can wait for the first two; the first three need time to pass."""
-    IS_COSTLY: ClassVar[bool] = False
-    """Whether the check queries every node, and so must not be evaluated too often."""
+    READS: ClassVar[tuple[Topic, ...]] = ("views",)
+    """The facts after whose changes the check is evaluated, besides `nodes`."""
+    IS_SAMPLED: ClassVar[bool] = False
+    """Whether the check is evaluated at intervals instead, after a call of `sample`."""
     HAS_HISTORY: ClassVar[bool] = False
     """Whether the check reads only what `timeline.py` keeps, so it can start in the past."""
+    WAIT_INTERVAL: ClassVar[float] = POLL
+    """Seconds between two evaluations as a step's condition. The runs of seeds depend on it."""
     NEEDS_TWO: ClassVar[bool] = False
     """Whether the check needs one node's view of another."""
     NEEDS_TIME: ClassVar[bool] = False
@@ -294,9 +302,22 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
         """Describe the expected outcome. By default this formats `EXPECTED`."""
         return self.EXPECTED.format(check=self)
 
-    async def judge(self) -> Judgement:
-        """Evaluate the check now."""
+    async def sample(self) -> None:
+        """Read from the nodes what the next evaluation needs, if the check `IS_SAMPLED`."""
+
+    def judge(self) -> Judgement:
+        """Evaluate the check on the facts as they are."""
         raise NotImplementedError
+
+    def first_gap(self) -> Unobserved | None:
+        """Return the first period in which a node that the check depends on was not observed."""
+        facts = self.scene.facts
+        observers = TargetNodes(getattr(self, "by", ("*",)), facts)
+        for gap in facts.unobserved:
+            is_read = ("raft" if gap.state == "raft" else "views") in self.READS
+            if is_read and gap.node in observers and gap.end_s > self.scene.start:
+                return gap
+        return None
 
     def measured(self) -> str:
         """Describe the last evaluation. This is separate from `judge` because it costs more."""
@@ -403,8 +424,8 @@ class Scenario(Setup, frozen=True):
     skip_idle: bool = False
     """Whether the simulator skips the time in which nothing can change."""
     exact_timing: bool = False
-    """Whether the run ends without waiting for faults to expire, and waits end on whole
-    nanoseconds. Rounding errors then cannot reorder simultaneous actions."""
+    """Whether the run is like a script's: its time starts with the first node, it continues after
+    a failed step, and it ends without waiting for faults to expire."""
     attached: AttachedCluster | None = None
     """The running cluster that it was loaded for. Scenario files cannot set this."""
     notes: tuple[str, ...] = ()

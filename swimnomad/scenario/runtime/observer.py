@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from swimnomad.base.faults import Transport
 from swimnomad.protocol.cluster_events import RunEvent
+from swimnomad.protocol.cluster_views import RaftInfo
 
 if TYPE_CHECKING:
     from swimnomad.scenario.runtime.linearizability import KeyAccess
@@ -63,6 +64,23 @@ class StepStarted(RunEvent, frozen=True):
     time: float
     word: str
     text: str
+
+
+class RaftViewChanged(RunEvent, frozen=True):
+    """A server's leader or peers changed. `view` is None if it has stopped responding."""
+
+    time: float
+    server: str
+    view: RaftInfo | None
+
+
+class LeavingChanged(RunEvent, frozen=True):
+    """A simulated node started or stopped listing a member as `leaving`."""
+
+    time: float
+    observer: str
+    subject: str
+    is_leaving: bool
 
 
 class NetworkStalled(RunEvent, frozen=True):

@@ -8,6 +8,7 @@ the node before, and the time of each observer's failure event.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import chain
 from typing import Literal
 
 from swimnomad.base.names import Value
@@ -39,6 +40,10 @@ class Outages:
     def of(self, subject: str) -> Sequence[Outage]:
         """Return the outages of one node, oldest first."""
         return self._open.get(subject, ())
+
+    def ongoing(self) -> list[Outage]:
+        """Return the outages of all nodes, oldest first."""
+        return sorted(chain(*self._open.values()), key=lambda outage: outage.time)
 
     def begin(self, outage: Outage) -> None:
         """Record that a node has become unreachable."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import OperationError
-from swimnomad.scenario.runtime.backend import RaftAccess, ability
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.units import show_seconds
@@ -21,15 +20,16 @@ async def wait_until_ready(run: StepContext) -> None:
     """
     backend = run.backend
     limit = backend.now + STEP_TIMEOUT
-    while awaited := await _awaited(run):
+    while awaited := _awaited(run):
         if backend.now >= limit:
             text = f"the cluster was not ready after {show_seconds(STEP_TIMEOUT)}"
             raise OperationError(f"{text}: still waiting for {awaited}", may_have_happened=False)
         run.facts.on_progress(f"waiting for {awaited}")
         await backend.wait_until(backend.now + INTERVAL)
+        backend.inspect_nodes()
 
 
-async def _awaited(run: StepContext) -> str:
+def _awaited(run: StepContext) -> str:
     """Return the first condition that is not met; empty if the cluster is ready."""
     facts = run.facts
     if facts.app_errors:  # The run reports it, and waiting would hide it.
@@ -38,7 +38,7 @@ async def _awaited(run: StepContext) -> str:
     if has_lists and facts.converged.holds_since is None:
         return "membership to converge"
     for servers in facts.groups(facts.running_servers):
-        views = await ability(run.backend, RaftAccess).raft_views(servers)
+        views = {name: facts.raft[name] for name in servers if name in facts.raft}
         leaders = {views[name].leader if name in views else None for name in servers}
         if len(leaders) > 1 or not leaders <= set(servers):
             return "all servers to agree on a leader"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import math
 from collections.abc import Sequence
+from typing import Literal
 
 import msgspec
 
@@ -12,6 +13,7 @@ from swimnomad.base.names import Value
 from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.scenario.runtime.close_calls import CloseCall
 from swimnomad.scenario.runtime.flaps import Flap
+from swimnomad.scenario.spec.units import show_seconds
 
 SHORTENED_FAULT = "timing"
 """The name of the failure for a fault that a late start has cut to less than half."""
@@ -182,6 +184,25 @@ class LateStep(Value, frozen=True):
     waited_for: str | None = None
 
 
+ObservedState = Literal["members", "raft"]
+
+
+class Unobserved(Value, frozen=True):
+    """A period in which the member list or the Raft state of a running agent was not known."""
+
+    node: str
+    state: ObservedState
+    start_s: float
+    end_s: float
+
+    @property
+    def text(self) -> str:
+        """The period as part of a sentence."""
+        what = "Raft state" if self.state == "raft" else "member list"
+        start, end = show_seconds(self.start_s), show_seconds(self.end_s)
+        return f"the {what} of {self.node} could not be observed from {start} to {end}"
+
+
 class AppError(Value, frozen=True):
     """An exception in the user's code.
 
@@ -253,6 +274,7 @@ class Result(Value, frozen=True):
         failure_spread: The first crash, from its first failure event; null without one.
         outside: The real members of a simulated cluster; null unless its gossip ports are open.
         late_steps: The steps that started after their `at`.
+        unobserved: The periods in which running agents could not be observed.
     """
 
     scenario: str
@@ -311,6 +333,7 @@ class Result(Value, frozen=True):
     failure_spread: Spread | None = None
     outside: OutsideReport | None = None
     late_steps: tuple[LateStep, ...] = ()
+    unobserved: tuple[Unobserved, ...] = ()
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

@@ -130,7 +130,7 @@ class StepContext:
         """Start a new node. It takes the place of the node that it replaces, if any."""
         facts = self.facts
         self.settings[name] = settings
-        facts.set_label(name, settings.label)
+        facts.set_label(self.backend.now, name, settings.label)
         facts.regions[name] = region
         facts.places[name] = facts.places.get(facts.origins.get(name, ""), region)
         if settings.is_server:

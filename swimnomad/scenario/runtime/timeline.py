@@ -1,4 +1,4 @@
-"""The history of a run's member lists, from which a check can start in the past.
+"""The history of a run's facts, from which a check can start in the past.
 
 `Facts` logs each change of its tables, and each notification that running checks got. To start a
 check late, the tables are rewound in place, the check starts as it would have then, and the changes
@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, MutableMapping, Sequence
 from dataclasses import dataclass
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple, TypeVar
 
 from swimnomad.base.names import Value
 from swimnomad.protocol.cluster_views import Seen
@@ -17,6 +17,8 @@ from swimnomad.scenario.runtime.outages import Outage
 from swimnomad.scenario.runtime.pair_watch import PairWatch
 
 V = TypeVar("V")
+Topic = Literal["nodes", "views", "server-views", "raft", "health", "news", "errors"]
+"""A part of the facts. `nodes` stands for processes, steps and faults, which all checks read."""
 
 
 class Report(Value, frozen=True):
@@ -56,10 +58,17 @@ class LivesChanged(Value, frozen=True):
     names: Collection[str]
 
 
-class HitsChanged(Value, frozen=True):
-    """A step has chosen its nodes."""
+class RulesChanged(Value, frozen=True):
+    """A step has chosen its nodes, or a peer has learned a node's new address."""
 
     time: float
+    is_step: bool
+
+    def recount(self, watches: Sequence[PairWatch]) -> None:
+        """Update the watches that this affects."""
+        for watch in watches:
+            if watch.follows_steps or not self.is_step:
+                watch.recount(self.time)
 
 
 @dataclass(slots=True)
@@ -72,7 +81,7 @@ class _Edit:
     def swap(self) -> None:
         value, self.other = self.other, self.table.get(self.key)
         if value is None:
-            del self.table[self.key]
+            self.table.pop(self.key, None)
         else:
             self.table[self.key] = value
 
@@ -83,22 +92,20 @@ class _Appended(Value, frozen=True):
 
 
 class Timeline:
-    """A log of changes and notifications, which stays empty unless it `is_kept`.
-
-    Attributes:
-        earliest: The first position in `entries` to which the tables can be rewound.
-    """
+    """A log of changes and notifications, which stays empty unless it `is_kept`."""
 
     def __init__(self) -> None:
         self.is_kept = False
         self.entries: list[object] = []
-        self.earliest = 0
 
-    def put(self, table: MutableMapping[str, V], key: str, value: V) -> None:
-        """Set an item of a table, so that `rewind` can undo it."""
+    def put(self, table: MutableMapping[str, V], key: str, value: V | None) -> None:
+        """Set an item of a table, or remove it with None, so that `rewind` can undo it."""
         if self.is_kept:
             self.entries.append(_Edit(table, key, table.get(key)))
-        table[key] = value
+        if value is None:
+            table.pop(key, None)
+        else:
+            table[key] = value
 
     def append(self, times: list[float], time: float) -> None:
         """Add a time to a list, so that `rewind` can undo it."""
@@ -110,10 +117,6 @@ class Timeline:
         if self.is_kept:
             self.entries.append(entry)
 
-    def forget(self) -> None:
-        """Note a change that cannot be undone."""
-        self.earliest = len(self.entries)
-
     def rewind(self, position: int) -> None:
         """Undo the changes from a position on. Exhaust `forward` before anything else runs."""
         for entry in reversed(self.entries[position:]):
@@ -122,9 +125,12 @@ class Timeline:
             elif type(entry) is _Appended:
                 entry.times.pop()
 
-    def forward(self, position: int, check: Subscriptions) -> Iterator[object]:
+    def forward(
+        self, position: int, subscriptions: Callable[[], Subscriptions]
+    ) -> Iterator[object]:
         """Apply the changes again, notify one check, and yield the entries of other types."""
         counted: list[tuple[int, int]] = []
+        check = subscriptions()
         for entry in self.entries[position:]:
             if type(entry) is _Edit:
                 entry.swap()
@@ -141,12 +147,11 @@ class Timeline:
             elif type(entry) is LivesChanged:
                 for watch, pairs in zip(check.watches, counted, strict=True):
                     watch.add_pairs(entry.time, watch.count_pairs_of(entry.names), pairs)
-            elif type(entry) is HitsChanged:
-                for watch in check.watches:
-                    if watch.follows_steps:
-                        watch.recount(entry.time)
+            elif type(entry) is RulesChanged:
+                entry.recount(check.watches)
             elif type(entry) is Outage:
                 for follow in check.followers:
                     follow(entry)
             else:
                 yield entry
+                check = subscriptions()  # The entry may have started or ended the check.

@@ -82,6 +82,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
 
     NEEDS: ClassVar = Growth
     ENDED_BY: ClassVar[str] = "kill or leave"
+    STARTS_NODES: ClassVar[bool] = True
     CHANGES_MEMBERS: ClassVar[bool] = True
     region: str = "global"
     join: bool = True
@@ -142,6 +143,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     HITS_CLIENTS: ClassVar[bool] = True
     LIVE: ClassVar[str] = "same address only"
     LIVES: ClassVar = ("killed", "left")
+    STARTS_NODES: ClassVar[bool] = True
     data: Literal["same", "empty"] = "same"
     address: Literal["same", "new"] = "same"
     join: bool = True
@@ -178,7 +180,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
         settings = self.applied(run, run.settings[name])
         if self.label is not None:
             settings = replace(settings, label=self.label)
-            run.facts.set_label(name, self.label)
+            run.facts.set_label(run.backend.now, name, self.label)
         if self.program:
             settings = replace(settings, program=run.cluster.program_named(self.program))
         run.settings[name] = settings

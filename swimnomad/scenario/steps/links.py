@@ -11,7 +11,7 @@ from swimnomad.base.faults import Latency, LinkFault, Transport, carriers_part
 from swimnomad.base.prose import some_names
 from swimnomad.base.suggestions import choices
 from swimnomad.scenario.runtime.fault_log import FaultKind
-from swimnomad.scenario.runtime.kinds import FaultLook, Requirement, StepKind, Survey
+from swimnomad.scenario.runtime.kinds import FaultLook, Requirement, StepKind, Survey, TimedStep
 from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.cluster import LinkFields, Stalled, Targets
@@ -84,6 +84,7 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
         for targets in (self.side, self.against, *self.groups):
             sides.append(tuple(run.draw_ends(targets, free)))
             free = [name for name in free if name not in sides[-1]]
+        run.note_hit(sides[0])
         run.facts.cut_off(run.backend.now, sides[0], sides[1], place, sides[2:])
         way: Literal["out", "both"] = "out" if self.one_way else "both"
         for part, side in enumerate(sides[:-1]):
@@ -160,6 +161,7 @@ class LinkStep(NetworkFault, frozen=True):
             with_all=self.peers == ALL_NODES,
             tcp_fault=self.tcp_fault(),
         )
+        run.note_hit(rule.targets)
         await run.lasting.add(run.step, rule, self.lasting)
         return targets
 
@@ -349,6 +351,7 @@ class StallStep(NetworkFault, frozen=True, tag="stall"):
         peers = None if self.peers == ALL_NODES else run.draw_ends(self.peers, all_nodes)
         for_all = self.target == ALL_NODES
         rule = stall_rule(targets, self.packets, peers=peers, for_all=for_all)
+        run.note_hit(rule.targets)
         await run.lasting.add(run.step, rule, self.lasting)
         return rule.targets
 
@@ -389,6 +392,10 @@ class HealStep(StepKind, frozen=True, tag="heal"):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         return await run.lasting.heal(self.step)
+
+    def ends(self, step: TimedStep) -> bool:
+        """Return whether this heals the faults of a step."""
+        return step.args.is_ended_by(HealStep) and (not self.step or step.id in self.step)
 
     def text(self, who: str) -> str:
         """Return a description such as `end the fault "cut"`."""

@@ -237,7 +237,9 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
                 await run.backend.wait_until(run.backend.now + JOIN_POLL)
         if self.overlap:
             stop = partial(self._stop, run, names, place)
-            run.agenda.add(run.backend.now + self.overlap, f"{place} (replace)", stop)
+            run.agenda.add(
+                run.backend.now + self.overlap, f"{place} (replace)", stop, is_background=True
+            )
         return names
 
     async def _stop(self, run: StepContext, names: tuple[str, ...], place: str) -> None:
@@ -288,7 +290,7 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         depart = partial(self._depart, run.for_step(run.step), title)  # `of ID` keeps all `names`.
         # Multiply rather than add: accumulated rounding errors could drop the last round.
         for turn in range(1, int(self.lasting / self.every + ROUNDING) + 1):
-            run.agenda.add(start + turn * self.every, title, depart)
+            run.agenda.add(start + turn * self.every, title, depart, is_background=True)
         return names
 
     async def _depart(self, run: StepContext, title: str) -> None:
@@ -358,7 +360,7 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         run.facts.excuse((name,))
-        run.facts.wrong_addresses.setdefault(name, set())
+        run.facts.wrong_addresses.setdefault(name, {})
         end = run.backend.now + (self.lasting or math.inf)
         run.facts.faults.add(Fault(self.fault_kind, run.backend.now, (name,), end=end))
         await ability(run.backend, Twins).start_twin(name, run.seeds(name))

@@ -13,6 +13,7 @@ from swimnomad.base.prose import plural
 from swimnomad.errors import OperationError
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
+from swimnomad.scenario.runtime.agenda import to_nanoseconds
 from swimnomad.scenario.runtime.backend import RaftAccess, SerfRequests, ability
 from swimnomad.scenario.runtime.clients import Clients
 from swimnomad.scenario.runtime.fault_log import Fault
@@ -198,14 +199,12 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
         async def send(turn: int) -> None:
             await clients.turn()
             if turn + 1 < turns:
-                backend.do_at(start + (turn + 1) / self.rate, partial(send, turn + 1))
+                backend.do_at(
+                    to_nanoseconds(start + (turn + 1) / self.rate), partial(send, turn + 1)
+                )
 
-        if turns and (run.cluster.product or self.source):
+        if turns:
             backend.do_at(start, partial(send, 0))
-        else:
-            # The agenda waits for steps such as `leave`. Released scenarios keep that timing.
-            for turn in range(turns):
-                run.agenda.add(start + turn / self.rate, title, clients.turn, disturbs=False)
         # By then the last request has been answered, or has timed out.
         end = start + self.lasting + ANSWER_TIME
         run.agenda.add(end, title, _nothing, disturbs=False)

@@ -54,7 +54,7 @@ class CheckBuilder:
         """Every peer that has been running since the step marks the step's nodes failed.
 
         These are the killed, paused or partitioned nodes, or those among them that `of` selects.
-        Requires `within`.
+        Requires `within`. In `after`, it refers to the latest such fault that is still active.
         """
         return CheckSpec("detected", {"of": of})
 

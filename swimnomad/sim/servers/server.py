@@ -102,6 +102,7 @@ class SimServer(ConsensusView):
         heartbeats: The deadlines of the clients.
         on_event: Receives the events of `core`.
         on_log: Receives the level and the text of each log line of `duties`.
+        on_view: Called when its leader or its peers change. The events may wait for its disk.
     """
 
     def __init__(self, place: Place, core: NomadCore, stored: Stored, expect: int) -> None:
@@ -123,6 +124,7 @@ class SimServer(ConsensusView):
         self.changes = 0
         self.on_event: Callable[[Value], None] | None = None
         self.on_log: Callable[[str, str], None] | None = None
+        self.on_view: Callable[[], None] | None = None
         self._place = place
         self._core = core
         self._world = world
@@ -302,6 +304,7 @@ class SimServer(ConsensusView):
         if journal is not None:
             clock = None if now == self._world.now else now
             journal.raft_input(self._world.now, self.name, incoming, clock)
+        leader, peers = node.leader, node.configuration
         try:
             effects = node.handle(incoming, now)
         except Exception as error:
@@ -309,6 +312,8 @@ class SimServer(ConsensusView):
             raise
         if journal is not None:
             journal.raft_effects(self._world.now, self.name, effects)
+        if (node.leader != leader or node.configuration is not peers) and self.on_view:
+            self.on_view()
         if isinstance(self.applier, WatchedApplier):
             self.applier.look_at(node, effects)
         return effects

@@ -117,7 +117,7 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
         failure,
         cut_short,
         result.cluster_seconds,
-        step_ends=tuple(run.step_ends),
+        step_ends=tuple(one.released for one in run.actions if not one.problem),
         has_membership=facts.has_membership,
         tests_end=max(facts.finished.values()) if tests and all(tests) else None,
         logged_errors=facts.caught.logged,

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from swimnomad.clusters.cluster import RunningCluster
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.scenario.actions import Action
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.files.validate import can_overlap
 from swimnomad.scenario.run import real_agents, real_run
@@ -23,7 +24,7 @@ from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.tools.lab.details import NodeDetails, RecordView, ask_agent, listed_by
 from swimnomad.tools.lab.session import TICK, LabSession
-from swimnomad.tools.lab.stage import Action, Stage
+from swimnomad.tools.lab.stage import Stage
 
 
 class LiveSession(LabSession):
@@ -89,6 +90,6 @@ class LiveSession(LabSession):
 
     async def _carry_out(self, action: Action) -> None:
         if can_overlap(action.step):
-            self.agents.start_soon(partial(self.stage.carry_out, action))
+            await self.agents.start_task(partial(self.stage.run.submit, action))
         else:
-            await self.stage.carry_out(action)
+            await self.stage.run.submit(action)

@@ -146,10 +146,9 @@ def _is_possible(scenario: Scenario, expectation: Expectation) -> bool:
 
 async def _try_out(scenario: Scenario, seed: int, observer: RunObserver) -> Result:
     """Run a scenario, yielding to other tasks periodically."""
-    options = RunOptions(has_journal=False, is_driven=True, watched_by=observer)
+    options = RunOptions(has_journal=False, watched_by=observer)
     run = simulated_run(scenario, seed, options)
     tasks, results = run.backend.tasks, []
-    assert tasks is not None
 
     async def keep_result() -> None:
         results.append(await run.run())

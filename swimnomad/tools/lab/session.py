@@ -11,11 +11,12 @@ import msgspec
 import trio
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.actions import Action
 from swimnomad.tools.lab.details import NodeDetails
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.settings import describe_settings
-from swimnomad.tools.lab.stage import Action, Stage
+from swimnomad.tools.lab.stage import Stage, action_json, action_text
 
 Json = dict[str, Any]
 TICK = 0.04
@@ -105,8 +106,8 @@ class LabSession(ABC):
 
     def describe_actions(self) -> Json:
         """Return the event that lists completed, undone and planned actions."""
-        done = [action.to_json() for action in self.stage.actions]
-        undone = [action.to_json(is_undone=True) for action in self.undone]
+        done = [action_json(action) for action in self.stage.actions]
+        undone = [action_json(action, is_undone=True) for action in self.undone]
         return {
             "type": "actions",
             "actions": [*done, *undone],
@@ -176,8 +177,8 @@ class LabSession(ABC):
         self.tick()
         if action.problem:
             raise UsageError(action.problem)
-        action.is_answered = True
-        return action.text or read.planned_text()
+        stage.answered.add(action)
+        return action_text(action)
 
     def _record_change(self, kind: str) -> None:
         """Record that the user ran a step of this kind or applied `settings`."""

@@ -13,6 +13,7 @@ import trio
 
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.scenario.actions import Action
 from swimnomad.scenario.files.loader import read_overrides
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -24,7 +25,6 @@ from swimnomad.tools.lab.node_ports import NodePorts
 from swimnomad.tools.lab.session import TICK, Json, LabSession
 from swimnomad.tools.lab.settings import with_settings
 from swimnomad.tools.lab.sim_stage import SimStage
-from swimnomad.tools.lab.stage import Action
 from swimnomad.tools.pacing import BACKLOG_MAX, SLICE, YIELD_SECONDS, RealTimePacer, check_speed
 
 PACKETS_A_SECOND = 2_000

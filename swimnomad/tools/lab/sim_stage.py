@@ -7,12 +7,13 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from swimnomad.scenario.actions import Action
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.run import simulated_run
 from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.tools.lab.stage import Action, Stage
+from swimnomad.tools.lab.stage import Stage
 from swimnomad.tools.pacing import time_budget
 
 PLACES = 3
@@ -27,11 +28,10 @@ class SimStage(Stage):
 
     def __init__(self, scenario: Scenario, seed: int, *, has_journal: bool = False) -> None:
         super().__init__(scenario, "sim", seed)
-        options = replace(self.options, has_journal=has_journal, is_driven=True)
+        options = replace(self.options, has_journal=has_journal)
         run = simulated_run(scenario, seed, options)
         self.use(run)
         self.sim = run.backend
-        assert self.sim.tasks is not None
         self._tasks = self.sim.tasks
         self._tasks.start(self.play())
         self._packet = -1
@@ -56,7 +56,7 @@ class SimStage(Stage):
 
     def do(self, action: Action) -> None:
         """Start an action that is due at the current simulated time."""
-        self._tasks.start(self.carry_out(action))
+        self._tasks.start(self.run.submit(action))
 
     def next_moment(self) -> float:
         """Return the earliest time at which an action can start."""

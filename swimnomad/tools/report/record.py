@@ -169,6 +169,27 @@ class LeadsLine(RecordLine, frozen=True, array_like=True):
     region: str = ""
 
 
+class FollowsLine(RecordLine, frozen=True, array_like=True):
+    """A server's leader or Raft peers changed. Each is a node, or an address that no node has.
+
+    `peers` is null if the server has stopped responding.
+    """
+
+    kind = "follows"
+    node: int
+    leader: int | str | None
+    peers: tuple[int | str, ...] | None
+
+
+class LeavingLine(RecordLine, frozen=True, array_like=True):
+    """An observer started or stopped listing a member as `leaving`, which `sees` shows as alive."""
+
+    kind = "leaving"
+    observer: int
+    subject: int
+    is_leaving: bool
+
+
 class OperationLine(RecordLine, frozen=True, array_like=True):
     """A client operation, invoked at `time`; `latency` is in seconds."""
 

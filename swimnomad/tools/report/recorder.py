@@ -37,10 +37,12 @@ from swimnomad.scenario.runtime.observer import (
     AppLogged,
     AppMessagesCaptured,
     CheckDecided,
+    LeavingChanged,
     NetworkLossSet,
     NetworkStalled,
     OperationEnded,
     PacketsCaptured,
+    RaftViewChanged,
     RunClosed,
     RunEnded,
     RunStarted,
@@ -55,9 +57,11 @@ from swimnomad.tools.report.record import (
     CutLine,
     Ending,
     ErrorLine,
+    FollowsLine,
     Header,
     HealthLine,
     LeadsLine,
+    LeavingLine,
     LifeLine,
     MeetsLine,
     MessageLine,
@@ -132,7 +136,7 @@ class LineMaker:
             case PacketsCaptured(packets):
                 self._write_packets(packets)
             case ClaimRefuted(now, node, claim, accuser, incarnation):
-                refuter, source = number(now, node), self._accuser(accuser)
+                refuter, source = number(now, node), self._number_or_name(accuser)
                 write(RefutesLine(_time(now), refuter, _text(claim), source, incarnation))
             case OperationEnded(now, server, access):
                 self._write_operation(now, server, access)
@@ -149,6 +153,13 @@ class LineMaker:
                 self._write_isolation(now, isolated)
             case LeadershipChanged(now, leader, term, region):
                 self._write_leader(now, leader, term, region)
+            case RaftViewChanged(now, server, view):
+                followed = self._number_or_name(view.leader) if view and view.leader else None
+                peers = tuple(map(self._number_or_name, view.peers)) if view else None
+                self._write(FollowsLine(_time(now), self._number(now, server), followed, peers))
+            case LeavingChanged(now, observer, subject, is_leaving):
+                pair = self._number(now, observer), self._number(now, subject)
+                self._write(LeavingLine(_time(now), *pair, is_leaving))
             case StepDone():
                 self._write_step(event)
             case NetworkStalled(now, name, text, nodes, until):
@@ -232,7 +243,7 @@ class LineMaker:
                 self._met = now, observer
             self._subjects.append(member)
             return
-        accuser = None if event.accuser is None else self._accuser(event.accuser)
+        accuser = None if event.accuser is None else self._number_or_name(event.accuser)
         seen = cast("Seen", event.seen)
         self._write(SeesLine(_time(now), watcher, member, seen, incarnation, accuser))
 
@@ -282,7 +293,7 @@ class LineMaker:
             self._write(NodeLine(_time(now), number, _text(node), _text(region)))
         return number
 
-    def _accuser(self, name: str) -> int | str:
+    def _number_or_name(self, name: str) -> int | str:
         number = self.numbers.get(name)
         return _text(name) if number is None else number
 

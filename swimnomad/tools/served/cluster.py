@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from functools import partial
 from ipaddress import IPv4Address
-from typing import cast
+from typing import Any, TypeVar, cast
 
+import outcome
 import trio
 
 from swimnomad.errors import UsageError
-from swimnomad.live.cluster.local import JOIN_TARGETS_MAX, Condition
+from swimnomad.live.cluster.local import Condition
 from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.live.runtime.loop import TRIO
 from swimnomad.live.runtime.nurseries import plain_nursery
@@ -21,13 +22,15 @@ from swimnomad.live.runtime.open_files import allow_open_files
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.products.product import Profile
 from swimnomad.protocol.cluster_events import ignore
-from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.actions import Action
 from swimnomad.scenario.files.capacity import RESERVE_BYTES, estimate, free_bytes
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.run import RunOptions, build_run
-from swimnomad.scenario.runtime.backend import run_to_end
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.run import DEFAULTS, RunOptions, build_run
+from swimnomad.scenario.runtime.kinds import Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.steps.boots import RestartStep
+from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep
+from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host
 from swimnomad.tools.pacing import (
     BACKLOG_MAX,
@@ -55,7 +58,7 @@ CLOCK_SLACK = 0.5
 """Seconds by which those clocks may lag before they are set forward."""
 CLIENT_BYTES = 60_000
 """The memory of a client, with its records on five servers."""
-UNOBSERVED = RunOptions(is_endless=True)
+T = TypeVar("T")
 
 
 class ServedCluster:
@@ -82,7 +85,7 @@ class ServedCluster:
         configure: Callable[[AgentConfig], AgentConfig] = lambda config: config,
         *,
         seed: int = 1,
-        options: RunOptions = UNOBSERVED,
+        options: RunOptions = DEFAULTS,
     ) -> None:
         check_speed(speed)
         ports.check(scenario.cluster)
@@ -99,6 +102,8 @@ class ServedCluster:
         self.api = SimApi(self.run, configure)
         world.boot_observers.append(self._on_boot)
         self._listeners: Listeners
+        self._is_serving = False
+        self._advanced = trio.lowlevel.ParkingLot()
         self._requested = TRIO.signal()
         self._advanced_at = self._requested_at = 0.0
 
@@ -119,7 +124,8 @@ class ServedCluster:
             backend.complete(self.run.open())
             if self.run.facts.observer is ignore:
                 backend.stop_recording()
-            self._world.run_for(SETTLE_SECONDS)
+                self.run.loop.outages.stop()
+            backend.tasks.advance(backend.now + SETTLE_SECONDS)
             if scenario.has_outside:
                 backend.gateway = GossipGateway(
                     self._world, backend.admission, backend.outside_faults
@@ -129,7 +135,7 @@ class ServedCluster:
                 self._listen(name)
             self._advanced_at = trio.current_time()
             async with plain_nursery() as nursery:
-                backend.nursery = nursery
+                self._is_serving = True
                 nursery.start_soon(self._listeners.serve)
                 nursery.start_soon(self._keep_pace)
                 if backend.gateway:
@@ -140,7 +146,25 @@ class ServedCluster:
     async def join(self) -> None:
         """Join the real members in the port options, if any, or raise `OperationError`."""
         if self._join:
-            await self.backend.join_outside(self._join)
+            await self.complete(self.backend.join_outside(self._join))
+
+    async def complete(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        """Run a coroutine as a task of the simulation, and wait for its result in real time."""
+        results: list[outcome.Outcome[T]] = []
+        is_done = trio.Event()
+
+        async def keep_result() -> None:
+            try:
+                results.append(outcome.Value(await coroutine))
+            except Exception as error:
+                results.append(outcome.Error(error))
+            is_done.set()
+
+        self.backend.tasks.start(keep_result())
+        if not results:
+            self._on_request()
+        await is_done.wait()
+        return results[0].unwrap()
 
     # --- processes --------------------------------------------------------------------------------
 
@@ -152,25 +176,30 @@ class ServedCluster:
     def kill(self, name: str) -> None:
         """Kill a node. As the other actions, it raises `UsageError` in the wrong state."""
         self._check_not_stopped(name)
-        run_to_end(SimBackend.kill(self.backend, name))  # The override would yield to trio.
+        self._submit(KillStep((name,)))
 
     def pause(self, name: str) -> None:
         self._check_not_stopped(name)
-        run_to_end(self.backend.pause(name))
+        if self.condition(name) == "running":
+            self._submit(PauseStep((name,)))
 
     def resume(self, name: str) -> None:
         self._check_not_stopped(name)
-        run_to_end(self.backend.resume(name))
+        if self.condition(name) == "paused":
+            self._submit(ResumeStep((name,)))
 
     def start(self, name: str) -> None:
         """Restart a stopped node with its address and data."""
         if (condition := self.condition(name)) != "stopped":
             raise UsageError(f"node {name} is {condition}: it must be stopped first")
-        join = [other for other in self._world.hosts if other != name][:JOIN_TARGETS_MAX]
-        settings = self.run.scenario.cluster.node_settings(name)
-        run_to_end(
-            self.backend.restart(name, settings, same_data=True, new_address=False, join=join)
-        )
+        self._submit(RestartStep((name,)))
+
+    def _submit(self, step: StepKind) -> None:
+        """Run a step that acts before it first waits."""
+        action = Action(self.backend.now, TimedStep(step), str(len(self.run.actions) + 1))
+        self.backend.tasks.start(self.run.submit(action))
+        if action.problem:
+            raise UsageError(action.problem)
 
     def _check_not_stopped(self, name: str) -> None:
         if self.condition(name) == "stopped":
@@ -181,7 +210,7 @@ class ServedCluster:
         if agent.server and agent.core:  # Doing that for thousands of other nodes would be slow.
             agent.core.serf.swim.count_kinds()
         self.on_boot(agent)
-        if self.backend.nursery is None:  # The ports open together, once the cluster is ready.
+        if not self._is_serving:  # The ports open together, once the cluster is ready.
             return
         try:
             self._listen(host.name)
@@ -221,7 +250,7 @@ class ServedCluster:
         while True:
             await trio.lowlevel.wait_readable(gateway.bridge.selector.fileno())
             self._on_request()
-            await self.backend.waiters.park()
+            await self._advanced.park()
 
     def _on_request(self) -> None:
         self._requested_at = trio.current_time()
@@ -237,7 +266,7 @@ class ServedCluster:
         self.pacer.catch_up(elapsed, self.speed, lambda due: self._advance_to(world.now + due))
         if self.backend.gateway:
             self.backend.gateway.poll()
-        self.backend.waiters.unpark_all()
+        self._advanced.unpark_all()
 
     def _advance_to(self, end: float) -> float:
         """Advance for at most one slice of real time, and return the simulated seconds."""
@@ -245,7 +274,8 @@ class ServedCluster:
         start = world.now
         if self.backend.gateway:  # After a longer leap, a real peer's reply would look late.
             end = min(end, start + 2 * TICK_MAX)
-        world.run_while(lambda: not is_spent(), end)
+        with collected_rarely():
+            self.backend.tasks.advance(end, is_spent)
         return world.now - start
 
 

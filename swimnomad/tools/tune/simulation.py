@@ -14,6 +14,7 @@ import msgspec
 
 from swimnomad.base.faults import Line
 from swimnomad.base.names import Value
+from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import NodeSuspected
 from swimnomad.protocol.swim.pushpull import push_pull_interval
@@ -21,9 +22,9 @@ from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.protocol.swim.suspicion import Suspicion
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.messages import Suspect
+from swimnomad.scenario.actions import Action
 from swimnomad.scenario.flap_text import FAULT_NOUNS
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, excuse_grace, run_scenario, simulated_run
-from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.flaps import Flap
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -221,7 +222,7 @@ class _WatchedCluster:
 
     def open(self) -> None:
         """Start the cluster, for `idle` or `disturb`."""
-        run_to_end(self._run.open())
+        self._backend.complete(self._run.open())
         self._nodes = [gossip_node(host.core) for host in self._world.hosts.values()]
         self._config = self._nodes[0].config
         period = push_pull_interval(self._config.push_pull_interval, len(self._nodes))
@@ -247,7 +248,7 @@ class _WatchedCluster:
         """Measure the traffic of the undisturbed cluster."""
         world = self._world
         world.run_for(self._trial.scenario.duration)
-        usage = run_to_end(self._backend.total_usage())
+        usage = self._backend.complete(self._backend.total_usage())
         assert usage is not None
         bursts = sum(line.packets * burst.enter for line, burst in world.network.bursty_lines())
         return TrialResult(
@@ -263,7 +264,10 @@ class _WatchedCluster:
             for number, step in enumerate(trial.scenario.steps, 1):
                 if isinstance(step.after, float):
                     self._run_while(lambda: True, step.after)
-                run_to_end(self._run.act(step, str(number)))
+                action = Action(world.now, step, str(number))
+                self._backend.complete(self._run.submit(action))
+                if action.problem:
+                    raise UsageError(action.problem)
                 self._run_while(lambda: True, step.args.length)
         elif trial.kind == "burst":
             line = self._start_burst()
@@ -295,7 +299,7 @@ class _WatchedCluster:
                 return
             time = self._world.now + self._config.probe_interval
             is_last = time >= end
-            run_to_end(self._run.wait_until(min(time, end)))
+            self._backend.complete(self._run.wait_until(min(time, end)))
 
     def _start_burst(self) -> Line:
         """Start a burst on a link that is picked in proportion to its rate of bursts."""

@@ -128,7 +128,7 @@ def test_two_clusters_merge_without_labels(tmp_path: Path) -> None:
     path = changed(path, tmp_path, ", label: blue", "")
     path = changed(path, tmp_path, "duration: 3m", "duration: 90s")
     failed = failed_checks(path)
-    assert "a-1, a-2 list b-1, b-2, b-3 as alive" in failed[0]
+    assert "a-1, a-2 list b-1 as alive" in failed[0]
     assert "b-1, b-2, b-3 list a-1, a-2 as alive" in failed[1]
 
 

@@ -124,12 +124,11 @@ expect: [{converged: , within: 1m}]
 """
     from swimnomad.scenario.backends.sim.backend import SimBackend
     from swimnomad.scenario.runner import Run
-    from swimnomad.scenario.runtime.backend import run_to_end
     from swimnomad.scenario.runtime.facts import Facts
 
     facts = Facts(1.0)
     backend = SimBackend(facts, 1)
-    run_to_end(Run(load_text(text), backend, facts, 1).run())
+    backend.complete(Run(load_text(text), backend, facts, 1).run())
     places = backend.world.network.places
     assert list(places.values()) == ["eu", "us", "eu", "us", "eu", "us"]
 

@@ -293,9 +293,9 @@ expect:
         ),
         ("steps:\n  - {id: a, heal: }\n  - {id: a, heal: }\n" + EXPECT, 3, "duplicate step ID 'a'"),
         (
-            "steps:\n  - after: {detected}\n    heal:\n" + EXPECT,
+            "steps:\n  - after: {flaps}\n    heal:\n" + EXPECT,
             2,
-            "expected one of converged, agree, status, event-delivered, query-answered",
+            "expected one of converged, agree, status, detected, event-delivered",
         ),
         (
             "steps:\n  - after: event-delivered\n    heal:\n" + EXPECT,

@@ -13,7 +13,7 @@ def running(size):
     facts = Facts(10.0)
     names = [f"node-{number}" for number in range(size)]
     for name in names[:4]:
-        facts.set_label(name, "apart")
+        facts.set_label(0.0, name, "apart")
     facts.set_lives(0.0, dict.fromkeys(names, "running"))
     return facts, names
 

@@ -8,13 +8,13 @@ from collections.abc import Sequence
 import pytest
 
 from swimnomad.errors import ConfigError
+from swimnomad.scenario.actions import Action
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.lab.settings import plain_scenario
 from swimnomad.tools.lab.sim_stage import SimStage
-from swimnomad.tools.lab.stage import Action
 from swimnomad.tools.report.record import LifeLine, RecordLine, RefutesLine, SeesLine, SuspicionLine
 from swimnomad.tools.report.recorder import LineMaker
 
@@ -59,17 +59,17 @@ def test_replaying_actions_is_deterministic() -> None:
         assert second.advance(moment / 10)
     assert second.lines == first.lines
     assert second.sim.journal_sha256() == first.sim.journal_sha256()
-    assert [action.text for action in second.actions] == [action.text for action in first.actions]
-    assert "" not in [action.text for action in second.actions]
+    assert [one.nodes for one in second.actions] == [one.nodes for one in first.actions]
+    assert all(one.ended <= second.now and not one.problem for one in second.actions)
 
 
 def test_leave_runs_in_the_background() -> None:
     stage = new_stage()
     action = do(stage, 2.0, leave="node-5")
     assert stage.now == 2.0
-    assert not action.text
+    assert not action.nodes
     stage.advance(30.0)
-    assert "node-5" in action.text
+    assert action.nodes == ("node-5",)
     assert 2.5 < action.ended < 10
 
 
@@ -117,7 +117,9 @@ def test_scenario_continues_after_a_user_action() -> None:
         "node-5": "paused",
     }
     assert stage.planned == []
-    assert stage.failures == ["scenario step 2 failed"]
+    (failure,) = stage.failures
+    assert failure.startswith("scenario step 2 failed: ")
+    assert failure.endswith("it must be running")
     steps = [(step.word, step.at) for step in stage.to_scenario().steps]
     assert steps == [("pause", 1.0), ("kill", 3.0), ("kill", 7.0)]
 

@@ -19,7 +19,6 @@ from swimnomad.protocol.serf.coordinates import estimates
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, Observed
 from swimnomad.tools.measure import agents
@@ -47,7 +46,7 @@ expect: [{false-positives: 0}]
 def test_simulated_latencies_are_recovered_from_coordinates() -> None:
     facts = Facts(1.0)
     backend = SimBackend(facts, 1, has_journal=False)
-    run_to_end(Run(load_text(NETWORK), backend, facts, 1).run())
+    backend.complete(Run(load_text(NETWORK), backend, facts, 1).run())
     core = backend.cluster.core("node-1")
     assert core is not None
     known = core.serf.coordinates

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import random
 import socket  # noqa: TID251 - junk comes from a real socket
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, TypeVar
 
 import httpx
 import msgspec
@@ -16,14 +17,12 @@ from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Address
 from swimnomad.clusters.observing.observer import total_sent
 from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
-from swimnomad.errors import OperationError
+from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.agent.host_counters import BusyMeter
-from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import plain_nursery, run_for_each
 from swimnomad.products.nomad import NOMAD
-from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo
+from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.gossip_keys import encode_key
-from swimnomad.protocol.serf.checksums import checksum_of
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import (
@@ -31,13 +30,14 @@ from swimnomad.scenario.backends.agents.token_calls import (
     ask_for_namespaces,
     ask_for_tokens,
 )
-from swimnomad.scenario.backends.agents.watch import POLL_INTERVAL, SILENCE_MAX, AgentsWatch
+from swimnomad.scenario.backends.agents.watch import AgentsWatch
 from swimnomad.scenario.backends.shared.junk import junk
-from swimnomad.scenario.runtime.backend import Backend, Usage
+from swimnomad.scenario.runtime.backend import Backend, Usage, Work
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.tokens import Then, TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 
+T = TypeVar("T")
 STATUS_TIMEOUT = 0.5
 """Seconds to wait for an agent's status before skipping it, as it may be starved."""
 STARVED_TURN = 0.01
@@ -46,6 +46,18 @@ JUNK_PAUSE = 0.005
 """Seconds between batches of junk packets."""
 MakeBackend = Callable[[Facts, httpx.AsyncClient, trio.Nursery], "AgentsBackend"]
 """Creates a backend from a run's facts, its HTTP client and its nursery."""
+
+
+class _Alarm:
+    def __init__(self, backend: Backend) -> None:
+        self._backend, self._scope = backend, trio.CancelScope()
+
+    async def wait(self, time: float, condition: object = None) -> None:
+        with trio.CancelScope() as self._scope:
+            await trio.sleep(max(0.0, time - self._backend.now))
+
+    def ring(self) -> None:
+        self._scope.cancel()
 
 
 class AgentsBackend(Backend):
@@ -63,6 +75,8 @@ class AgentsBackend(Backend):
         """Cancel scopes of the scheduled actions that have not finished."""
         self._tcp_only: dict[tuple[str, float | None], int] = {}
         """The TCP-only probes that were already counted, by node and its last exit."""
+        self._turns: defaultdict[str, trio.Lock] = defaultdict(trio.Lock)
+        """Orders the changes of each node, since a fault may end while a step acts on it."""
         self._has_failed = False
         """Whether a program's failure has been raised."""
 
@@ -90,31 +104,55 @@ class AgentsBackend(Backend):
             await self.fleet.down()
         self._watch.publish_packets(self.fleet.journals)
 
-    async def wait_until(self, time: float) -> None:
-        """Wait, then raise `ProgramFailed` for the first program that has failed by itself."""
-        await trio.sleep(max(0.0, time - self.now))
-        self._watch.expire_suspicions()
+    def new_alarm(self) -> _Alarm:
+        return _Alarm(self)
+
+    def inspect_nodes(self) -> None:
+        """Raise `ProgramFailed` for the first program that has failed by itself."""
+        self._watch.expire()
         for node in self.fleet.roster.members.values():
             if node.failure and not self._has_failed:
                 self._has_failed = True
                 raise node.failure
 
-    def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Run `action` in a new task, until the backend is closed."""
-        self.do_at(self.now, action)
+    async def start_task(self, work: Work) -> None:
+        has_started = trio.Event()
 
-    def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        async def start() -> None:
+            has_started.set()
+            await work()
+
+        self.do_at(self.now, start)
+        await has_started.wait()
+
+    def do_at(self, time: float, action: Work) -> None:
         """Run `action` in a new task at `time`, unless the backend is closed first."""
         scope = trio.CancelScope()
 
         async def wait_and_act() -> None:
             with scope:
-                await trio.sleep(max(0.0, time - self.now))
+                await self.wait_until(time)
                 await action()
             self._scheduled.discard(scope)
 
         self._scheduled.add(scope)
         self._nursery.start_soon(wait_and_act)
+
+    async def for_each(self, work: Callable[[T], Awaitable[None]], items: Sequence[T]) -> None:
+        errors: list[OperationError | UsageError] = []
+
+        async def attempt(item: T, task_status: trio.TaskStatus[None]) -> None:
+            task_status.started()
+            try:
+                await work(item)
+            except (OperationError, UsageError) as error:
+                errors.append(error)
+
+        async with plain_nursery() as nursery:
+            for item in items:  # They start in order, so that a seed gives the same random picks.
+                await nursery.start(attempt, item)
+        if errors:
+            raise errors[0]
 
     def busy_seconds(self) -> float:
         """Return how long this machine's CPUs were saturated, in seconds."""
@@ -139,29 +177,6 @@ class AgentsBackend(Backend):
         """Return the agent's response to `GET /v1/swimnomad/gossip`."""
         return await self._node(name).call_api("GET", "/v1/swimnomad/gossip")
 
-    async def checksum(self, name: str) -> str:
-        node, why = self._node(name), "no reply"
-        with trio.move_on_after(SILENCE_MAX):
-            while True:
-                try:
-                    return self._checksum_of(name, await node.members())
-                except NoAnswer as error:
-                    why = str(error)
-                    await trio.sleep(POLL_INTERVAL)
-        raise node.error(f"did not return its member list for {SILENCE_MAX:g} s: {why}")
-
-    def _checksum_of(self, name: str, entries: Iterable[MemberEntry]) -> str:
-        roster = self.fleet.roster
-        statuses = {name: "alive", **roster.statuses(entries)}
-        products = [node.program.definition for node in roster.members.values()]
-        if not all(product and product.serf for product in products):
-            # Only Serf keeps dead members long enough for all nodes to agree on them.
-            statuses = {node: status for node, status in statuses.items() if status == "alive"}
-        return checksum_of(statuses.items())
-
-    async def health_score(self, name: str) -> int:
-        return int((await self.gossip(name))["HealthScore"])
-
     async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
         """Query the agents' Raft status concurrently, skipping any that do not respond."""
         views: dict[str, RaftInfo] = {}
@@ -177,8 +192,10 @@ class AgentsBackend(Backend):
         """Return the traffic that each running swimnomad agent has sent since it started."""
         usage = {}
         for name in self._running_own_agents():
-            messages, size = total_sent((await self.gossip(name))["Counters"])
-            usage[name] = Usage(int(messages), int(size))
+            async with self._turns[name]:
+                if self._facts.lives[name] == "running":  # A step may have stopped it meanwhile.
+                    messages, size = total_sent((await self.gossip(name))["Counters"])
+                    usage[name] = Usage(int(messages), int(size))
         return usage
 
     async def collect_warnings(self) -> None:
@@ -206,12 +223,13 @@ class AgentsBackend(Backend):
     ) -> None:
         """Restart a dead agent, which joins the nodes listed in its configuration."""
         assert not new_address, "the loader must reject a new address"
-        try:
-            await self.fleet.start(name, settings, wipe=not same_data)
-        except ProgramFailed:
-            self._has_failed = True  # The step reports it.
-            raise
-        await self._watch.follow(name)
+        async with self._turns[name]:
+            try:
+                await self.fleet.start(name, settings, wipe=not same_data)
+            except ProgramFailed:
+                self._has_failed = True  # The step reports it.
+                raise
+            await self._watch.follow(name)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         addresses = [str(self._node(peer).addresses.serf) for peer in to]
@@ -220,30 +238,34 @@ class AgentsBackend(Backend):
 
     async def leave(self, names: Sequence[str]) -> None:
         """Ask agents to leave concurrently, and wait until they have stopped."""
-        for name in names:
-            await self.feed(name)
-        async with plain_nursery() as nursery:
-            for name in names:
-                nursery.start_soon(self.fleet.faults.leave, name)
-        for name in names:
-            self._watch.stopped(name)
+
+        async def leave(name: str) -> None:
+            async with self._turns[name]:
+                await self.feed(name)
+                await self.fleet.faults.leave(name)
+                self._watch.stopped(name)
+
+        await self.for_each(leave, names)
 
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
         step = "prune" if prune else "force-leave"
         await self._node(by).request(step, member=self._node(name).member)
 
     async def kill(self, name: str) -> None:
-        await self.feed(name)
-        await self.fleet.faults.kill(name)
-        self._watch.stopped(name)
+        async with self._turns[name]:
+            await self.feed(name)
+            await self.fleet.faults.kill(name)
+            self._watch.stopped(name)
 
     async def pause(self, name: str) -> None:
-        await self.feed(name)
-        await self.fleet.faults.pause(name)
-        self._watch.stopped(name)
+        async with self._turns[name]:
+            await self.feed(name)
+            await self.fleet.faults.pause(name)
+            self._watch.stopped(name, is_paused=True)
 
     async def resume(self, name: str) -> None:
-        await self.fleet.faults.resume(name)
+        async with self._turns[name]:
+            await self.fleet.faults.resume(name)
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
         node = self._node(name)
@@ -306,10 +328,12 @@ class AgentsBackend(Backend):
         )
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        await self.fleet.faults.set_fault(name, fault_name, fault)
+        async with self._turns[name]:
+            await self.fleet.faults.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        await self.fleet.faults.clear_fault(name, fault_name)
+        async with self._turns[name]:
+            await self.fleet.faults.clear_fault(name, fault_name)
 
     def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
         """Send a client request to an agent in the background, and pass the reply to `then`."""
@@ -317,7 +341,7 @@ class AgentsBackend(Backend):
         async def send() -> None:
             then(await self._send_request(self._node(name), request))
 
-        self.start_soon(send)
+        self.do_at(self.now, send)
 
     async def _send_request(self, node: ProgramNode, request: TokenRequest) -> TokenAnswer:
         if node.program.launcher and (url := node.program.launcher.key_values):

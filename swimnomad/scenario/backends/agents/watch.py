@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 
 import trio  # noqa: TID251 - real agents run in real time
+from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
 from swimnomad.clusters.observing.http_sources import AgentSource
@@ -34,6 +35,7 @@ from swimnomad.products.logs.messages import LogMessage, MessageKind
 from swimnomad.protocol.cluster_events import ignore
 from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo, Seen
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
+from swimnomad.scenario.backends.agents.silences import Silences
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import ApiListening
 from swimnomad.scenario.spec.cluster import ScenarioCluster
@@ -45,6 +47,8 @@ ANSWER_TIME = 1.0
 POLL_INTERVAL = 0.2
 """Seconds between two reads of a member list or a leader, unless the reads are slow."""
 POLL_INTERVAL_MAX = 1.0
+PEERS_INTERVAL = 0.5
+"""Seconds between two reads of the Raft peers of swimnomad's agent, which have no event."""
 TRAFFIC_INTERVAL = 2.0
 SILENCE_MAX = 30.0
 """Seconds for which a running node may fail to return its member list before the run ends."""
@@ -69,6 +73,9 @@ class AgentsWatch:
         self._by_member_name: dict[str, str] = {}
         self.names = NodeNames(self._by_member_name.get, self._node_or_address)
         self._suspicion_max = 0.0
+        self._silences = Silences(facts)
+        self._leaders: dict[str, str | None] = {}
+        """The leader that each server has reported last."""
         self._polls: dict[str, trio.CancelScope] = {}
         self._tasks: list[trio.CancelScope] = []
         self._clocks: dict[str, list[float]] = {}
@@ -111,19 +118,24 @@ class AgentsWatch:
         if name in self._facts.clients.lives or name in self._facts.tests:
             return
         node = self._roster.members[name]
+        product = node.program.definition
+        self._facts.lists_keep_dead &= bool(product and product.serf)
+        self._silences.forget(name)
         await (self._subscribe(node) if node.is_own else self._start_polling(node))
 
-    def stopped(self, name: str) -> None:
-        """Note that a node was paused or has exited, as the facts already say."""
+    def stopped(self, name: str, *, is_paused: bool = False) -> None:
+        """Note that a node was paused or has exited."""
         if name in self._facts.clients.lives:
             return
-        if self._facts.lives[name] != "paused":
+        if not is_paused:
+            self._silences.forget(name)
             self._facts.leadership.stepped_down(self.now, name)
             self._stop_polling(name)
         self._observer.stopped(self.now, name)
 
-    def expire_suspicions(self) -> None:
-        """End the logged suspicions that would have timed out by now."""
+    def expire(self) -> None:
+        """Discard old samples, and end the logged suspicions that would have timed out by now."""
+        self._silences.review(self.now)
         for name in self._roster.members:
             self._observer.expire_suspicions(self.now, name, self._suspicion_max)
 
@@ -166,10 +178,14 @@ class AgentsWatch:
         return name in self._facts.places.servers
 
     def _note_leadership(self, at: float, name: str, leader: str | None) -> None:
-        if leader == name and self._is_server(name):
-            self._facts.leadership.elected(at, name, self._facts.pool_of(name))
-        else:
-            self._facts.leadership.stepped_down(at, name)
+        self._leaders[name] = leader
+        self._facts.saw_claim(at, name, is_leader=leader == name and self._is_server(name))
+        if view := self._facts.raft.get(name):
+            self._facts.saw_raft(at, name, replace(view, leader=leader))
+
+    def _note_peers(self, name: str, view: RaftInfo) -> None:
+        self._silences.sampled(self.now, name, "raft")
+        self._facts.saw_raft(self.now, name, replace(view, leader=self._leaders[name]))
 
     def _start_task(self, work: Callable[[], Awaitable[None]]) -> trio.CancelScope:
         scope = trio.CancelScope()
@@ -190,11 +206,25 @@ class AgentsWatch:
         except (Unavailable, trio.TooSlowError) as error:
             text = f"{node.name}: cannot open the event stream: {str(error) or 'timed out'}"
             raise OperationError(text, may_have_happened=True) from None
+        if self._is_server(node.name):
+            await self._read_peers(node.name)
+            self._polls[node.name] = self._start_task(partial(self._poll_peers, node.name))
+
+    async def _poll_peers(self, name: str) -> None:
+        while True:
+            await trio.sleep(PEERS_INTERVAL)
+            if self._facts.lives[name] == "running":
+                await self._read_peers(name)
+
+    async def _read_peers(self, name: str) -> None:
+        with suppress(OperationError):
+            self._note_peers(name, await self.raft_view(name))
 
     async def _read_events(self, node: ProgramNode, task_status: trio.TaskStatus[None]) -> None:
         """Record an agent's state, and then its events until its process exits."""
         source, is_started = AgentSource(node.client, node.http_url), False
         failure = Unavailable("the agent closed the connection")
+        previous_exit = self._facts.ended.get(node.name)
         try:
             async with source.events() as events:
                 async for event in events:
@@ -208,12 +238,15 @@ class AgentsWatch:
             failure = error
         if not is_started:
             raise failure
+        if self._facts.ended.get(node.name) == previous_exit:  # No step has stopped it.
+            self._silences.sampled(self.now, node.name, "members")
 
     def _on_snapshot(self, name: str, snapshot: Snapshot) -> None:
         now, snapshot = self.now, self.names.in_snapshot(snapshot)
         for member in snapshot.members:
             self._facts.saw(now, name, member.name, member.seen)
         self._note_leadership(now, name, snapshot.leader)
+        self._facts.saw_health(now, name, snapshot.health)
         self._clocks.setdefault(name, []).append((snapshot.started_at or 0.0) - self._zero)
         self._observer.started(name, snapshot.counters)
         self._observer.saw_snapshot(now, name, snapshot)
@@ -227,6 +260,10 @@ class AgentsWatch:
                 facts.saw_reply(at, event.node, event.name)
             case "self-refuted" if event.claim != "alive":
                 facts.warnings.add("refutation", name)
+            case "health-changed":
+                facts.saw_health(at, name, event.score)
+            case "events-lost":  # The list may be wrong from now on, and no sample corrects it.
+                self._silences.sampled(at, name, "members")
             case "leader-changed":
                 self._note_leadership(at, name, event.leader)
             case kind if kind in SEEN_BY_EVENT and event.node:
@@ -266,7 +303,7 @@ class AgentsWatch:
                 names.setdefault(client["ID"], name)
             if client["ID"] in names:
                 statuses[names[client["ID"]]] = client["Status"]
-        self._facts.clients.saw(self.now, statuses)
+        self._facts.saw_clients(self.now, statuses)
 
     # --- other programs ---------------------------------------------------------------------------
 
@@ -314,12 +351,15 @@ class AgentsWatch:
     async def _poll_once(self, node: ProgramNode) -> None:
         if not node.logs_members:
             self._on_members(node.name, await node.members())
+            if node.has_member_list:
+                self._silences.sampled(self.now, node.name, "members")
         await self._poll_leader(node.name)
 
     async def _poll_leader(self, name: str) -> None:
         if self._is_server(name):
             view = await self.raft_view(name)
             self._note_leadership(self.now, name, view.leader)
+            self._note_peers(name, view)
             self._observer.saw_leader(self.now, name, view.leader, view.term)
 
     def _on_members(self, name: str, entries: Iterable[MemberEntry]) -> None:

@@ -172,8 +172,8 @@ class AttachedBackend(AgentsBackend):
         show(status)
         self._notice.update(status)
 
-    async def wait_until(self, time: float) -> None:
-        await super().wait_until(time)
+    def inspect_nodes(self) -> None:
+        super().inspect_nodes()
         self._notice.log_if_due()
 
     async def restart(

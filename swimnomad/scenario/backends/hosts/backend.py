@@ -72,7 +72,7 @@ class HostsBackend(AgentsBackend):
         await self.fleet.start_tests()
 
     def _on_finished(self, name: str) -> None:
-        self._facts.finished[name] = self.now
+        self._facts.saw_finish(self.now, name)
         self._facts.set_lives(self.now, {name: "left"})
         self._watch.stopped(name)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import lru_cache
 from typing import Literal
 
@@ -15,8 +16,9 @@ from swimnomad.scenario.backends.model.facts import ModelFacts
 from swimnomad.scenario.backends.model.network import paths_of
 from swimnomad.scenario.backends.model.nodes import NodeNumbers
 from swimnomad.scenario.backends.model.stalls import ModelStalls
+from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.runtime.backend import Usage, run_to_end
+from swimnomad.scenario.runtime.backend import Usage, Work, run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
@@ -62,14 +64,28 @@ class ModelBackend:
         ]
         self.node_seconds = 0.0
         """Total running time of all nodes, in seconds."""
+        self.tasks = VirtualTasks(self)
+        self.before_advance: Callable[[float], None] = lambda _: None
 
     @property
     def now(self) -> float:
         """Seconds since the cluster was ready."""
         return self.cluster.now
 
-    async def wait_until(self, time: float) -> None:
+    def new_alarm(self) -> VirtualAlarm:
+        """Return an alarm on the model's clock."""
+        return VirtualAlarm()
+
+    async def start_task(self, work: Work) -> None:
+        """Start a task in virtual time."""
+        self.tasks.start(work())
+
+    def inspect_nodes(self) -> None:
+        """Do nothing: the model runs no programs."""
+
+    def run(self, time: float, must_stop: object, /) -> bool:
         """Advance the model to `time`, starting any network stalls that fall due."""
+        self.before_advance(time)
         running = int(np.count_nonzero(self.cluster.members.is_running))
         self.node_seconds += (time - self.now) * running
         while due := [one for one in self._stalls if one.next_time <= time]:
@@ -77,6 +93,7 @@ class ModelBackend:
             self.cluster.run_until(stalls.next_time)
             stalls.begin()
         self.cluster.run_until(time)
+        return True
 
     async def total_usage(self) -> Usage:
         """Return the total traffic sent by all nodes."""
@@ -93,7 +110,8 @@ class ModelBackend:
         """Return None: CPU load does not affect virtual time."""
 
     async def close(self) -> None:
-        """Remove all listeners from the cluster."""
+        """End all tasks, and remove all listeners from the cluster."""
+        self.tasks.close()
         self.cluster.claims.listeners.clear()
 
 

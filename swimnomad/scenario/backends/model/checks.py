@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import ClassVar
+
 import msgspec
 import numpy as np
 
@@ -49,7 +51,7 @@ class _Converged(ConvergedCheck, tag="converged"):
         self.scene = scene
         self._views = _facts(scene).watch(_facts(scene).truth)
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         members, since = _facts(self.scene).cluster.members, self._views.holds_since
         looked = pair_count(members.is_running, ~members.is_paused) > 0
         return Judgement(since is not None, since, self._views.first_wrong, looked)
@@ -73,7 +75,7 @@ class _Status(StatusCheck, tag="status"):
         self._pairs = pairs
         self._views = _facts(scene).watch(lambda: Wanted.seen_as(*pairs(), seen))
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         since, looked = self._views.holds_since, pair_count(*self._pairs()) > 0
         return Judgement(since is not None, since, self._views.first_wrong, looked)
 
@@ -84,8 +86,11 @@ class _Status(StatusCheck, tag="status"):
 
 
 class _Agree(AgreeCheck, tag="agree"):
+    IS_SAMPLED: ClassVar[bool] = True
+
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
+        self._since = scene.start
         _facts(scene).listeners.append(self._note_change)
 
     def _note_change(self, reports: ReportBatch) -> None:
@@ -97,7 +102,7 @@ class _Agree(AgreeCheck, tag="agree"):
         is_disputed = (is_dead & running).any(1) & (~is_dead & running).any(1)
         return views.subject_of[views.rows[np.flatnonzero(is_disputed)]]
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         looked = int(np.count_nonzero(_running(self.scene))) > 1
         return Judgement(not len(self._disputed()), self._since, looked=looked)
 
@@ -142,7 +147,7 @@ class _Detected(failures.DetectedCheck, tag="detected"):
     def _has_observers(self) -> bool:
         return any(pair_count(*pairs) for _, *pairs in self._parts())
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         if self._first_missing():
             return Judgement(False)
         ends = [float(times.max()) for _, times in self._reported()]
@@ -174,7 +179,7 @@ class _Dissemination(failures.DisseminationCheck, tag="dissemination"):
         is_wanted = reports.is_failed == (self.seen == "failed")
         self._reports.add(reports, is_wanted & self._selected()[reports.subjects])
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         missing = self._reports.first_missing(self._selected(), _running(self.scene))
         if missing or not (times := self._reports.of(self._selected())):
             return Judgement(False)
@@ -194,7 +199,7 @@ class _FalsePositives(failures.FalsePositivesCheck, tag="false-positives"):
         self.scene = scene
         self._before = _facts(scene).false_positives
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         scene = self.scene
         looked = scene.backend.now > scene.start and int(np.count_nonzero(_running(scene))) > 1
         return Judgement(_facts(scene).false_positives - self._before <= self.max, looked=looked)
@@ -211,7 +216,7 @@ class _HealthScore(HealthScoreCheck, tag="health-score"):
     def _health(self) -> Ints:
         return _facts(self.scene).cluster.members.health * _running(self.scene)
 
-    async def judge(self) -> Judgement:
+    def judge(self) -> Judgement:
         looked = bool(_running(self.scene).any())
         return Judgement(int(self._health().max()) <= self.max, looked=looked)
 

@@ -43,13 +43,19 @@ class ModelRun(Run[Backend]):
         self._context = _Context(scenario.cluster, backend, facts, self._agenda, rng)
         self._steps = ModelSteps(self._model.facts, self._agenda, rng)
         self._counted_hits: dict[str, tuple[str, ...]] = {}
-        self._pacer.before_wait = self._recount_if_changed
+        self._model.before_advance = self._before_advance
+
+    def complete(self) -> Result:
+        """Run the scenario, and return its result."""
+        return self._model.tasks.run(self.run())
 
     async def open(self) -> None:
         """Let the cluster settle, then start the checks that apply from the start of the run."""
+        await self.loop.start()
         await self.wait_until(self.origin)
         self._settled = await self._model.total_usage(), self._model.node_seconds
         await self._checker.open(self.origin)
+        self.loop.wake()
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
         """Wait until a step is due."""
@@ -57,10 +63,11 @@ class ModelRun(Run[Backend]):
             step = replace(step, after=Condition(modelled(step.after.args)))
         await super().wait_for(step, label)
 
-    def _recount_if_changed(self) -> None:
+    def _before_advance(self, time: float) -> None:
         # A `repeat` updates its nodes between steps, and checks may refer to them.
         if self.facts.hits != self._counted_hits:
             self._recount()
+        self.facts.before_change(time, "nodes")  # The model changes its arrays in batches.
 
     async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
         hit = self._steps.do(step.args, step.id or f"step-{place}", place)

@@ -155,10 +155,11 @@ class AppCluster(SimCluster):
         if self.app.has_members:
             self._views.lists[name] = {}
         if self.app.has_members or program.command:
+            self._facts.lists_keep_dead = False
             # Its lists need not have addresses, so none of them counts as outdated.
             for observer in sorted(self._facts.wrong_addresses.get(name, ())):
                 self._facts.saw_address(self.world.now, observer, name, is_right=True)
-            self._facts.wrong_addresses.pop(name, None)
+            self._facts.timeline.put(self._facts.wrong_addresses, name, None)
         self._nodes[name] = node = TurnScheduler(self, interface, self.app.process(start))
         if program.command and not program.test:
             self._readers[name] = MemberReader(
@@ -246,7 +247,7 @@ class AppCluster(SimCluster):
                 self.kill(name)
             case Exit():
                 if facts.lives[name] == "running":  # No step has cut its work short.
-                    facts.finished[name] = now
+                    facts.saw_finish(now, name)
                     for crashed in facts.caught.take_crashed(name):
                         self._fail(never_awaited(crashed), None)
                 self._exit(name, "left")

@@ -12,12 +12,11 @@ import msgspec
 
 from swimnomad.base.cpu_quotas import quota_of
 from swimnomad.base.faults import Latency, LinkFault
-from swimnomad.base.names import OPERATION_TIMEOUT, Address, Operation, Value
+from swimnomad.base.names import OPERATION_TIMEOUT, Operation, Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.protocol.cluster_events import fan_out, ignore
 from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.protocol.serf.checksums import Checksums
 from swimnomad.protocol.serf.events import Outcome
 from swimnomad.protocol.serf.inputs import (
     ChangeKeys,
@@ -30,11 +29,11 @@ from swimnomad.protocol.serf.inputs import (
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave
+from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
-from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.files.capacity import guard_memory
-from swimnomad.scenario.runtime.backend import Backend, Usage, run_to_end
+from swimnomad.scenario.runtime.backend import Backend, Usage, Work, run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import StartedConverged
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
@@ -81,24 +80,23 @@ class SimBackend(Backend):
         has_journal: bool = True,
         on_disk_full: Callable[[OSError], None] | None = None,
         has_invariants: bool = False,
-        is_driven: bool = False,
         logs: NodeLogs | None = None,
         app: Application | None = None,
     ) -> None:
         self._logs, self._app = logs, app
         self._facts = facts
         self._journal = Journal(seed, journal_path, on_disk_full) if has_journal else None
-        self._observe = observe
         self.world = World(seed, self._journal)
+        self._observe = partial(observe, self.world) if observe else None
         facts.mtu_counts = self.world.network.mtu_counts
         if logs is not None:
             logs.watch(self.world)
-        self.tasks = VirtualTasks(self.world.schedule) if is_driven else None
-        """Scheduler for concurrent tasks; None if each wait advances the world directly."""
+        self.tasks = VirtualTasks(self.world)
         self.invariants: Invariants | None = None
         """Checker that inspects every node after each of its steps; None if disabled."""
         if has_invariants:
             self.invariants = Invariants(self.world, self._bound, self.patience)
+            self.invariants.before_violation = lambda: facts.before_change(self.now, "errors")
         self._core_factory = self._followed(make_core or self._make_core)
         if self.invariants is not None:
             self._core_factory = self.invariants.watch(self._core_factory)
@@ -109,7 +107,6 @@ class SimBackend(Backend):
         self.client_hosts: dict[str, Host] = {}
         self._spec = ScenarioCluster()
         self._tcp_packets = TcpPackets(self.world.network)
-        self._checksums = Checksums()
         self._idle: IdleSkipper | None = None
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
@@ -124,7 +121,7 @@ class SimBackend(Backend):
     def complete(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Return the result of a coroutine, and advance the simulated time while it waits."""
         with collected_rarely():
-            return run_to_end(coroutine) if self.tasks is None else self.tasks.run(coroutine)
+            return self.tasks.run(coroutine, self._observe)
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Set up the links and boot every node; time counts from the first boot."""
@@ -140,7 +137,7 @@ class SimBackend(Backend):
         if self._facts.clients.lives:
             from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
 
-            self.client_nodes = ClientNodes(self.cluster, self._facts.clients, self.client_hosts)
+            self.client_nodes = ClientNodes(self.cluster, self._facts, self.client_hosts)
         self._events = events = SimEvents(self._facts, self._names, self.host_of)
         self.world.observers.append(events.on_event)
         self.world.remark_observers.append(events.on_remark)
@@ -225,6 +222,7 @@ class SimBackend(Backend):
 
     def stop_recording(self) -> None:
         """Stop updating the facts, so that memory does not grow in a run that has no result."""
+        self._facts.watches.clear()
         self.world.observers.remove(self._events.on_event)
         self.world.remark_observers.remove(self._events.on_remark)
         if self.cluster.servers is not None:
@@ -232,8 +230,7 @@ class SimBackend(Backend):
 
     async def close(self) -> None:
         """Cancel pending tasks, publish the last events and close the journal."""
-        if self.tasks is not None:
-            self.tasks.close()
+        self.tasks.close()
         if self.watch is not None:
             self.watch.finish()
         if self._journal is not None:
@@ -241,12 +238,8 @@ class SimBackend(Backend):
         if self._app is not None:
             self._app.close()
 
-    async def wait_until(self, time: float) -> None:
-        """Advance the simulation to `time`."""
-        if self.tasks is not None:
-            await TimePasses(time, is_cut_short=True)
-        else:
-            await self._run_until(time)
+    def new_alarm(self) -> VirtualAlarm:
+        return VirtualAlarm()
 
     def skip_idle(self, planned: float) -> IdleSkipper:
         servers = None
@@ -257,16 +250,10 @@ class SimBackend(Backend):
         self._idle = IdleSkipper(self.world, self._tcp_packets, servers, planned)
         return self._idle
 
-    async def wait_while(self, condition: Callable[[], bool], time: float) -> None:
-        await self._run_until(time, condition)
+    async def start_task(self, work: Work) -> None:
+        self.tasks.start(work())
 
-    def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Run `action` concurrently with the caller, in virtual time."""
-        assert self.tasks is not None, "concurrent tasks require is_driven=True"
-        self.tasks.start(action())
-
-    def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Schedule `action`, which must not suspend, to run at `time`."""
+    def do_at(self, time: float, action: Work) -> None:
         self.world.schedule.at(time, lambda: run_to_end(action()))
 
     async def start(
@@ -470,36 +457,12 @@ class SimBackend(Backend):
     def host_of(self, name: str) -> str:
         return self.host(name).address.host
 
-    async def checksum(self, name: str) -> str:
-        if name in self.cluster.app_lists:  # Protocols differ in how long they list the dead.
-            peers = (peer for peer, seen in self._facts.views[name].items() if seen == "alive")
-            return " ".join(sorted([name, *peers]))
-        core = self.cluster.core(name)  # An application may run without a member.
-        return self._checksums.of(core.serf.table) if core else ""
-
-    async def health_score(self, name: str) -> int:
-        return core.serf.swim.health_score if (core := self.cluster.core(name)) else 0
-
     async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
         """Return the Raft status of those nodes that are running servers."""
-        servers = {name: server for name in names if (server := self.cluster.server(name))}
-        if not servers:
-            return {}
-        addresses = {host.address.host: name for name, host in self.world.hosts.items()}
-
-        def name_of(address: Address) -> str:
-            return addresses.get(address.host, str(address))
-
         return {
-            name: RaftInfo(
-                leader=None if server.leader is None else name_of(server.leader),
-                term=server.term,
-                peers=tuple(name_of(peer.address) for peer in server.configuration),
-                non_voters=tuple(
-                    name_of(peer.address) for peer in server.configuration if not peer.is_voter
-                ),
-            )
-            for name, server in servers.items()
+            name: msgspec.structs.replace(self._facts.raft[name], term=server.term)
+            for name in names
+            if (server := self.cluster.server(name))
         }
 
     @cached_property
@@ -564,6 +527,7 @@ class SimBackend(Backend):
         def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
             core = make_core(spec, rng)
             swim = core.serf.swim
+            self._events.follow(self.world, spec.name, core.serf)
             swim.set_remark_listener(partial(self.world.note_remark, spec.name))
             if self._spec.definition.packets == "tcp":
                 values = self.cores.settings_of(spec.name).values
@@ -603,26 +567,9 @@ class SimBackend(Backend):
         return outcomes
 
     async def _run_until(self, time: float, condition: Callable[[], bool] | None = None) -> None:
-        """Advance the simulation to `time`, stopping early if `condition` becomes false."""
-        if self.tasks is not None:
-            if condition is None or condition():
-                await TimePasses(time, condition)
-            return
-        world, observe = self.world, self._observe
-        if observe is None:
-            if condition is None:
-                world.run_until(time)
-            else:
-                world.run_while(condition, time)
-            return
-        schedule = world.schedule
-        while condition is None or condition():
-            due = schedule.next_time()
-            if due is None or due > time:
-                world.run_until(time)
-                return
-            schedule.step()
-            observe(world)
+        """Wait until `time`, or until `condition` becomes false."""
+        if condition is None or condition():
+            await VirtualAlarm().wait(time, condition)
 
     def _is_pending(self, operation: Operation) -> bool:
         return self.cluster.outcome(operation) is None

@@ -11,7 +11,7 @@ from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import ProposalDone
-from swimnomad.scenario.runtime.nomad_clients import NomadClients
+from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.host import Host
 from swimnomad.sim.nomad_clients import SimClient
@@ -27,9 +27,9 @@ class ClientNodes:
     It adds the host of each client to `hosts`.
     """
 
-    def __init__(self, cluster: SimCluster, clients: NomadClients, hosts: dict[str, Host]) -> None:
+    def __init__(self, cluster: SimCluster, facts: Facts, hosts: dict[str, Host]) -> None:
         self._cluster = cluster
-        self._clients = clients
+        self._facts, self._clients = facts, facts.clients
         self._index = 0
         self._hosts = hosts
         self.registered_at: dict[str, float] = {}
@@ -81,7 +81,7 @@ class ClientNodes:
             self._index = index
             for record in changed:
                 self.registered_at.setdefault(record.name, self._cluster.world.epoch + now)
-            self._clients.saw(now, {node.name: node.status for node in changed})
+            self._facts.saw_clients(now, {node.name: node.status for node in changed})
 
 
 def _changed_nodes(state: StateStore, index: int) -> list[Node]:

@@ -10,8 +10,9 @@ from msgspec.structs import replace
 from swimnomad.base.names import host_of_ip
 from swimnomad.protocol.cluster_views import Seen
 from swimnomad.protocol.serf import events as serf
+from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Event
-from swimnomad.protocol.swim.events import InputDropped, SelfRefuted
+from swimnomad.protocol.swim.events import HealthChanged, InputDropped, SelfRefuted
 from swimnomad.protocol.swim.remarks import (
     BroadcastsDropped,
     Remark,
@@ -19,6 +20,8 @@ from swimnomad.protocol.swim.remarks import (
     SuspicionEnded,
 )
 from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.observer import LeavingChanged
+from swimnomad.sim.world import World
 
 Handler = Callable[[float, str, Any], None]
 """Called with the time, the node and its event."""
@@ -49,6 +52,7 @@ class SimEvents:
             **dict.fromkeys(SEEN, (self._on_member,)),
             **dict.fromkeys((InputDropped, serf.MessageDropped), (self._on_dropped,)),
             serf.NameConflict: (self._on_conflict,),
+            HealthChanged: (self._on_health,),
             SelfRefuted: (self._on_refuted,),
             serf.QueueTooLong: (self._on_queue,),
             serf.UserEventReceived: (self._on_user_event,),
@@ -59,6 +63,19 @@ class SimEvents:
         """Register additional handlers, which run after the facts are updated."""
         for kind, handler in handlers.items():
             self._handlers[kind] = (*self._handlers.get(kind, ()), handler)
+
+    def follow(self, world: World, node: str, member: SerfNode) -> None:
+        """Forget a node's previous member, and listen for the statuses that have no event."""
+        facts = self._facts
+        facts.saw_health(world.now, node, 0)
+        facts.timeline.put(facts.other_views, node, None)
+
+        def on_leaving(name: str, is_leaving: bool) -> None:
+            if subject := self._names.get(name):
+                facts.saw_other(world.now, node, subject, "leaving" if is_leaving else None)
+                facts.observer(LeavingChanged(world.now, node, subject, is_leaving))
+
+        member.table.on_leaving = on_leaving
 
     def on_event(self, now: float, node: str, event: Event) -> None:
         """Dispatch an event from the simulated world to its handlers."""
@@ -81,6 +98,12 @@ class SimEvents:
                 is_right = host_of_ip(event.member.ip) == self._host_of(subject)
                 self._facts.saw_address(now, node, subject, is_right=is_right)
             self._facts.saw(now, node, subject, SEEN[type(event)])
+        else:
+            seen = SEEN[type(event)]
+            self._facts.saw_other(now, node, event.member.name, None if seen == "none" else seen)
+
+    def _on_health(self, now: float, node: str, event: HealthChanged) -> None:
+        self._facts.saw_health(now, node, event.score)
 
     def _on_user_event(self, now: float, node: str, event: serf.UserEventReceived) -> None:
         self._facts.saw_user_event(now, node, event.name)

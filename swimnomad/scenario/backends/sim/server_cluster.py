@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
+from swimnomad.base.names import Address
 from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.timings import HeartbeatSettings
 from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS
+from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cluster import CoreFactory, SimCluster
+from swimnomad.sim.host import Host
+from swimnomad.sim.servers.server import SimServer
 from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
 
@@ -50,6 +55,9 @@ class ServerCluster(SimCluster):
         self._facts = facts
         assert self.servers is not None
         self.servers.observers.append(self._on_raft)
+        self._nodes: dict[str, Host] = {}
+        """The server that has last booted at each IP address."""
+        world.boot_observers.append(self._on_boot)
 
     def stop(self, name: str) -> None:
         """Shut a node down. A node that stops without leaving counts as killed."""
@@ -59,7 +67,27 @@ class ServerCluster(SimCluster):
             self._facts.set_lives(self.world.now, {name: "killed"})
 
     def _on_raft(self, now: float, node: str, event: Event) -> None:
-        if isinstance(event, BecameLeader):
-            self._facts.leadership.elected(now, node, self._facts.pool_of(node))
-        elif isinstance(event, LostLeadership):
-            self._facts.leadership.stepped_down(now, node)
+        if isinstance(event, BecameLeader | LostLeadership):
+            self._facts.saw_claim(now, node, is_leader=isinstance(event, BecameLeader))
+
+    def _on_boot(self, host: Host) -> None:
+        if self.servers is None or (server := self.server(host.name)) is None:
+            return
+        self._nodes[host.address.host] = host
+        server.on_view = partial(self._record_view, server)
+        for other in self.servers.running.values():  # An address may have changed its owner.
+            self._record_view(other)
+
+    def _record_view(self, server: SimServer) -> None:
+        name_of, peers = self._name_of, server.configuration
+        view = RaftInfo(
+            leader=None if server.leader is None else name_of(server.leader),
+            term=server.term,
+            peers=tuple(name_of(peer.address) for peer in peers),
+            non_voters=tuple(name_of(peer.address) for peer in peers if not peer.is_voter),
+        )
+        self._facts.saw_raft(self.world.now, server.name, view)
+
+    def _name_of(self, address: Address) -> str:
+        host = self._nodes.get(address.host)
+        return host.name if host and host.address.host == address.host else str(address)

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import Any
-
-import trio
+from collections.abc import Mapping, Sequence
 
 from swimnomad.base.faults import FaultTable, LinkFault
 from swimnomad.base.names import OUTSIDE, Address
@@ -23,19 +20,16 @@ from swimnomad.tools.served.gossip.gateway import GossipGateway
 
 
 class ServedBackend(SimBackend):
-    """Starts its cluster in virtual time. Once `nursery` is set, another task advances the world.
+    """A simulated cluster that real members can join.
 
     Attributes:
         gateway: Its real gossip ports; None while they are closed.
-        waiters: The tasks to wake after each advance.
     """
 
     def __init__(self, facts: Facts, seed: int, tags: Mapping[str, str]) -> None:
         super().__init__(facts, seed, has_journal=False)
         self.admission, self.outside_faults = Admission(), FaultTable()
         self.gateway: GossipGateway | None = None
-        self.nursery: trio.Nursery | None = None
-        self.waiters = trio.lowlevel.ParkingLot()
         self._tags = tags
 
     def outside(self) -> OutsideReport | None:
@@ -52,13 +46,9 @@ class ServedBackend(SimBackend):
             remedy = f"check that {where} is a member with the same product, key and label"
             raise OperationError(printable(f"{error}; {remedy}"), may_have_happened=False) from None
 
-    def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        assert self.nursery is not None, "no step runs during the start-up"
-        self.nursery.start_soon(action)
-
     async def kill(self, name: str) -> None:
         await super().kill(name)
-        await trio.lowlevel.checkpoint()  # Hundreds may follow, while real peers wait for replies.
+        await self.wait_until(self.now)  # Hundreds may follow, while real peers wait.
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         if name == OUTSIDE:
@@ -75,11 +65,3 @@ class ServedBackend(SimBackend):
 
     def _make_cores(self, cluster: ScenarioCluster) -> NodeCores:
         return ServedCores(cluster, self._tags, self.admission)
-
-    async def _run_until(self, time: float, condition: Callable[[], bool] | None = None) -> None:
-        if self.nursery is None:
-            await super()._run_until(time, condition)
-            return
-        await trio.lowlevel.checkpoint()
-        while self.now < time and (condition is None or condition()):
-            await self.waiters.park()

@@ -1,0 +1,48 @@
+"""Records the periods in which a running agent could not be observed."""
+
+from __future__ import annotations
+
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.result import ObservedState, Unobserved
+
+SAMPLE_LIFETIME = 3.0
+"""Seconds for which a reply is used while later requests fail, as they may on a busy machine."""
+
+
+class Silences:
+    """The age of each node's latest sample."""
+
+    def __init__(self, facts: Facts) -> None:
+        self._facts = facts
+        self._sampled_at: dict[tuple[str, ObservedState], float] = {}
+        self._open: dict[tuple[str, ObservedState], int] = {}
+        """The index in `Facts.unobserved` of each period that has not ended."""
+
+    def sampled(self, now: float, node: str, state: ObservedState) -> None:
+        """Note that a node's state is known, and that further samples are expected."""
+        if (node, state) in self._sampled_at:
+            self._note_age(now, node, state)
+        self._sampled_at[node, state] = now
+        self._open.pop((node, state), None)
+
+    def forget(self, node: str) -> None:
+        """Expect no samples from a process that has exited."""
+        self._sampled_at = {key: at for key, at in self._sampled_at.items() if key[0] != node}
+
+    def review(self, now: float) -> None:
+        """Record or extend a period for each running node whose latest sample is too old."""
+        for node, state in self._sampled_at:
+            if self._facts.lives[node] == "running":
+                self._note_age(now, node, state)
+            else:
+                self._sampled_at[node, state] = now
+                self._open.pop((node, state), None)
+
+    def _note_age(self, now: float, node: str, state: ObservedState) -> None:
+        since, periods = self._sampled_at[node, state], self._facts.unobserved
+        if now - since < SAMPLE_LIFETIME:
+            return
+        index = self._open.setdefault((node, state), len(periods))
+        periods[index : index + 1] = [Unobserved(node, state, round(since, 6), round(now, 6))]
+        if state == "raft":
+            self._facts.saw_raft(now, node, None)

@@ -44,8 +44,8 @@ INTENDED = (
         ),
     ),
     Change(
-        "Since 0.4.0, the last sample of a failing health check is taken after convergence.",
-        RELEASES[:4],
+        "From 0.4.0 to 0.7.0, polling missed the health score that a resumed node has briefly.",
+        RELEASES[4:],
         ("gossip/resume/health-always",),
     ),
     Change(

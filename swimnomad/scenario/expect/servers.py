@@ -36,6 +36,8 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 
 LOOK_INTERVAL = 0.1
+RECONCILE_TIME = 0.1
+"""Seconds in which a new leader makes its first changes of peers, which may remove itself."""
 _SILENT = "no leader (no answer)"
 _NO_LEADER = ""
 """Placeholder for when no server reports a leader in the group. It matches no response."""
@@ -51,6 +53,7 @@ class LeaderCheck(CheckKind, tag="leader"):
     KIND: ClassVar = "state"
     READS: ClassVar = ("raft",)
     HAS_HISTORY: ClassVar[bool] = True
+    STEADY_TIME: ClassVar[float] = RECONCILE_TIME
     NEEDS_RAFT: ClassVar[bool] = True
     by: Targets = ("*",)
     none: bool = False
@@ -163,6 +166,7 @@ class PeersCheck(CheckKind, tag="peers"):
     KIND: ClassVar = "state"
     READS: ClassVar = ("raft", "server-views")
     HAS_HISTORY: ClassVar[bool] = True
+    STEADY_TIME: ClassVar[float] = RECONCILE_TIME
     WAIT_INTERVAL: ClassVar[float] = 1.0
     NEEDS_TWO: ClassVar[bool] = True
     NEEDS_RAFT: ClassVar[bool] = True

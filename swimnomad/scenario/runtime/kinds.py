@@ -226,6 +226,8 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """Whether the check is evaluated at intervals instead, after a call of `sample`."""
     HAS_HISTORY: ClassVar[bool] = False
     """Whether the check reads only what `timeline.py` keeps, so it can start in the past."""
+    STEADY_TIME: ClassVar[float] = 0.0
+    """Seconds for which a healthy state must last to satisfy `within`."""
     WAIT_INTERVAL: ClassVar[float] = POLL
     """Seconds between two evaluations as a step's condition. The runs of seeds depend on it."""
     NEEDS_TWO: ClassVar[bool] = False

@@ -267,6 +267,8 @@ class Pending:
         elif self._is_in_step and self._follows_disturbance:
             time = math.inf
         else:
+            if self._has_changed and self._since is not None:
+                time = self._since + check.STEADY_TIME
             reaction = check.reaction_time(cluster, self._node_count())
             for fault in reversed(self._faults or ()):
                 if fault.start + reaction <= max(time, moment.time):

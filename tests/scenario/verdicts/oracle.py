@@ -12,6 +12,7 @@ from typing import NamedTuple
 from tests.scenario.verdicts.history import RESOLUTION
 
 STEP_DOWN_TIME = 0.5
+STEADY_TIME = 0.1
 LIMIT_STARTS_AFTER_FAULT = ("converged", "agree", "peers")
 EVENT_CHECKS = ("detected", "transitions", "dissemination")
 
@@ -79,13 +80,16 @@ class Oracle:
             self.start = history.fault_end(step)
         deadline = self.start + self.check["within"]
         shortest, longest = self.watch_times(deadline)
+        steady = STEADY_TIME if self.word in ("leader", "peers") else 0
         possible = [
             since
             for since, until, is_new in self.periods(history.between(self.start, history.end))
             if since <= deadline + RESOLUTION and (is_new or until >= shortest - RESOLUTION)
         ]
         for since, until, is_new in self.periods(history.lasting(self.start)):
-            is_final = until > longest + RESOLUTION or (is_new and not self.expects_health)
+            is_final = until > max(longest, since + steady) + RESOLUTION or (
+                is_new and not self.expects_health
+            )
             if since < deadline - RESOLUTION and is_final:
                 times = [since, *(time for time in possible if time <= max(since, longest))]
                 return Opinion(True, tuple(self.measured(time) - self.start for time in times))

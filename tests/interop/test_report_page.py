@@ -48,7 +48,7 @@ STORIES = {
     },
     "slow-leave": {"#calls": ["33%"], "#timeline": ["added latency + packet loss", "6 left"]},
     "slow-reader": {"#timeline": ["node-5 starved"], "#flaps": ["node-5", "during CPU starvation"]},
-    "tcp-blocked": {"#faults": ["alive in all member lists 60"]},
+    "tcp-blocked": {"#faults": ["alive in all member lists 61 s"]},
     "three-servers": {"#messages": ["nack #"], "#curves": ["health score stayed at 0"]},
     "udp-blocked": {"#warnings": ["over TCP but UDP probes failed"]},
     "two-clusters-labels": {"#sees": ["a-1 (running) is unknown to b-1, b-2 and b-3"]},

@@ -98,8 +98,8 @@ def test_real_agents_are_observed_between_calls(on):
         detected = cluster.expect(checks.detected(), within="2m", of=crash.id)
         kill = next(one for one in cluster.events("step") if one["status"] == "kill")
         assert detected.after_s == pytest.approx(failures()[1]["time"] - kill["time"], abs=0.01)
-        with pytest.raises(UsageError, match=r"agree cannot start this late.*were not asked"):
-            cluster.expect(checks.agree(), always=True)
+        with pytest.raises(UsageError, match="load cannot start this late"):
+            cluster.expect(checks.load(messages_per_second=100), always=True)
         assert "EventMemberFailed" in cluster.logs()["node-1"]
     assert (cluster.result().backend, cluster.result().checks) == (on, (detected,))
     saved = load_text(cluster.scenario(), on)

@@ -36,6 +36,9 @@ class HelperPool:
         """The helper in each network namespace, by the process mark of its owner."""
         self._rules: dict[str, str | None] = {}
         """The firewall rules in each namespace, keyed like the helpers; None if unknown."""
+        self._reservation = trio.Lock()
+        self._releases: list[trio.Event] = []
+        """The ends of the `releasing` blocks since the last reservation."""
 
     async def find_image(self) -> None:
         self._image = self._image or await helper_image()
@@ -67,8 +70,29 @@ class HelperPool:
         """Make Docker assign these addresses, by network, to the next container that starts.
 
         It assigns the lowest free address, so placeholders hold the lower ones meanwhile. With too
-        many of those, nothing is reserved.
+        many of those, nothing is reserved. Reservations take turns.
         """
+        if not addresses:
+            yield
+            return
+        async with self._reservation:
+            while self._releases:
+                await self._releases.pop().wait()
+            async with self._holding_below(addresses):
+                yield
+
+    @asynccontextmanager
+    async def releasing(self) -> AsyncIterator[None]:
+        """Keep reservations out of a block that frees an address. Such blocks may overlap."""
+        async with self._reservation:
+            self._releases.append(released := trio.Event())
+        try:
+            yield
+        finally:
+            released.set()
+
+    @asynccontextmanager
+    async def _holding_below(self, addresses: Mapping[str, str]) -> AsyncIterator[None]:
         placeholders = []
         try:
             for network, address in addresses.items():

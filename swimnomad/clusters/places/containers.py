@@ -247,7 +247,8 @@ class ContainerPlace(ControlledPlace):
         return f"container {node.container}"
 
     async def kill(self, node: AttachedNode) -> None:
-        await engine.kill(node.container)
+        async with self._helpers.releasing():
+            await engine.kill(node.container)
         await self._reread(node.container)
 
     async def leave(self, node: AttachedNode) -> None:

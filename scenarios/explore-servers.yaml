@@ -9,8 +9,8 @@
 # leader per term, no acknowledged write is lost, no rejected write takes effect, and so on). At the
 # end, the clients' history is checked for linearizability.
 #
-# Faults start only after a leader is elected. Servers that join earlier can end up with different
-# initial configurations, which Nomad allows although it breaks Raft's guarantees.
+# Faults start only after a leader is elected, and dead nodes stay dead. `explore-recovery` also
+# requires that the servers recover.
 #
 # In the report: one leader throughout. To see what `explore` found, run the file that it writes
 # with `--report`.

@@ -7,12 +7,20 @@ from types import MappingProxyType
 from typing import Annotated, Any
 
 from swimnomad.base.names import Value
-from swimnomad.nomad.timings import HeartbeatSettings
-from swimnomad.protocol.raft.config import MULTIPLIER_MAX
+from swimnomad.nomad.timings import GRACEFUL_TIMEOUT, HeartbeatSettings
+from swimnomad.protocol.raft.config import MULTIPLIER_MAX, RaftConfig
 
 Key = Annotated[bool | str, "key"]
 """A gossip key in Base64, True for the cluster's key, or False for no encryption."""
 
+OWN_SERVER_TYPES: Mapping[str, Any] = MappingProxyType(
+    {"graceful_timeout": float, "migrate_raft_ids": bool, "remove_unknown_peers": bool}
+)
+"""The type of each setting in the `server` block that only swimnomad has."""
+SNAPSHOT_TYPES: Mapping[str, Any] = MappingProxyType(
+    {"raft_snapshot_interval": float, "raft_snapshot_threshold": int, "raft_trailing_logs": int}
+)
+"""The type of each setting that only swimnomad's simulated servers have."""
 RAFT_TYPES: Mapping[str, Any] = MappingProxyType(
     {
         "raft_multiplier": int,
@@ -21,6 +29,8 @@ RAFT_TYPES: Mapping[str, Any] = MappingProxyType(
         "cleanup_dead_servers": bool,
         "min_quorum": int,
         "server_stabilization_time": float,
+        **OWN_SERVER_TYPES,
+        **SNAPSHOT_TYPES,
     }
 )
 """The type of each setting that only servers use."""
@@ -42,7 +52,7 @@ AGENT_TYPES: Mapping[str, Any] = MappingProxyType(
 )
 AUTOPILOT_NOT_SIMULATED = ("autopilot.last_contact_threshold", "autopilot.max_trailing_logs")
 """The settings of Consul's and Nomad's Autopilot that are not simulated."""
-_HEARTBEATS = HeartbeatSettings()
+_HEARTBEATS, _RAFT = HeartbeatSettings(), RaftConfig("", "")
 
 
 class AgentDefaults(Value, frozen=True, kw_only=True):
@@ -59,6 +69,12 @@ class AgentDefaults(Value, frozen=True, kw_only=True):
     """The number of voters below which it does not."""
     server_stabilization_time: float = 10.0
     """Seconds for which a new server must be healthy before Autopilot makes it a voter."""
+    graceful_timeout: float = GRACEFUL_TIMEOUT
+    migrate_raft_ids: bool = False
+    remove_unknown_peers: bool = False
+    raft_snapshot_interval: float = _RAFT.snapshot_interval
+    raft_snapshot_threshold: int = _RAFT.snapshot_threshold
+    raft_trailing_logs: int = _RAFT.trailing_entries
     heartbeat_grace: float = _HEARTBEATS.grace
     min_heartbeat_ttl: float = _HEARTBEATS.ttl_min
     max_heartbeats_per_second: int = int(_HEARTBEATS.per_second_max)

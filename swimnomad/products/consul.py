@@ -15,6 +15,8 @@ from swimnomad.products.agent_settings import (
     AUTOPILOT_NOT_SIMULATED,
     AUTOPILOT_SETTINGS,
     HEARTBEAT_TYPES,
+    OWN_SERVER_TYPES,
+    SNAPSHOT_TYPES,
     AgentDefaults,
 )
 from swimnomad.products.joining import Fact, Joining
@@ -216,7 +218,11 @@ CONSUL = Product(
     defaults=_DEFAULTS,
     settings={**{name: name for name in LAN_ONLY}, **_VERIFY},
     agent_defaults=AgentDefaults(raft_multiplier=5, raft_protocol=3, cleanup_dead_servers=True),
-    agent_settings={name: name for name in AGENT_TYPES if name not in HEARTBEAT_TYPES},
+    agent_settings={
+        name: name
+        for name in AGENT_TYPES
+        if name not in (*HEARTBEAT_TYPES, *OWN_SERVER_TYPES, *SNAPSHOT_TYPES)
+    },
     has_raft=True,
     hold_time=7.0,
     # A server leaves the WAN pool, then the LAN pool, and then waits for `leave_drain_time`.

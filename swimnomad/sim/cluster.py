@@ -6,6 +6,7 @@ import random
 import uuid
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from itertools import takewhile
 from typing import TYPE_CHECKING, Protocol
 
 import msgspec
@@ -214,6 +215,11 @@ class SimCluster:
             self._node_ids[spec.name] = self._node_ids[copy_of]
         self._boot(spec.name, tuple(join))
 
+    def is_copy(self, name: str) -> bool:
+        """Return whether a server has the node ID of one that was started before it."""
+        earlier = takewhile(lambda other: other != name, self.specs)
+        return self._node_ids[name] in map(self._node_ids.get, earlier)
+
     def is_busy(self, name: str) -> bool:
         """Return whether a node is computing. Only the user's own code takes time for that."""
         return False
@@ -357,9 +363,10 @@ class SimCluster:
         servers = None if spec.is_client else self.servers
         stored = None
         if servers is not None:
-            stored = servers.disk(name).load()
-            kept = self._node_ids.get(name, "")
-            protocol = (spec.raft or servers.settings).protocol
+            kept, raft = self._node_ids.get(name, ""), spec.raft or servers.settings
+            if raft.migrates_ids and raft.protocol == 3:
+                kept = servers.migrate(name, spec.region, kept)
+            stored, protocol = servers.disk(name).load(), raft.protocol
             spec = msgspec.structs.replace(
                 spec, address=host.address.host, node_id=kept, raft_protocol=protocol
             )

@@ -57,6 +57,7 @@ def test_json_includes_each_scenario_path(swimnomad: CommandLine) -> None:
     found = swimnomad("scenarios", "--json").json()
     assert [one["name"] for one in found if one["topic"] == "clusters to explore"] == [
         "explore-base",
+        "explore-recovery",
         "explore-servers",
     ]
     assert all(Path(one["path"]).is_file() for one in found)

@@ -82,12 +82,14 @@ FAULT_LABELS = {
     "pause: NODE": "paused",
     "kill: NODE": "killed",
     "announce: NODE": "instant",
+    "transfer-leadership: NODE": "instant",
+    "remove-peer: NODE": "instant",
     "force-leave: NODE": "instant",
     "prune: NODE": "instant",
     "leave: NODE": "left",
 }
 NOT_FAULTS = {"start", "join", "restart", "resume", "heal", "event", "query", "key-rotate", "tags"}
-NOT_FAULTS |= {"write", "repeat", "rolling", "rollout", "churn", "replace"}
+NOT_FAULTS |= {"write", "repeat", "rolling", "rollout", "churn", "replace", "await-raft", "recover"}
 """Steps that do not inject a fault directly."""
 RELEASED = Path(__file__).parents[1] / "released" / "2" / "record.jsonl.gz"
 EVIL = '</script><img src="x" onerror="document.title = 1">'
@@ -208,7 +210,7 @@ async def test_every_fault_is_drawn_on_its_nodes_lane(tmp_path: Path) -> None:
     assert {step.partition(":")[0] for step in FAULT_LABELS} == STEPS.keys() - NOT_FAULTS
     nodes = {step: f"node-{number}" for number, step in enumerate(FAULT_LABELS, 1)}
     steps = "".join(f"  - {step.replace('NODE', node)}\n" for step, node in nodes.items())
-    text = f"cluster: {{nodes: 21, raft: true}}\nduration: 9s\nexpect: [leader: ]\nsteps:\n{steps}"
+    text = f"cluster: {{nodes: 23, raft: true}}\nduration: 9s\nexpect: [leader: ]\nsteps:\n{steps}"
     record = record_of("faults", tmp_path, text)
     with trio.fail_after(LIMIT):
         async with open_tab("about:blank", tmp_path / "browser", "--window-size=1400,900") as tab:

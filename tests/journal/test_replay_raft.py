@@ -11,8 +11,21 @@ from swimnomad.errors import UsageError
 from swimnomad.journal.replay import replay
 from swimnomad.journal.schema import journal_schema
 from swimnomad.journal.writer import Journal
+from swimnomad.sim.servers.settings import RaftSettings
 from tests.sim.server_regions import Region
-from tests.sim.server_schedules import SETTINGS
+
+SETTINGS = RaftSettings(
+    multiplier=0.3,
+    limits={
+        "append_entries_max": 4,
+        "appends_in_flight_max": 3,
+        "heartbeats_in_flight_max": 4,
+        "snapshot_interval": 1.0,
+        "snapshot_threshold": 12,
+        "trailing_entries": 4,
+        "apply_entries_max": 5,
+    },
+)
 
 
 @pytest.fixture(scope="module")

@@ -77,12 +77,18 @@ class AgentProcess:
         text = _AGENT.format(name=name, host=host, directory=directory)
         (directory / "agent.hcl").write_text(text + role)
 
-    def start(self) -> None:
-        command = [sys.executable, "-m", "swimnomad", "agent"]
+    def start(self, *flags: str, checkout: Path | None = None) -> None:
+        """Start the agent, with the code of another checkout if one is given."""
+        command = [sys.executable, "-m", "swimnomad", "agent", *flags]
         command += ["-c", str(self._directory / "agent.hcl")]
         with (self._directory / "log").open("ab") as log:
             self._process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=_environment()
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=_environment(),
+                cwd=checkout,
             )
 
     @property
@@ -255,6 +261,7 @@ async def region_of(
     profile: str = "local",
     clients: int = 0,
     settings: str = "",
+    checkout: Path | None = None,
 ) -> AsyncIterator[Region]:
     """Start `count` servers that bootstrap together, and stop them after the block.
 
@@ -279,7 +286,7 @@ async def region_of(
     async with httpx.AsyncClient(limits=limits, timeout=30.0, trust_env=False) as client:
         try:
             for process in servers:
-                process.start()
+                process.start(checkout=checkout)
             yield Region(servers, client, others)
         finally:
             for process in (*servers, *others):

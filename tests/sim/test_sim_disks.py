@@ -17,7 +17,6 @@ from swimnomad.protocol.raft.effects import (
 from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import Configuration
 from swimnomad.sim.servers.disk import SYNC_TIME, Disk
-from swimnomad.sim.servers.invariants import RaftInvariants
 from tests.sim.server_regions import Region, refusal
 
 
@@ -159,10 +158,9 @@ def lose_acknowledged_write() -> Region:
     return region
 
 
-def test_no_violation_is_reported_after_voter_loses_its_disk(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    assert not lose_acknowledged_write().violations
-    # The same history is a violation if the checker is unaware of the wiped disks.
-    monkeypatch.setattr(RaftInvariants, "note_emptied", lambda *_: None)
-    assert "state-machine-safety" in {name for name, *_ in lose_acknowledged_write().violations}
+def test_loss_of_all_disks_is_a_violation_beyond_the_promise() -> None:
+    region = lose_acknowledged_write()
+    assert "state-machine-safety" in {name for name, *_ in region.violations}
+    (excess,) = region.cluster.servers.excesses
+    assert excess.risks_data
+    assert excess.reason == "3 of 3 voters lacked their log or their Raft ID"

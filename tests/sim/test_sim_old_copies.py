@@ -153,7 +153,7 @@ def test_server_with_stale_single_server_disk_does_not_become_leader() -> None:
 
 
 def test_region_with_all_servers_up_elects_leader_despite_stale_disks() -> None:
-    for seed in range(3):
+    for seed in range(6):
         rng = random.Random(seed)
         region = Region(rng.choice((2, 3, 5)), seed=seed)
         region.leader()
@@ -174,4 +174,10 @@ def test_region_with_all_servers_up_elects_leader_despite_stale_disks() -> None:
         for name in region.names:
             if not region.cluster.host(name).is_running:
                 region.restart(name)
-        region.leader(seconds=60.0)
+        longest = max(1, *(server.node.log.last_index for server in region.running()))
+        marks = [mark for name in region.names for mark in region.cluster.disk(name).marks]
+        if all(mark.index <= longest for mark in marks):
+            region.leader(seconds=60.0)
+        else:  # The servers know of acknowledged entries that no disk has.
+            region.run(10.0)
+            assert not region.find_leader()

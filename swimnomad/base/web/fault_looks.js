@@ -17,4 +17,6 @@ export const FAULTS = new Map([
   ["stall", { label: "network stall", look: "link" }],
   ["flood", { label: "packet flood", look: "link" }],
   ["announce", { label: "forged members", look: "host", isInstant: true }],
+  ["transfer-leadership", { label: "asked to lead", look: "host", isInstant: true }],
+  ["remove-peer", { label: "removed from Raft", look: "host", isInstant: true }],
 ]);

@@ -41,15 +41,16 @@ from swimnomad.nomad.duties.settings import (
     node_threshold,
     replication_source,
 )
-from swimnomad.nomad.duties.view import UUID_PROTOCOL, ServerView
+from swimnomad.nomad.duties.view import ServerView
 from swimnomad.nomad.duty_executor import ServerDuties
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.process.introductions import identify
 from swimnomad.nomad.routing.replicated import Replicated
-from swimnomad.nomad.server_core.operations import Then
-from swimnomad.nomad.server_core.recipients import (
+from swimnomad.nomad.server_core.identity import (
+    UUID_PROTOCOL,
     Recipient,
 )
+from swimnomad.nomad.server_core.operations import Then
 from swimnomad.nomad.state.cluster_id import cluster_id_of
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.raft.config import RaftConfig, timings
@@ -101,7 +102,7 @@ class RaftServer:
         self.consensus = self._open_consensus(config, node_id, rpc, log, on_failure)
         rng = random.Random()
         heartbeats = HeartbeatDeadlines(heartbeat_settings(config), rng)
-        cluster_id = cluster_id_of(self.state, self.consensus.node.log)
+        cluster_id = cluster_id_of(self.state, self.consensus.node)
         node = DutyNode(
             config.server.bootstrap_expect,
             ServerView(core, self.consensus, self.state, cluster_id),
@@ -284,7 +285,9 @@ def raft_config(config: AgentConfig, node_id: str) -> RaftConfig:
     """
     address = str(config.raft_address)
     protocol = config.server.raft_protocol or PROTOCOL_DEFAULT
-    basis = RaftConfig(address if protocol < UUID_PROTOCOL else node_id, address)
+    basis = RaftConfig(
+        address if protocol < UUID_PROTOCOL else node_id, address, guards_identity=True
+    )
     return msgspec.structs.replace(basis, **timings(multiplier_of(config)))
 
 

@@ -34,11 +34,11 @@ from swimnomad.nomad.interfaces.raft_api import (
 )
 from swimnomad.nomad.server_core.calls import Consensus
 from swimnomad.nomad.server_core.consensus import ConsensusCore
-from swimnomad.nomad.server_core.operations import Then
-from swimnomad.nomad.server_core.recipients import (
+from swimnomad.nomad.server_core.identity import (
     ANY_SERVER,
     Recipient,
 )
+from swimnomad.nomad.server_core.operations import Then
 from swimnomad.nomad.state.machine import Applier, Replace
 from swimnomad.nomad.state.snapshot import replacement
 from swimnomad.nomad.state.store import StateStore

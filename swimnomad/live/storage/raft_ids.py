@@ -11,12 +11,9 @@ migration.
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Iterator
 from contextlib import closing
 from functools import partial
-
-from msgspec.structs import replace
 
 from swimnomad.errors import UsageError, error_text
 from swimnomad.live.logs.log import Level, LogWriter
@@ -24,8 +21,13 @@ from swimnomad.live.storage.identity import node_id, replace_node_id, snapshot_p
 from swimnomad.live.storage.raft_directory import DiskStore, raft_directory
 from swimnomad.live.storage.stored_configurations import configurations_in, rewrite_configurations
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.duties.view import UUID_PROTOCOL
-from swimnomad.protocol.raft.servers import Configuration, ServerAddress, ServerId, split_address
+from swimnomad.nomad.server_core.identity import (
+    UUID_PROTOCOL,
+    migrated_marks,
+    migrated_own_id,
+    migrated_peers,
+)
+from swimnomad.protocol.raft.servers import ServerAddress
 from swimnomad.protocol.serf.snapshot import address_history
 
 
@@ -49,40 +51,20 @@ def migrate_raft_ids(config: AgentConfig, write_log: LogWriter) -> None:
 
 def _migrate(store: DiskStore, config: AgentConfig, write_log: LogWriter) -> None:
     stored = store.load()
-    with_uuids = partial(_with_uuids, config.region)
+    with_uuids = partial(migrated_peers, config.region)
     if all(with_uuids(peers) == peers for peers in configurations_in(stored)):
         return
-    own_id = _own_id(config, with_uuids(stored.configuration))
+    own_id = migrated_own_id(
+        config.region, stored.configuration, node_id(config), _former_addresses(config)
+    )
     if own_id is None:
         text = "no Raft peer has an earlier address of this server, so a leader must add it again"
         write_log(Level.WARN, "nomad", text)
     else:
         replace_node_id(config, own_id)
-    store.remember(
-        tuple(replace(mark, server=_uuid_of(config.region, mark.server)) for mark in stored.marks)
-    )
+    store.remember(migrated_marks(config.region, stored.configuration, stored.marks))
     rewrite_configurations(store, stored, with_uuids)
     write_log(Level.INFO, "nomad", "migrated the Raft log to protocol 3", node_id=node_id(config))
-
-
-def _with_uuids(region: str, peers: Configuration) -> Configuration:
-    return Configuration(
-        tuple(replace(server, id=_uuid_of(region, server.id)) for server in peers.servers)
-    )
-
-
-def _uuid_of(region: str, server_id: ServerId) -> ServerId:
-    """Return the UUID for an ID that is an address. Any other ID is returned unchanged."""
-    if split_address(server_id) is None:
-        return server_id
-    # Servers of different versions must agree on this formula.
-    return str(uuid.uuid5(uuid.NAMESPACE_URL, f"raft://{server_id}/{region}"))
-
-
-def _own_id(config: AgentConfig, peers: Configuration) -> ServerId | None:
-    """Return this server's ID among the migrated peers, or None if it is not one of them."""
-    former_ids = [_uuid_of(config.region, address) for address in _former_addresses(config)]
-    return next(filter(peers.by_id, [node_id(config), *former_ids]), None)
 
 
 def _former_addresses(config: AgentConfig) -> Iterator[ServerAddress]:

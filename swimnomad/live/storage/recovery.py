@@ -31,7 +31,7 @@ from swimnomad.live.storage.marks import forget_marks
 from swimnomad.live.storage.raft_directory import DiskStore
 from swimnomad.live.storage.sqlite_log import sync_directory
 from swimnomad.live.storage.stored_configurations import configurations_in, rewrite_configurations
-from swimnomad.nomad.duties.view import UUID_PROTOCOL
+from swimnomad.nomad.server_core.identity import UUID_PROTOCOL
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage, problem_of
 

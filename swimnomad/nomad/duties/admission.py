@@ -32,6 +32,7 @@ from swimnomad.nomad.duties.messages import (
 )
 from swimnomad.nomad.duties.view import Moment
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.nomad.server_core.identity import are_copies, entry_at, former_entry
 from swimnomad.protocol.serf.events import Status
 
 FRESH_TIME: Final = 5.0
@@ -113,7 +114,7 @@ class Admission:
 
     def note(self, server: Server) -> None:
         """Handle a gossip update, which may mean that the server has been replaced."""
-        if any(peer.address == server.address for peer in self._view.peers):
+        if entry_at(server.address, self._view.peers):
             self._formerly[server.name] = server.address
         known = self._refusals.get(server.name)
         if known is not None and known.server != (server.id, server.address):
@@ -257,13 +258,10 @@ class Admission:
         found = {
             other.address: other.name
             for other in (*servers, *view.called(server.id)[:CLAIMANTS_MAX])
-            if other.id == server.id
-            and other.name != server.name
-            and other.status in (Status.ALIVE, Status.FAILED)
+            if are_copies(server, other) and other.status in (Status.ALIVE, Status.FAILED)
         }
-        for peer in view.peers:
-            if peer.id == server.id:
-                found.setdefault(peer.address, "")
+        if peer := former_entry(server, view.peers):
+            found.setdefault(peer.address, "")
         former = self._formerly.get(server.name)
         if former is not None:
             found.setdefault(former, "")

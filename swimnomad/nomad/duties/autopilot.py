@@ -16,8 +16,9 @@ from swimnomad.errors import UsageError
 from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth, ServerHealth
 from swimnomad.nomad.api.status import RaftStats
 from swimnomad.nomad.config.tags import Server
-from swimnomad.nomad.duties.view import ServerView, matches_server
+from swimnomad.nomad.duties.view import ServerView
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.nomad.server_core.identity import entry_at, entry_of, is_owner, relation
 from swimnomad.protocol.serf.events import Status
 
 
@@ -45,9 +46,7 @@ def clean_up(
     servers, peers = view.servers, view.peers
     failed = [server for server in servers.values() if server.status is Status.FAILED]
     stale = tuple(
-        peer
-        for peer in peers
-        if not any(matches_server(peer, server) for server in servers.values())
+        peer for peer in peers if not any(relation(server, peer) for server in servers.values())
     )
     voters = sum(peer.is_voter for peer in peers)
     if not config.cleanup_dead_servers:
@@ -57,7 +56,7 @@ def clean_up(
     nonvoters = {
         server.name
         for server in failed
-        if not any(matches_server(peer, server) and peer.is_voter for peer in peers)
+        if not any(relation(server, peer) and peer.is_voter for peer in peers)
     }
     dead = len(failed) - len(nonvoters) + len(stale)
     if dead <= (voters - 1) // 2 and voters - dead >= config.min_quorum:
@@ -93,7 +92,7 @@ class HealthTable:
         """Update health from Raft statistics. `now` is monotonic, `wall_time` is Unix time."""
         seen: dict[str, _Seen] = {}
         for name, server in view.servers.items():
-            peer = next((peer for peer in view.peers if matches_server(peer, server)), None)
+            peer = entry_of(server, view.peers) or entry_at(server.address, view.peers)
             # Skip non-peers that do not respond: they may not exist.
             if peer is None and (server.status is not Status.ALIVE or answers.get(name) is None):
                 continue
@@ -131,7 +130,7 @@ class HealthTable:
             found += [
                 RaftPeer(peer.id, peer.address, True)
                 for peer in view.peers
-                if matches_server(peer, server) and not peer.is_voter
+                if is_owner(server, peer) and not peer.is_voter
             ]
         return tuple(found)
 

@@ -2,8 +2,8 @@
 
 A single server writes its configuration at startup. Otherwise each server waits until it has
 discovered `bootstrap_expect` servers and asks them all for their Raft peers. If none has any, it
-writes a configuration with those servers. Every server computes the same configuration, so it does
-not matter how many of them write it.
+writes a configuration with those servers. With more servers than expected, these configurations can
+differ. The first leader then replaces them all with its own.
 
 Only servers that passed the identity check count (see `admission`). Pending checks get a short
 grace period, so that all servers reach the same configuration but a server that exists only in
@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from swimnomad.base.timers import SetTimer
-from swimnomad.nomad.config.tags import NO_ID, Server
+from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.admission import Admission
 from swimnomad.nomad.duties.messages import (
     IDENTITY_TIME,
@@ -30,6 +30,7 @@ from swimnomad.nomad.duties.messages import (
 )
 from swimnomad.nomad.duties.view import Moment, peer_of, uses_uuids
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.nomad.server_core.identity import are_copies
 from swimnomad.protocol.serf.events import Status
 
 PAUSE = 1.0
@@ -106,7 +107,7 @@ class Bootstrapping:
     def _conflict(self, servers: Mapping[str, Server]) -> str:
         own = servers.get(self._view.own_name)
         for server in servers.values():
-            if own is not None and own is not server and own.id == server.id != NO_ID:
+            if own is not None and are_copies(own, server):
                 # The other servers reject this one too; see `Admission`.
                 return (
                     f"this server has the same node ID as {server.name} ({server.address}): "

@@ -33,7 +33,8 @@ from swimnomad.nomad.duties.messages import (
     IdentityReported,
     Log,
 )
-from swimnomad.nomad.duties.view import Moment, own_former_address
+from swimnomad.nomad.duties.view import Moment
+from swimnomad.nomad.server_core.identity import former_entry
 from swimnomad.protocol.raft.inputs import StandAside, TakePart
 from swimnomad.protocol.serf.events import Status
 
@@ -65,10 +66,9 @@ class Original:
         if own is None:
             return []
         self._own_id = own.id
-        self._at = own_former_address(self._view.peers, own.id, own.address)
-        if self._at is None:
+        if (former := former_entry(own, self._view.peers)) is None:
             return self._ask(own)
-        self._is_aside = True
+        self._at, self._is_aside = former.address, True
         return [StandAside(UNSURE), *self._ask(own)]
 
     def on_member(self, server: Server) -> list[DutyEffect]:

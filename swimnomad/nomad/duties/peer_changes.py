@@ -14,8 +14,9 @@ from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.admission import Admission
 from swimnomad.nomad.duties.messages import ChangePeer, DutyEffect, Log
 from swimnomad.nomad.duties.reconcile import Step, breaks_quorum, next_step
-from swimnomad.nomad.duties.view import Moment, matches_server
+from swimnomad.nomad.duties.view import Moment
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.nomad.server_core.identity import Relation, relation
 from swimnomad.protocol.serf.events import Status
 
 QUEUE_MAX: Final = 32
@@ -110,14 +111,16 @@ class PeerChanges:
             server, is_reaped = found
             if not is_reaped and admission.is_refused(server, now):
                 continue
-            former = admission.former_address(server) if view.removes_old_addresses else None
+            former = None if view.is_upstream else admission.former_address(server)
             step = next_step(server, view, is_reaped=is_reaped, former=former)
             if step is None:
                 continue
             is_gone = is_reaped or server.status is not Status.ALIVE
             if not is_gone and server.name != view.own_name and not admission.admits(server, now):
                 continue  # It is queued again once it passes the identity check.
-            if isinstance(step, Step) and self._must_wait(step):
+            if isinstance(step, Step) and (
+                self._must_wait(step) or self._evicts(server, step, now)
+            ):
                 self._deferred[server.name] = found
                 continue
             if isinstance(step, Step) and step.more:
@@ -127,6 +130,13 @@ class PeerChanges:
 
     def _must_wait(self, step: Step) -> bool:
         return step.action == "remove" and breaks_quorum(step.peer, self._view)
+
+    def _evicts(self, server: Server, step: Step, now: float) -> bool:
+        """Return whether a successor would displace a peer that has only moved, even the leader."""
+        if self._view.is_upstream or relation(server, step.peer) is not Relation.SUCCESSOR:
+            return False
+        owners = (one for one in self._view.called(step.peer.id) if one.status is Status.ALIVE)
+        return any(not self._admission.is_refused(owner, now) for owner in owners)
 
     def _next_server(self, servers: Mapping[str, Server]) -> tuple[Server, bool] | None:
         """Return the next server to reconcile, and whether it has been reaped."""
@@ -162,4 +172,4 @@ class PeerChanges:
         return None
 
     def _is_known(self, peer: RaftPeer) -> bool:
-        return any(matches_server(peer, server) for server in self._view.servers.values())
+        return bool(self._view.servers_matching(peer))

@@ -4,6 +4,8 @@ A server that changes its address keeps its vote. If Raft identifies servers by 
 updated in a single change. If it identifies them by address, the old entry is removed first:
 removing a dead voter never makes a quorum harder to reach, but adding a new one next to it can.
 
+Servers that have traded addresses, or have changed their Raft protocol, keep their votes too.
+
 Only servers that passed `Admission` are added, and only existing peers can block an addition.
 
 Source: Nomad v1.0.4, nomad/leader.go: reconcileMember, addRaftPeer, removeRaftPeer. Nomad removes a
@@ -18,8 +20,18 @@ from typing import Final, Literal, NamedTuple
 from swimnomad.base.names import Address
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.messages import Log
-from swimnomad.nomad.duties.view import Moment, matches_server, peer_of, uses_uuids
+from swimnomad.nomad.duties.view import Moment, uses_uuids
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.nomad.server_core.identity import (
+    Relation,
+    are_copies,
+    entry_at,
+    entry_of,
+    former_entry,
+    is_address_id,
+    raft_id,
+    relation,
+)
 from swimnomad.protocol.serf.events import Status
 
 CONTACT_TIME: Final = 1.0
@@ -58,12 +70,11 @@ def next_step(
 
 def _own_address(server: Server, view: Moment) -> Step | None:
     """Update the leader's own entry if it restarted at a new address."""
-    for peer in view.peers:
-        if peer.id == server.id and peer.address != server.address:
-            if not view.updates_addresses:
-                return _duplicate(peer) if len(view.peers) >= SELF_REMOVAL_PEERS_MIN else None
-            return _remove_address_conflict(server, peer, view) or _moved(server, peer)
-    return None
+    if (peer := former_entry(server, view.peers)) is None:
+        return None
+    if not view.updates_addresses:
+        return _duplicate(peer) if len(view.peers) >= SELF_REMOVAL_PEERS_MIN else None
+    return _moved(server, peer, view)
 
 
 def _addition(server: Server, view: Moment, former: Address | None) -> Step | Log | None:
@@ -80,24 +91,27 @@ def _addition(server: Server, view: Moment, former: Address | None) -> Step | Lo
             f"and only one server should be in bootstrap mode: adding_peer={server.name}",
         )
     live = [other for other in others if other.status is Status.ALIVE]
-    by_uuid = uses_uuids((server, *live))
-    wanted = peer_of(server, by_uuid=by_uuid, is_voter=not by_uuid)
-    for peer in view.peers:
-        if not by_uuid and peer.address == former and not _is_taken(peer, server, view):
-            text = f"removing the old address of {server.name}: {_shown(peer)}"
-            return Step("remove", peer, Log("info", text), more=True)
-        if not matches_server(peer, server):
-            continue
-        if not by_uuid and peer.address == server.address:
+    wanted = RaftPeer(raft_id(server), server.address, not uses_uuids((server, *live)))
+    old = entry_at(former, view.peers)
+    if old is not None and is_address_id(old) and not _is_taken(old, server, view):
+        text = f"removing the old address of {server.name}: {_shown(old)}"
+        return Step("remove", old, Log("info", text), more=True)
+    peer = entry_of(server, view.peers) or entry_at(server.address, view.peers)
+    if peer is None:
+        return Step("add", wanted, Log("info", f"adding server to Raft: {_shown(wanted)}"))
+    match relation(server, peer):
+        case Relation.SAME:
             return None
-        if by_uuid and (peer.id, peer.address) == (wanted.id, wanted.address):
+        case Relation.RENAMED if not view.is_upstream:
+            text = f"server has a new Raft ID: {_shown(wanted)} former={peer.id}"
+            return Step("add", wanted, Log("info", text))
+        case Relation.RENAMED if is_address_id(wanted):
             return None
-        has_moved = by_uuid and peer.id == server.id and not _has_duplicate_id(server, view)
-        if has_moved and view.updates_addresses:
-            return _remove_address_conflict(server, peer, view) or _moved(server, peer)
-        # Only one of ID and address matches. Keeping both entries would count the server twice.
-        return _duplicate(peer)
-    return Step("add", wanted, Log("info", f"adding server to Raft: {_shown(wanted)}"))
+        case Relation.MOVED if view.updates_addresses and peer.id == wanted.id:
+            is_copy = any(are_copies(server, other) for other in view.called(server.id))
+            return _duplicate(peer) if is_copy else _moved(server, peer, view)
+        case _:  # Keeping both entries would count the server twice.
+            return _duplicate(peer)
 
 
 def _is_taken(peer: RaftPeer, server: Server, view: Moment) -> bool:
@@ -108,23 +122,14 @@ def _is_taken(peer: RaftPeer, server: Server, view: Moment) -> bool:
     )
 
 
-def _has_duplicate_id(server: Server, view: Moment) -> bool:
-    """Return whether another member has this server's ID, so its log may be a stale copy."""
-    return any(other.name != server.name for other in view.called(server.id))
-
-
-def _moved(server: Server, peer: RaftPeer) -> Step:
+def _moved(server: Server, peer: RaftPeer, view: Moment) -> Step:
+    """Update a server's address. An entry that has it gets the old one, unless it is obsolete."""
+    other = entry_at(server.address, view.peers)
+    if other is not None and (view.is_upstream or not view.called(other.id)):
+        return _duplicate(other)
     changed = RaftPeer(peer.id, server.address, peer.is_voter)
     text = f"server has a new address: {_shown(changed)} former={peer.address}"
     return Step("add", changed, Log("info", text))
-
-
-def _remove_address_conflict(server: Server, peer: RaftPeer, view: Moment) -> Step | None:
-    """Remove any other peer that is still listed at this server's new address."""
-    for other in view.peers:
-        if other.address == server.address and other.id != peer.id:
-            return _duplicate(other)
-    return None
 
 
 def _duplicate(peer: RaftPeer) -> Step:
@@ -134,14 +139,16 @@ def _duplicate(peer: RaftPeer) -> Step:
 
 def _removal(server: Server, view: Moment) -> Step | None:
     for peer in view.peers:
-        if not matches_server(peer, server):
+        if not relation(server, peer):
             continue
         others = [other for other in view.servers_matching(peer) if other.name != server.name]
         if any(other.status is Status.ALIVE for other in others):
             continue  # A live server has taken its place.
-        if peer.address != server.address and any(other.id == server.id for other in others):
+        if relation(server, peer) is Relation.MOVED and any(
+            are_copies(server, one) for one in others
+        ):
             continue  # The departed server was only a copy of this peer.
-        how = "address" if peer.id == str(peer.address) else "ID"
+        how = "address" if is_address_id(peer) else "ID"
         return Step("remove", peer, Log("info", f"removing server by {how}: {_shown(peer)}"))
     return None
 
@@ -158,7 +165,8 @@ def breaks_quorum(peer: RaftPeer, view: Moment) -> bool:
     """
     own = view.servers.get(view.own_name)
     voters = [each for each in view.peers if each.is_voter]
-    others = [each for each in voters if own is None or not matches_server(each, own)]
+    own_entry = own and entry_of(own, voters)
+    others = [each for each in voters if each is not own_entry]
     contacts = view.raft.voter_contacts
     if not peer.is_voter or len(contacts) != len(others):
         return False

@@ -33,14 +33,18 @@ from swimnomad.nomad.duties.messages import (
 from swimnomad.nomad.duties.original import Original
 from swimnomad.nomad.duties.peer_changes import PeerChanges
 from swimnomad.nomad.duties.view import (
-    UUID_PROTOCOL,
     Moment,
     ServerView,
     alive,
-    matches_server,
     moved_peer,
 )
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.nomad.server_core.identity import (
+    UUID_PROTOCOL,
+    Relation,
+    entry_at,
+    relation,
+)
 from swimnomad.protocol.raft.servers import split_address
 from swimnomad.protocol.serf.events import MemberJoined, MemberReaped, MemberUpdated, Status
 
@@ -118,7 +122,7 @@ class RegionServers:
         return tuple(
             server
             for server in alive(self._view.servers)
-            if server.address in recognised or any(matches_server(peer, server) for peer in peers)
+            if server.address in recognised or any(relation(server, peer) for peer in peers)
         )
 
     # --- inputs -------------------------------------------------------------------------------
@@ -258,8 +262,11 @@ class RegionServers:
 
     def _is_known(self, server: Server) -> bool:
         """Return whether a server is verified or a peer. A returning guest is neither."""
+        entry = entry_at(server.address, self._view.peers)
+        if entry and relation(server, entry) is not Relation.SAME and not self._view.is_upstream:
+            return False  # After a quick restart, a new Raft ID shows only as a change of tags.
         return server.address in self._admission.recognised or any(
-            matches_server(peer, server) for peer in self._view.peers
+            relation(server, peer) for peer in self._view.peers
         )
 
     def _matters(self, server: Server) -> bool:

@@ -13,14 +13,13 @@ from swimnomad.nomad.config.tags import Server, parse_server
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.gossip.peers import ServerAdded, ServerRemoved
 from swimnomad.nomad.interfaces.raft_api import RaftPeer, RaftStatus
+from swimnomad.nomad.server_core.identity import UUID_PROTOCOL, former_entry
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.cluster_id import cluster_id_of
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.raft.events import ConfigurationChanged
 from swimnomad.protocol.serf.events import Member, MemberReaped, Status
 
-UUID_PROTOCOL = 3
-"""The first Raft protocol version that identifies servers by UUID."""
 INTRODUCING: Final = (ServerAdded, ServerRemoved, MemberReaped, ConfigurationChanged)
 """Events that can change the known servers, after which Raft needs a new `introduced` set."""
 
@@ -28,9 +27,9 @@ INTRODUCING: Final = (ServerAdded, ServerRemoved, MemberReaped, ConfigurationCha
 class ServerView:
     """A live view of one server. `kept_cluster_id` is the cluster ID found in its log."""
 
-    removes_old_addresses = True
-    """Whether a leader removes a moved server's old address under Raft protocol 2. Nomad leaves
-    that to Autopilot's cleanup."""
+    is_upstream = False
+    """Whether to reconcile as Consul and Nomad do. They resolve a conflict of addresses or a change
+    of protocol by removing a voter, and leave a moved server's old address to Autopilot."""
     updates_addresses = True
     """Whether a moved server keeps its vote under Raft protocol 3. Nomad adds it again."""
 
@@ -129,9 +128,9 @@ class Moment:
         return self._view.region
 
     @property
-    def removes_old_addresses(self) -> bool:
+    def is_upstream(self) -> bool:
         """See `ServerView`."""
-        return self._view.removes_old_addresses
+        return self._view.is_upstream
 
     @property
     def updates_addresses(self) -> bool:
@@ -201,26 +200,8 @@ def peer_of(server: Server, *, by_uuid: bool, is_voter: bool = True) -> RaftPeer
     return RaftPeer(name, server.address, is_voter)
 
 
-def own_former_address(
-    peers: Iterable[RaftPeer], server_id: str, address: Address
-) -> Address | None:
-    """Return the address that Raft lists for this ID if it differs from `address`, else None.
-
-    If a server is still running there, one of the two is a copy, and a region with a single voter
-    would get two leaders.
-    """
-    found = (peer.address for peer in peers if peer.id == server_id)
-    return next((place for place in found if place != address), None)
-
-
 def moved_peer(server: Server, view: Moment) -> RaftPeer | None:
     """Return the peer that has this server's ID but a different address, if any."""
     if server.name == view.own_name or server.status is not Status.ALIVE:
         return None
-    found = (peer for peer in view.peers if peer.id == server.id)
-    return next((peer for peer in found if peer.address != server.address), None)
-
-
-def matches_server(peer: RaftPeer, server: Server) -> bool:
-    """Return whether a peer matches a server by address or ID."""
-    return peer.address == server.address or peer.id == server.id
+    return former_entry(server, view.peers)

@@ -28,14 +28,14 @@ from swimnomad.nomad.interfaces.raft_api import (
     server_of,
 )
 from swimnomad.nomad.server_core.effect_stream import EffectStream, Storage
-from swimnomad.nomad.server_core.leader_barrier import BARRIER_PAUSE, LeaderBarrier
-from swimnomad.nomad.server_core.operations import PendingOperations, ProcessTime, Restores, Then
-from swimnomad.nomad.server_core.recipients import (
+from swimnomad.nomad.server_core.identity import (
     ANY_SERVER,
     Recipient,
-    listed_node_id,
+    recipient_of,
     recipient_problem,
 )
+from swimnomad.nomad.server_core.leader_barrier import BARRIER_PAUSE, LeaderBarrier
+from swimnomad.nomad.server_core.operations import PendingOperations, ProcessTime, Restores, Then
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.machine import Applier
 from swimnomad.protocol.raft import inputs as raft
@@ -50,6 +50,7 @@ from swimnomad.protocol.raft.events import (
     TransferDone,
 )
 from swimnomad.protocol.raft.log import EntryKind, Snapshot
+from swimnomad.protocol.raft.messages import Request
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress
 
@@ -123,7 +124,7 @@ class ConsensusCore(ConsensusView):
         self.moved: Mapping[ServerAddress, ServerAddress] = {}
         self.follows_addresses = True
         self.identity = ANY_SERVER
-        self._started_empty = snapshot is None and not node.log.last_index
+        self._is_new = snapshot is None and not node.log.last_index
         self._handle = handle or node.handle_all
         self._process = process
         self._storage = storage
@@ -273,13 +274,13 @@ class ConsensusCore(ConsensusView):
         # addresses, they could never elect one without this redirection.
         to = self.moved.get(effect.to) if self.follows_addresses else None
         redirected = effect if to is None else Send(to, effect.request, effect.number)
-        node_id = listed_node_id(self.node.configuration, effect.to)
-        self._process.send(redirected, Recipient(self.identity.region, node_id))
+        self._process.send(redirected, recipient_of(effect, self.node, self.identity.region))
 
-    def check_recipient(self, wanted: Recipient) -> str:
+    def check_recipient(self, wanted: Recipient, request: Request) -> str:
         """Return why a request for this recipient must not reach Raft, or "" if it may."""
-        is_peer = self.node.configuration.by_id(self.node.config.id) is not None
-        return recipient_problem(wanted, self.identity, is_new=self._started_empty and not is_peer)
+        own_id = self.node.config.id
+        self._is_new = self._is_new and self.node.configuration.by_id(own_id) is None
+        return recipient_problem(wanted, request, self.identity, self.node, is_new=self._is_new)
 
     def shut_down(self) -> None:
         """Notify the Raft node of a graceful shutdown. Call `end` afterwards."""

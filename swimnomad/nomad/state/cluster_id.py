@@ -2,7 +2,8 @@
 
 At startup a server only has the state in its snapshot, because log entries are not applied until a
 leader confirms that they are committed. The log is searched too, so that the server does not appear
-to belong to no cluster in the meantime.
+to belong to no cluster in the meantime. An entry that is not known to be committed does not count:
+the next leader may have replaced it with another ID.
 """
 
 from __future__ import annotations
@@ -11,30 +12,30 @@ from typing import Final
 
 from swimnomad.nomad.state.commands import BadCommand, SetClusterId, decode_command
 from swimnomad.nomad.state.store import StateStore
-from swimnomad.protocol.raft.log import MemoryLog
+from swimnomad.protocol.raft.node import RaftNode
 
 _ENTRIES: Final = 512
 """Number of log entries to read at a time. The cluster ID is near the start of the log."""
 
 
-def cluster_id_of(state: StateStore, log: MemoryLog | None = None) -> str:
+def cluster_id_of(state: StateStore, node: RaftNode | None = None) -> str:
     """Return the cluster ID, or an empty string if it is not known yet.
 
     Args:
         state: The applied state.
-        log: The stored log, which is searched if the state has no cluster ID.
+        node: The Raft node, whose log is searched if the state has no cluster ID.
     """
     if state.cluster is not None:
         return state.cluster.id
-    if log is None:
+    if node is None:
         return ""
-    index = log.first_index
-    while index <= log.last_index:
-        entries = log.entries(index, _ENTRIES)
-        for entry in entries:
-            if (found := _named(entry.data)) is not None:
-                return found
-        index += len(entries)
+    log, is_sole_voter = node.log, False
+    for first in range(log.first_index, log.last_index + 1, _ENTRIES):
+        for entry in log.entries(first, _ENTRIES):
+            if entry.configuration is not None:
+                is_sole_voter = len(entry.configuration.voters) == 1
+            elif (found := _named(entry.data)) is not None:
+                return found if is_sole_voter or entry.index <= node.remembered_commit else ""
     return ""
 
 

@@ -23,6 +23,7 @@ from swimnomad.protocol.raft.replication import Followers
 from swimnomad.protocol.raft.servers import (
     Configuration,
     problem_of,
+    with_changed_identity,
     with_promoted,
     with_server,
     without_server,
@@ -45,7 +46,8 @@ class Changes:
         """Append the new configuration to the log, or fail the operation."""
         match command:
             case AddServer(operation, server, deadline):
-                self._change(operation, deadline, lambda known: with_server(known, server))
+                add = with_changed_identity if self._context.config.guards_identity else with_server
+                self._change(operation, deadline, lambda known: add(known, server))
             case RemoveServer(operation, server_id, deadline):
                 self._change(operation, deadline, lambda known: without_server(known, server_id))
             case PromoteServer(operation, server_id, deadline):

@@ -75,6 +75,7 @@ class Elections:
     """Elections, votes and changes of leader.
 
     Attributes:
+        has_needed_all_votes: Whether its last victory depended on conditional votes.
         on_elected: Called when this node has become leader.
         on_deposed: Called when it is no longer leader.
         on_leader: Called when it starts following a leader.
@@ -85,6 +86,7 @@ class Elections:
         self._memory = memory
         self._votes: dict[ServerAddress, None] = {}
         self._votes_if_unanimous: dict[ServerAddress, None] = {}
+        self.has_needed_all_votes = False
         self._timeout = 0.0
         self._timer_reset_at = 0.0
         self.on_elected: Callable[[], None] = lambda: None
@@ -224,6 +226,8 @@ class Elections:
         wait = context.randomize(context.config.election_timeout)
         context.set_timer(ElectionTimeout(), context.now + wait)
         last, last_term = context.log.last_index, context.last_term
+        if last == 1:
+            self._memory.on_first_election()
         request: PreVote | RequestVote
         if state is State.PRE_CANDIDATE:
             request = PreVote(context.term + 1, own, last, last_term)
@@ -235,29 +239,30 @@ class Elections:
                 context.send(server.address, request)
         self._count()
 
-    @property
-    def _has_majority(self) -> bool:
-        """Return whether the election is won. Conditional votes count only if it is unanimous."""
+    def _tally(self) -> tuple[bool, bool]:
+        """Return whether a quorum has granted its votes, and whether all voters agree."""
         known, votes, partial = self._context.configurations, self._votes, self._votes_if_unanimous
         granted = agreeing = 0
         for server in known.voters:
             # Match ourselves by ID, because our entry may have a newer address than ours.
             if server.id == self._context.config.id:
-                granted += not self._memory.has_lost_entries
+                granted += not (self._memory.has_lost_entries or self._memory.emptied)
                 agreeing += 1
             else:
                 granted += server.address in votes
                 agreeing += server.address in votes or server.address in partial
-        return granted >= known.quorum or agreeing == len(known.voters)
+        return granted >= known.quorum, agreeing == len(known.voters)
 
     def _count(self) -> None:
         context = self._context
-        if not self._has_majority:
+        has_quorum, is_unanimous = self._tally()
+        if not (has_quorum or is_unanimous):
             return
         if context.state is State.PRE_CANDIDATE:
             self._become_candidate(is_transfer=False)
             return
         self._transition(State.LEADER)
+        self.has_needed_all_votes = not has_quorum
         self._votes.clear()
         self._votes_if_unanimous.clear()
         context.in_flight.clear()
@@ -344,7 +349,9 @@ class Elections:
             return
         if request.term > context.term:
             self.adopt_term(request.term, f"{candidate} requested a vote for term {request.term}")
-        if context.voted_for not in (None, candidate):
+        # A candidate asks once per term, so a second request may be from its address's next owner.
+        may_repeat = context.voted_for == candidate and not context.config.guards_identity
+        if context.voted_for is not None and not may_repeat:
             reason = f"already voted for {context.voted_for}"
         else:
             reason = self._stale_log_reason(request)
@@ -353,6 +360,8 @@ class Elections:
         else:
             context.set_term(request.term, candidate)
             self._timer_reset_at = context.now
+            if request.last_index == 1:
+                self._memory.on_first_election()
         has_vote, is_log_trusted = not reason, self._memory.is_log_trusted
         reply = RequestVoteReply(
             context.term, has_vote and is_log_trusted, has_vote and not is_log_trusted

@@ -54,7 +54,12 @@ class LeaderRole:
         context = self._context
         self._replication.begin()
         self._memory.begin()
-        context.term_start = context.append_own(EntryKind.NOOP)
+        known = context.configurations
+        if known.latest_index == 1 and len(known.voters) > 1 and context.config.guards_identity:
+            # Each server writes entry 1 by itself, so theirs may list other peers.
+            context.term_start = context.append_own(EntryKind.CONFIGURATION, b"", known.latest)
+        else:
+            context.term_start = context.append_own(EntryKind.NOOP)
         self.on_heartbeat_tick()
         context.set_timer(LeaseCheck(), context.now + context.config.leader_lease)
 

@@ -19,6 +19,10 @@ detect this from its own disk, but its peers can:
 Marks are also stored on disk, so that they survive a restart of all servers. Nothing waits for that
 write, because a stale mark is still correct.
 
+Marks lag, and a new node ID has none. So a server that starts with an empty log votes this way in
+any case until a leader has brought it up to date, even after restarts. The exception is a region's
+first election, before which nothing can have been acknowledged.
+
 A server that finds another running with its ID has a copy of that server's log (`distrust_log`).
 The original has moved on since, so the copy is treated as having lost entries, even after restarts.
 
@@ -42,6 +46,10 @@ from swimnomad.protocol.raft.stats import State
 
 COPIED: Final[ServerId] = ""
 """Server ID of the on-disk mark that flags a copied log. The mark points just past the log."""
+EMPTIED: Final[ServerId] = "(emptied)"
+"""Server ID of the on-disk mark that flags a log which started empty, and is not complete yet."""
+EARLY_ENTRIES: Final = 8
+"""Number of entries whose commit is stored at once, since they say which cluster the log is of."""
 
 
 class Memory:
@@ -56,6 +64,7 @@ class Memory:
     Attributes:
         has_lost_entries: Whether this server lacks entries that it had acknowledged.
         copied: The mark flagging the log as a copy of another server's, or None.
+        emptied: The mark flagging the log as incomplete since it started empty, or None.
         settled_index: An index that covers everything committed before this server started,
             or 0 if not yet known.
     """
@@ -72,6 +81,7 @@ class Memory:
         self._replication = replication
         self._marks: dict[ServerId, Mark] = {mark.server: mark for mark in marks}
         self.copied = self._marks.pop(COPIED, None)
+        self.emptied = self._marks.pop(EMPTIED, None)
         self._asked: set[ServerAddress] = set()
         self._awaited: set[ServerAddress] = set()
         self._awaited_until = 0.0
@@ -86,6 +96,8 @@ class Memory:
     @property
     def is_log_trusted(self) -> bool:
         """Whether this server is believed to still have every entry it acknowledged."""
+        if self.emptied is not None:
+            return False
         if self._is_settled or self.has_lost_entries:
             return not self.has_lost_entries
         # A server with no state knows no peers to ask until one contacts it.
@@ -106,6 +118,9 @@ class Memory:
             # The log was removed but not the marks: this may be the start of a new region.
             self.copied = None
             self._marks.clear()
+            if self._context.config.guards_identity:
+                self.emptied = Mark(EMPTIED, 1, 1)
+                self._store_marks()
         for mark in (self.copied, self._marks.get(self._context.config.id)):
             if mark is not None:
                 self._compare(mark)
@@ -178,8 +193,8 @@ class Memory:
             self._store_marks()
 
     def _store_marks(self) -> None:
-        copied = () if self.copied is None else (self.copied,)
-        self._context.effects.append(Remember((*self._marks.values(), *copied)))
+        flags = filter(None, (self.copied, self.emptied))
+        self._context.effects.append(Remember((*self._marks.values(), *flags)))
 
     def _drop_unknown_marks(self) -> None:
         """Drop the marks of servers that are no longer in the configuration."""
@@ -206,6 +221,26 @@ class Memory:
         self._store_marks()
         self._compare(self.copied)
 
+    def on_first_election(self) -> None:
+        """Trust a log that started empty, unless a peer remembers committed entries."""
+        if self.emptied and not self._marks:
+            self.emptied = None
+            self._store_marks()
+
+    def note_early_commit(self) -> None:
+        """Store our own mark without waiting for the leader's; see `EARLY_ENTRIES`."""
+        context, index = self._context, self._context.commit_index
+        if context.config.guards_identity and (term := context.term_at(index)):
+            self._merge_marks([Mark(context.config.id, index, term)])
+
+    @property
+    def committed_index(self) -> int:
+        """The last entry of the local log that a mark proves to be committed, or 0."""
+        context, marks = self._context, self._marks.values()
+        return max(
+            (one.index for one in marks if context.term_at(one.index) == one.term), default=0
+        )
+
     def on_up_to_date(self) -> None:
         """Record that this server has all committed entries or has become the leader."""
         if not self._is_settled:
@@ -214,8 +249,8 @@ class Memory:
             # A new leader has every committed entry, but does not know the commit index yet.
             leads, context = self._context.state is State.LEADER, self._context
             self.settled_index = context.log.last_index if leads else context.commit_index
-        if self.copied is not None:
-            self.copied = None
+        if self.copied or self.emptied:
+            self.copied = self.emptied = None
             self._store_marks()
         if self.has_lost_entries:
             self.has_lost_entries = False

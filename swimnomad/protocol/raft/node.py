@@ -79,7 +79,7 @@ from swimnomad.protocol.raft.events import NodeStopped, ReplyRefused
 from swimnomad.protocol.raft.following import Follower
 from swimnomad.protocol.raft.leadership import LeaderRole
 from swimnomad.protocol.raft.log import INDEX_MAX, EntryKind, MemoryLog
-from swimnomad.protocol.raft.memory import Memory
+from swimnomad.protocol.raft.memory import EARLY_ENTRIES, Memory
 from swimnomad.protocol.raft.proposals import STOPPED, Deadlines, Proposals
 from swimnomad.protocol.raft.reads import Reads
 from swimnomad.protocol.raft.replication import Followers
@@ -178,6 +178,16 @@ class RaftNode:
         return self._context.state
 
     @property
+    def has_needed_all_votes(self) -> bool:
+        """Whether its last victory depended on servers that may have lost entries."""
+        return self._elections.has_needed_all_votes
+
+    @property
+    def remembered_commit(self) -> int:
+        """An index that was committed according to the marks, which survive a restart."""
+        return self._memory.committed_index
+
+    @property
     def term(self) -> int:
         """The current term."""
         return self._context.term
@@ -260,7 +270,7 @@ class RaftNode:
             UsageError: In the same cases as `handle`.
         """
         context = self._context
-        context.now = now
+        context.now, committed = now, context.commit_index
         for item in incoming:
             if context.state is State.STOPPED or not self._is_started:
                 self._handle_when_inactive(item)
@@ -270,6 +280,8 @@ class RaftNode:
             self._leadership.work()
         context.write_term()
         context.write_entries()
+        if committed < EARLY_ENTRIES and committed < context.commit_index:
+            self._memory.note_early_commit()
         effects, context.effects = context.effects, []
         return effects
 

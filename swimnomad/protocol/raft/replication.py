@@ -67,9 +67,12 @@ class Followers:
         context = self._context
         known = context.configurations
         for server in known.latest.servers:
+            peer = self._peers.get(server.address)
+            if peer is not None and peer.server.id != server.id and context.config.guards_identity:
+                self._drop(peer)  # Its progress is that of the address's previous owner.
+                peer = None
             if server.id == context.config.id:
                 continue
-            peer = self._peers.get(server.address)
             if peer is None:
                 next_index = context.log.last_index + 1
                 self._peers[server.address] = Progress(server, next_index, context.now)

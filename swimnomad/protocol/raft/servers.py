@@ -136,6 +136,24 @@ def with_server(configuration: Configuration, server: Server) -> Configuration:
     return _replaced(configuration, server)
 
 
+def with_changed_identity(configuration: Configuration, server: Server) -> Configuration:
+    """Like `with_server`, but resolve two conflicts of addresses without changing any vote.
+
+    A listed server trades addresses with the entry that has its new one. And an entry is renamed if
+    its server has changed the Raft protocol, so that the old or the new ID is the address.
+    """
+    known, other = configuration.by_id(server.id), configuration.by_address(server.address)
+    if other is None or other is known:
+        return with_server(configuration, server)
+    if known is not None:
+        configuration = _replaced(configuration, Server(other.id, known.address, other.suffrage))
+        return _replaced(configuration, Server(known.id, server.address, known.suffrage))
+    if server.address not in (other.id, server.id):
+        return with_server(configuration, server)
+    renamed = Server(server.id, server.address, other.suffrage)
+    return Configuration(tuple(renamed if one is other else one for one in configuration.servers))
+
+
 def with_promoted(configuration: Configuration, server_id: ServerId) -> Configuration:
     """Return the configuration with a server promoted to voter.
 

@@ -276,4 +276,8 @@ class InvariantsCheck(CheckKind, tag="invariants"):
         """Return the first violation; later ones are usually its consequences."""
         found = self._found()
         more = f" and {len(found) - 1} more" if len(found) > 1 else ""
-        return f"{found[0]}{more}" if found else "no invariant was violated"
+        text = f"{found[0]}{more}" if found else "no invariant was violated"
+        for excess in ability(self.scene.backend, Inspection).excesses():
+            what = "Raft's invariants were" if excess.risks_data else "a recovery was"
+            text += f"; {what} not promised after {show_seconds(excess.time)}, when {excess.reason}"
+        return text

@@ -21,6 +21,7 @@ from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 
 if TYPE_CHECKING:
+    from swimnomad.sim.excess import Excess
     from swimnomad.sim.idle import IdleSkipper
 
 T = TypeVar("T")
@@ -217,6 +218,10 @@ class Inspection(Protocol):
 
     def violations(self) -> Sequence[str]:
         """Return one line for each invariant violation so far; empty if none are checked."""
+        ...
+
+    def excesses(self) -> Sequence[Excess]:
+        """Return the first faults that exceeded what the servers promise to survive."""
         ...
 
 

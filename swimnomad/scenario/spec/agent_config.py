@@ -6,7 +6,12 @@ from collections.abc import Mapping
 
 from msgspec.structs import asdict, replace
 
-from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS, HEARTBEAT_TYPES, AgentDefaults
+from swimnomad.products.agent_settings import (
+    AUTOPILOT_SETTINGS,
+    HEARTBEAT_TYPES,
+    OWN_SERVER_TYPES,
+    AgentDefaults,
+)
 from swimnomad.products.syntax import plain
 from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
@@ -30,7 +35,7 @@ def agent_settings(
         def changed(*names: str) -> dict[str, object]:
             return plain({name: values[name] for name in names if values[name] != defaults[name]})
 
-        server |= changed("raft_protocol", "raft_multiplier", *HEARTBEAT_TYPES)
+        server |= changed("raft_protocol", "raft_multiplier", *HEARTBEAT_TYPES, *OWN_SERVER_TYPES)
         cleanup = {"cleanup_dead_servers": values["cleanup_dead_servers"]}
         settings["autopilot"] = cleanup | changed(*AUTOPILOT_SETTINGS)
         # Scenario clients write ACL tokens, and start without a token of their own.

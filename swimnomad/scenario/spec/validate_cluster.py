@@ -12,7 +12,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import IPv4Address
 
 from swimnomad.errors import UsageError
-from swimnomad.products.agent_settings import HEARTBEAT_TYPES, RANGES
+from swimnomad.products.agent_settings import (
+    HEARTBEAT_TYPES,
+    RANGES,
+    SNAPSHOT_TYPES,
+)
 from swimnomad.products.product import VERSION
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
@@ -219,7 +223,7 @@ def setting_problems(
         if name in overrides and overrides[name] not in allowed:
             text = f"expected {allowed[0]} to {allowed[-1]}, got {overrides[name]}"
             yield Problem(f"{key}.{name}", text)
-    for name in HEARTBEAT_TYPES:
+    for name in (*HEARTBEAT_TYPES, *SNAPSHOT_TYPES, "graceful_timeout"):
         if isinstance(value := overrides.get(name), int | float) and value <= 0:
             yield Problem(f"{key}.{name}", "must be greater than 0")
     if isinstance(limit := overrides.get("name_bytes_max"), int):
@@ -233,6 +237,8 @@ def setting_problems(
             yield Problem(f"{key}.advertise_addr", f"expected an IPv4 address, got {address!r}")
     if not capabilities(on).is_simulated:
         yield from override_problems(cluster.profile, overrides, key)
+        for name in filter(overrides.__contains__, SNAPSHOT_TYPES):
+            yield Problem(f"{key}.{name}", f"not supported on {on}; use --on sim")
 
 
 def _labels(cluster: ScenarioCluster, names: Iterable[str]) -> Problems:

@@ -6,6 +6,15 @@ Start with `nodes.py`. To add a step, add a class to one of these modules.
 from __future__ import annotations
 
 from swimnomad.scenario.runtime.kinds import StepKind, by_word
-from swimnomad.scenario.steps import boots, links, loops, machines, nodes, requests, rollout
+from swimnomad.scenario.steps import (
+    boots,
+    links,
+    loops,
+    machines,
+    nodes,
+    requests,
+    rollout,
+    servers,
+)
 
-STEPS = by_word(StepKind, boots, nodes, machines, links, requests, loops, rollout)
+STEPS = by_word(StepKind, boots, nodes, machines, links, requests, loops, rollout, servers)

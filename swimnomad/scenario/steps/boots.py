@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import ClassVar, Literal
+from typing import ClassVar, Literal, Protocol, runtime_checkable
 
 import msgspec
 from msgspec.structs import replace
@@ -13,7 +13,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.protocol.gossip_settings import expand_lifeguard
-from swimnomad.scenario.runtime.backend import Growth
+from swimnomad.scenario.runtime.backend import Growth, ability
 from swimnomad.scenario.runtime.kinds import NodeStep, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.capabilities import capabilities, supports
@@ -26,6 +26,19 @@ from swimnomad.scenario.spec.validate_cluster import setting_problems, text_prob
 
 LEAVE_POLL = 0.01
 """Seconds between two checks whether a leaving node has stopped."""
+
+
+@runtime_checkable
+class Rewiring(Protocol):
+    """A backend that can change the machines of stopped nodes."""
+
+    def swap_addresses(self, one: str, other: str, *, renews_other: bool) -> None:
+        """Give a node the address of another, which gets the former's or a new one."""
+        ...
+
+    def prepare_log(self, name: str, data: str) -> None:
+        """Apply `older` or `empty-log`. With `same`, raise `UsageError` if the log is damaged."""
+        ...
 
 
 class BootStep(NodeStep, frozen=True, kw_only=True):
@@ -135,6 +148,10 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     no others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
     address, and join automatically. `program` switches to another program or version.
 
+    On `sim`, `address-of: node-2` takes the address of that stopped node, which gets this one's, or
+    an unused one with `address: new`. A server's `data` can also be `empty-log`, which keeps its
+    node ID, or `older`: its Raft log as it was at its previous start.
+
     `overrides` changes settings, which then stay changed; `encrypt` is short for that setting. A
     node whose key changes loses its stored keyring. On `live` and `compose`, settings are fixed.
     """
@@ -144,13 +161,14 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     LIVE: ClassVar[str] = "same address only"
     LIVES: ClassVar = ("killed", "left")
     STARTS_NODES: ClassVar[bool] = True
-    data: Literal["same", "empty"] = "same"
+    data: Literal["same", "empty", "empty-log", "older"] = "same"
     address: Literal["same", "new"] = "same"
     join: bool = True
     label: str | None = None
     """The new label, empty for none; None keeps the current one."""
     program: str = ""
     """A built-in product or a name from `cluster.programs`; empty keeps the current one."""
+    address_of: str = ""
 
     def problems(self, survey: Survey, key: str) -> Problems:
         yield from super().problems(survey, key)
@@ -159,6 +177,16 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
         if not supports(survey.on, Growth) and not self.join:
             text = f"join: false is not supported on {survey.on}, where agents join automatically"
             yield Problem(key, text)
+        changes_log = self.data in ("empty-log", "older")
+        if changes_log or self.address_of:
+            what = f"data: {self.data}" if changes_log else "address-of"
+            if not supports(survey.on, Rewiring) or survey.cluster.runs_own_code:
+                yield Problem(key, f"{what} is supported only on sim, without an app or a command")
+            elif changes_log and not survey.cluster.raft:
+                yield Problem(key, f"{what} requires Raft; set cluster.raft: true")
+        if self.address_of and self.address_of not in survey.names:
+            known = choices(self.address_of, survey.names)
+            yield Problem(f"{key}.address-of", f"expected one of {known}, got {self.address_of!r}")
         yield from text_problems(self.label or "", f"{key}.label")
 
     def select(self, run: StepContext) -> tuple[str, ...]:
@@ -172,9 +200,17 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
             raise UsageError(f"{name} is a Nomad client, which can only be restarted as it was")
         while name in run.facts.leaving:  # A background step is still stopping it.
             await run.backend.wait_until(run.backend.now + LEAVE_POLL)
+        if (other := self.address_of) and (
+            other == name
+            or other in run.facts.leaving
+            or run.facts.lives.get(other) not in self.LIVES
+        ):
+            raise UsageError(f"address-of: {other} must be another node, and stopped")
         if run.facts.processes[name] not in self.LIVES:
             run.facts.set_lives(run.backend.now, {name: "killed"}, place)
             await run.backend.kill(name)
+        if name in run.facts.places.servers and isinstance(run.backend, Rewiring):
+            run.backend.prepare_log(name, self.data)
         # A new process has no faults installed, and may have an address that the rules lack.
         run.lasting.forget(name)
         settings = self.applied(run, run.settings[name])
@@ -185,21 +221,27 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
             settings = replace(settings, program=run.cluster.program_named(self.program))
         run.settings[name] = settings
         seeds = run.seeds(name) if self.join else []
-        if self.address == "new":
-            run.facts.moves(name)
-            run.facts.former_hosts[run.backend.host_of(name)] = name
+        for node in (name, other) if other else (name,) * (self.address == "new"):
+            run.facts.moves(node)
+            run.facts.former_hosts[run.backend.host_of(node)] = node
+        if other:
+            ability(run.backend, Rewiring).swap_addresses(
+                name, other, renews_other=self.address == "new"
+            )
         run.facts.set_lives(run.backend.now, {name: "running"})
         await run.backend.restart(
             name,
             settings,
-            same_data=self.data == "same",
-            new_address=self.address == "new",
+            same_data=self.data != "empty",
+            new_address=self.address == "new" and not other,
             join=seeds,
         )
         await run.lasting.node_runs(name)
 
     def text(self, who: str) -> str:
-        changes = [f"{self.data} data"] if self.data != "same" else []
-        changes += ["a new address"] if self.address != "same" else []
+        data = "an empty log" if self.data == "empty-log" else f"{self.data} data"
+        changes = [data] if self.data != "same" else []
+        address = f"the address of {self.address_of}" if self.address_of else "a new address"
+        changes += [address] if self.address_of or self.address != "same" else []
         changes += [f"the program {self.program}"] if self.program else []
         return f"restart {who}{self.with_changes(changes)}"

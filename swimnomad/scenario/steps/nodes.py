@@ -131,7 +131,7 @@ class OutageStep(NodeStep, frozen=True):
 
         async def end() -> None:
             # Another step may have ended this fault, or replaced it, in the meantime.
-            if run.facts.life_faults.get(name) is fault:
+            if run.facts.life_faults.get(name) is fault and name not in run.facts.successors:
                 await ending.act(run, name, place)
 
         if self.lasting is not None:
@@ -317,7 +317,7 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         if self.how == "pause":
             if life == "paused":
                 await ResumeStep((name,)).do(run, title)
-        elif life in ("killed", "left"):
+        elif life in ("killed", "left") and name not in run.facts.successors:
             await RestartStep((name,), data=self.data).do(run, title)
 
     def text(self, who: str) -> str:

@@ -38,9 +38,9 @@ class StepMethods(Generic[T]):
         }, options))
 
     def restart(
-        self, target: Targets, *, data: Literal["same", "empty"] = "same",
+        self, target: Targets, *, data: Literal["same", "empty", "empty-log", "older"] = "same",
         address: Literal["same", "new"] = "same", join: bool = True, label: str | None = None,
-        program: str = "", overrides: Mapping[str, object] | None = None,
+        program: str = "", address_of: str = "", overrides: Mapping[str, object] | None = None,
         encrypt: bool | None = None, **options: Unpack[StepOptions]
     ) -> T:
         """Restarts dead nodes. A running or paused node is killed first.
@@ -50,13 +50,17 @@ class StepMethods(Generic[T]):
         others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
         address, and join automatically. `program` switches to another program or version.
 
+        On `sim`, `address_of="node-2"` takes the address of that stopped node, which gets this
+        one's, or an unused one with `address="new"`. A server's `data` can also be `empty_log`,
+        which keeps its node ID, or `older`: its Raft log as it was at its previous start.
+
         `overrides` changes settings, which then stay changed; `encrypt` is short for that setting.
         A node whose key changes loses its stored keyring. On `live` and `compose`, settings are
         fixed.
         """
         return self._step(StepSpec("restart", {
             "target": target, "data": data, "address": address, "join": join, "label": label,
-            "program": program, "overrides": overrides, "encrypt": encrypt
+            "program": program, "address-of": address_of, "overrides": overrides, "encrypt": encrypt
         }, options))
 
     def join(self, target: Targets, *, to: Targets = (), **options: Unpack[StepOptions]) -> T:
@@ -442,3 +446,35 @@ class StepMethods(Generic[T]):
             "surge": surge, "ready": ready, "ready-after": timed(ready_after),
             "pause": timed(pause), "poll": timed(poll), "timeout": timed(rollout_timeout)
         }, options))
+
+    def await_raft(
+        self, event: Literal["election", "leader", "peers"] = "leader", *, limit: Duration = "5s",
+        **options: Unpack[StepOptions]
+    ) -> T:
+        """Waits for the next Raft `event`, at most for `limit`, so that a fault can follow it at
+        once.
+
+        The events are `election` (a server campaigns), `leader` (it wins) and `peers` (its peers
+        change). `of ID` then selects that server, or a random one if there was no event.
+        """
+        return self._step(StepSpec("await-raft", {"event": event, "limit": timed(limit)}, options))
+
+    def transfer_leadership(self, target: Targets, **options: Unpack[StepOptions]) -> T:
+        """Asks the leader, if there is one, to hand over to a server."""
+        return self._step(StepSpec("transfer-leadership", {"target": target}, options))
+
+    def remove_peer(self, target: Targets, **options: Unpack[StepOptions]) -> T:
+        """Asks the leader, if there is one, to remove running servers from Raft. It later adds
+        them.
+        """
+        return self._step(StepSpec("remove-peer", {"target": target}, options))
+
+    def recover(self, limit: Duration = "300s", **options: Unpack[StepOptions]) -> T:
+        """Undoes all faults, and fails unless the servers recover within `limit`.
+
+        It heals, resumes and restarts, empties damaged logs and copied disks, and forces replaced
+        nodes out. While member lists are wrong, it joins the nodes every 20 s. Then each region
+        must have a leader, exactly its servers as voters, converged member lists, and a successful
+        write. A peer whose server is gone may remain only if no setting removes it.
+        """
+        return self._step(StepSpec("recover", {"limit": timed(limit)}, options))

@@ -76,6 +76,8 @@ class Disk:
         self._delay = 0.0
         self._is_settled = True
         self._empty()
+        self.at_start = self.copy()
+        """The contents at the latest start of a process."""
 
     def _empty(self) -> None:
         self.term = 0
@@ -84,6 +86,8 @@ class Disk:
         self.entries: list[LogEntry] = []
         self.snapshots: dict[Snapshot, bytes] = {}
         self.marks: tuple[Mark, ...] = ()
+        self.addresses: list[str] = []
+        """The Raft addresses at which the server has run, oldest first."""
         self._written = 0
         self._acknowledged = 0
         self._under_way: Sequence[Change] = ()
@@ -122,6 +126,16 @@ class Disk:
     @property
     def is_full(self) -> bool:
         return self._is_full
+
+    @property
+    def is_damaged(self) -> bool:
+        """Whether an acknowledged write was torn, so that no server starts from the log."""
+        return self._written < self._acknowledged
+
+    def note_start(self, address: str) -> None:
+        """Record that a process has started at a Raft address."""
+        self.addresses.append(address)
+        self.at_start = self.copy()
 
     @property
     def snapshot(self) -> Snapshot | None:

@@ -3,7 +3,7 @@
 The names follow figure 3 of the Raft paper, plus the guarantees that clients rely on. They are
 checked whenever something becomes visible: when it is sent, written, applied or reported.
 
-    election-safety        a term has at most one leader
+    election-safety        a term has at most one leader, which a quorum of servers has elected
     one-vote               a server votes for at most one candidate per term
     terms                  the stored term never decreases
     log-matching           logs that share an entry's index and term are identical up to it
@@ -15,16 +15,19 @@ checked whenever something becomes visible: when it is sent, written, applied or
     certainly-not          a write reported as definitely failed is never applied
     fresh-reads            a read reflects all writes acknowledged before it started
 
-Wiping the disk of a server in the configuration loses its votes and acknowledged entries. Raft
-guarantees nothing after that, so no further violations are reported for the region.
+Entry 1 is exempt from the comparisons, since each server that bootstraps writes its own. `budget`
+says whether a run's faults were too severe for the invariants to apply.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
+from zlib import crc32
 
 from swimnomad.base.names import Operation
+from swimnomad.nomad.server_core.identity import migrated_peers
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import OperationFailed, ProposalDone, ReadReady
 from swimnomad.protocol.raft.log import EntryKind, LogEntry
@@ -55,20 +58,23 @@ class RaftInvariants:
         leaders: The leader of each term.
         committed: The first entry applied at each index.
         acknowledged: The data of each acknowledged write, by index.
+        bootstraps: The configurations that servers have written as entry 1.
     """
 
-    def __init__(self, report: Report) -> None:
+    def __init__(self, report: Report, region: str = "global") -> None:
         self.leaders: dict[int, str] = {}
         self.committed: dict[int, LogEntry] = {}
         self.acknowledged: dict[int, bytes] = {}
-        self._report = report
-        self._is_forgiven = False
+        self.bootstraps: dict[Configuration, None] = {}
+        self._break, self._region = report, region
         self._votes: dict[tuple[str, int], str] = {}
+        self._supporters: Counter[tuple[str, int]] = Counter()
         self._disk_terms: dict[str, int] = {}
         self._entries: dict[tuple[int, int], tuple[LogEntry, int]] = {}
         self._states: dict[int, int] = {}
         self._commit_terms: dict[int, int] = {}
         self._configuration: Configuration | None = None
+        self._changes: list[tuple[int, Configuration]] = []
         self._commits: dict[str, int] = {}
         self._proposed: dict[Key, bytes] = {}
         self._reads: dict[Key, int] = {}
@@ -77,14 +83,18 @@ class RaftInvariants:
         self._possible: Counter[bytes] = Counter()
         self._applied: Counter[bytes] = Counter()
 
-    def note_emptied(self, address: str) -> None:
-        """Record that the server at this address restarted with a wiped disk."""
-        if self._configuration is None or self._configuration.by_address(address) is not None:
-            self._is_forgiven = True
+    def current_configurations(self) -> list[Configuration]:
+        """Return the latest committed configuration, and those that may yet replace it."""
+        committed = [self._configuration] if self._configuration else self.bootstraps
+        return [*committed, *(one for index, one in self._changes if index not in self.committed)]
 
-    def _break(self, invariant: str, server: str, expected: str, found: str) -> None:
-        if not self._is_forgiven:
-            self._report(invariant, server, expected, found)
+    def _differ(self, one: LogEntry, other: LogEntry) -> bool:
+        if one is other or one == other or one.index == 1:
+            return False
+        if one.configuration and other.configuration and one.term == other.term:
+            migrated = partial(migrated_peers, self._region)
+            return migrated(one.configuration) != migrated(other.configuration)
+        return True
 
     # --- elections --------------------------------------------------------------------------------
 
@@ -106,6 +116,7 @@ class RaftInvariants:
                 expected = f"{other} to be the only leader of term {node.term}"
                 self._break("election-safety", server, expected, f"a second leader, {server}")
             self._check_completeness(server, node)
+            self._check_quorum(server, node)
 
     def note_disk_term(self, server: str, term: int) -> None:
         """Record a term written to disk and check that it has not decreased."""
@@ -126,7 +137,14 @@ class RaftInvariants:
                 self._break("leader-completeness", server, expected, what)
                 return
 
+    def _check_quorum(self, server: str, node: RaftNode) -> None:
+        votes, quorum = self._supporters[node.config.address, node.term], node.configuration.quorum
+        if max(votes, 1) < quorum:  # A sole voter sends no request.
+            expected = f"votes from {quorum} different servers in term {node.term}"
+            self._break("election-safety", server, expected, f"{votes}")
+
     def _note_vote(self, server: str, term: int, candidate: str) -> None:
+        self._supporters[candidate, term] += (server, term) not in self._votes
         other = self._votes.setdefault((server, term), candidate)
         if other != candidate:
             expected = f"a single vote in term {term}, for {other}"
@@ -153,11 +171,15 @@ class RaftInvariants:
         for entry in entries:
             key = (entry.index, entry.term)
             known = known_entries.get(key)
+            if entry.configuration and entry.index == 1:
+                self.bootstraps[entry.configuration] = None
             if known is None:
                 known_entries[key] = (entry, previous)
-            elif known[0] is not entry and known[0] != entry:
-                expected = f"entry {entry.index} of term {entry.term} to be {known[0]}"
-                self._break("log-matching", server, expected, str(entry))
+                if entry.configuration:
+                    self._changes.append((entry.index, entry.configuration))
+            elif self._differ(known[0], entry):
+                expected = f"entry {entry.index} of term {entry.term} to be {_shown(known[0])}"
+                self._break("log-matching", server, expected, _shown(entry))
             elif known[1] != previous:
                 expected = f"term {known[1]} before entry {entry.index} of term {entry.term}"
                 self._break("log-matching", server, expected, f"term {previous}")
@@ -180,9 +202,9 @@ class RaftInvariants:
             if entry.kind is EntryKind.COMMAND:
                 self._applied[entry.data] += 1
                 self._check_certainty(server, entry.data)
-        elif known is not entry and known != entry:
-            expected = f"entry {index} to be {known} on all servers"
-            self._break("state-machine-safety", server, expected, str(entry))
+        elif self._differ(known, entry):
+            expected = f"entry {index} to be {_shown(known)} on all servers"
+            self._break("state-machine-safety", server, expected, _shown(entry))
 
     def note_state(self, server: str, index: int, state: int) -> None:
         """Check that all servers have the same state checksum after entry `index`."""
@@ -213,7 +235,7 @@ class RaftInvariants:
                     self.acknowledged[index] = data
                     entry = self.committed.get(index)
                     if entry is None or entry.data != data:
-                        found = "no applied entry" if entry is None else str(entry)
+                        found = "no applied entry" if entry is None else _shown(entry)
                         expected = f"the acknowledged write at index {index}"
                         self._break("acknowledged-write", server, expected, found)
             case ReadReady(_, index):
@@ -238,7 +260,7 @@ class RaftInvariants:
         """Check that `data` was not applied more often than it could have succeeded."""
         possible, applied = self._possible[data], self._applied[data]
         if applied > possible:
-            expected = f"at most {possible} writes of {data[:60]!r}"
+            expected = f"at most {possible} writes of the command {crc32(data):08x}"
             self._break("certainly-not", server, expected, f"{applied}")
 
     def check_end(self, server: str, applied: int) -> None:
@@ -247,3 +269,12 @@ class RaftInvariants:
             if index > applied:
                 expected = f"acknowledged entry {index} to be applied eventually"
                 self._break("acknowledged-write", server, expected, f"entries up to {applied}")
+
+
+def _shown(entry: LogEntry) -> str:
+    """Describe an entry briefly. A command is named by its checksum."""
+    if entry.configuration is not None:
+        addresses = ", ".join(server.address for server in entry.configuration.servers)
+        return f"the peers {addresses} (term {entry.term})"
+    what = f"the command {crc32(entry.data):08x}" if entry.data else "an empty entry"
+    return f"{what} (term {entry.term})"

@@ -57,5 +57,11 @@ def leave_raft_and_gossip(server: SimServer, command: Command, done: Callable[[]
     """
     leaver = _Leaver(server, command)
     own: Address = server.address
-    work = leave(own, leaver, SimConsensus(server.core), transfers=server.settings.transfers)
+    work = leave(
+        own,
+        leaver,
+        SimConsensus(server.core),
+        transfers=server.settings.transfers,
+        removal_timeout=server.settings.graceful_timeout,
+    )
     _advance(work, done, None)

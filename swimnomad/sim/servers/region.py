@@ -5,15 +5,22 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from functools import lru_cache, partial
+from typing import TypeVar
+
+from msgspec.structs import replace
 
 from swimnomad.nomad.gossip.peers import ServerAdded, ServerRemoved
+from swimnomad.nomad.server_core.identity import migrated_marks, migrated_own_id, migrated_peers
 from swimnomad.nomad.state.commands import decode_command
 from swimnomad.protocol.raft.effects import PersistCompaction, PersistEntries, PersistTerm
+from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.stored import Stored
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.sim.cores import nomad_core_of
+from swimnomad.sim.excess import Excess
 from swimnomad.sim.host import Host
+from swimnomad.sim.servers.budget import FaultBudget
 from swimnomad.sim.servers.disk import Disk
 from swimnomad.sim.servers.invariants import RaftInvariants, Report
 from swimnomad.sim.servers.server import MakeNode, Place, RaftObserver, SimServer
@@ -21,6 +28,7 @@ from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.servers.upstream import UpstreamServer
 from swimnomad.sim.world import World
 
+Listing = TypeVar("Listing", LogEntry, Snapshot)
 DECODED_MAX = 4096
 """Recent commands that the servers share, so that each is decoded and stored only once."""
 
@@ -36,6 +44,8 @@ class Servers:
 
     Attributes:
         observers: Callbacks for Raft events; add them before any server boots.
+        budgets: The disks and identities of each region. It needs `report`.
+        excesses: The first faults beyond the servers' promise. It needs `report`.
         make_node: Factory for Raft cores.
         report: Callback for invariant violations, or None to skip the checks, which is faster.
     """
@@ -58,6 +68,8 @@ class Servers:
         self._decode = lru_cache(DECODED_MAX)(decode_command)
         self._disks: dict[str, Disk] = {}
         self._regions: dict[str, RaftInvariants] = {}
+        self.budgets: dict[str, FaultBudget] = {}
+        self.excesses: list[Excess] = []
 
     def get(self, name: str) -> SimServer | None:
         """Return a node's Raft server, or None if the node is not running."""
@@ -83,6 +95,7 @@ class Servers:
         )
         copy.finish()
         copy.snapshots.update(origin.snapshots)
+        copy.marks = origin.marks
 
     def invariants(self, region: str) -> RaftInvariants | None:
         """Return a region's invariant checker, or None if checking is disabled."""
@@ -90,7 +103,8 @@ class Servers:
             return None
         found = self._regions.get(region)
         if found is None:
-            found = self._regions[region] = RaftInvariants(self._on_broken)
+            found = self._regions[region] = RaftInvariants(self._on_broken, region)
+            self.budgets[region] = FaultBudget(region, self._world.schedule, found, self.excesses)
         return found
 
     def boot(
@@ -99,6 +113,7 @@ class Servers:
         """Start a server from its `stored` state, alongside a newly booted gossip core."""
         assert host.core is not None
         name, disk, watch = host.name, self.disk(host.name), self.invariants(region)
+        budget = self.budgets.get(region)
         place = Place(
             self._world,
             host,
@@ -108,13 +123,15 @@ class Servers:
             on_failure=partial(self._soon, host, self._stop, name),
             make_node=self.make_node,
             watch=watch,
+            on_message=budget.note_message if budget else None,
             observers=self.observers,
             decode=self._decode,
         )
         kind = UpstreamServer if settings.is_upstream else SimServer
         server = kind(place, nomad_core_of(host.core), stored, expect)
-        if watch is not None and disk.number > 1:
-            watch.note_emptied(str(server.address))
+        if budget is not None:
+            budget.note_boot(server, disk)
+        disk.note_start(str(server.address))
         self.running[name] = server
         server.start()
 
@@ -123,6 +140,27 @@ class Servers:
         server = self.running.pop(name, None)
         if server is not None and in_good_order:
             server.shut_down()
+
+    def retire(self, name: str) -> None:
+        """Note that a node will never return with its disk."""
+        for budget in self.budgets.values():
+            budget.note_retired(name)
+
+    def migrate(self, name: str, region: str, node_id: str) -> str:
+        """Apply `migrate_raft_ids` to a stopped node's disk, and return the node ID to use."""
+        disk = self.disk(name)
+        before, peers = disk.copy(), disk.load().configuration
+
+        def migrated(item: Listing) -> Listing:
+            listed = item.configuration
+            return replace(item, configuration=listed and migrated_peers(region, listed))
+
+        disk.entries = list(map(migrated, disk.entries))
+        disk.snapshots = {migrated(key): contents for key, contents in disk.snapshots.items()}
+        if disk.copy() == before:
+            return node_id
+        disk.marks = migrated_marks(region, peers, disk.marks)
+        return migrated_own_id(region, peers, node_id, reversed(disk.addresses)) or node_id
 
     def on_gossip(self, node: str, event: Event) -> None:
         """Forward a gossip event to the node's server."""

@@ -26,8 +26,8 @@ from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.interfaces.raft_api import address_of, raft_stats_of, voters_of
 from swimnomad.nomad.requests.status import identity_of
 from swimnomad.nomad.server_core.consensus import ConsensusCore
+from swimnomad.nomad.server_core.identity import ANY_SERVER, Recipient
 from swimnomad.nomad.server_core.operations import Then
-from swimnomad.nomad.server_core.recipients import ANY_SERVER, Recipient
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.cluster_id import cluster_id_of
 from swimnomad.nomad.state.commands import Command, Decode, decode_command, encode_command
@@ -47,7 +47,7 @@ from swimnomad.protocol.raft.effects import (
 )
 from swimnomad.protocol.raft.events import OperationFailed, ProposalDone, ReadReady, TransferDone
 from swimnomad.protocol.raft.log import EntryKind
-from swimnomad.protocol.raft.messages import InstallSnapshot, Refusal, Request
+from swimnomad.protocol.raft.messages import InstallSnapshot, Refusal, Reply, Request
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.stored import Stored
 from swimnomad.sim.host import Host
@@ -81,6 +81,8 @@ class Place(NamedTuple):
     """Factory for the Raft core."""
     watch: RaftInvariants | None = None
     """The region's invariant checker."""
+    on_message: Callable[[str, Request | Reply], None] | None = None
+    """Called with the server's name and each Raft message that it sends."""
     observers: Iterable[RaftObserver] = ()
     """Callbacks for Raft events."""
     decode: Decode = decode_command
@@ -158,9 +160,9 @@ class SimServer(ConsensusView):
         self.core.follows_addresses = place.settings.follows_addresses
         self.core.identity = Recipient(core.region, core.serf.local_member.tags.get("id", ""))
         super().__init__(node, self.core.lead, applier, self.loop)
-        cluster_id = cluster_id_of(self.state, stored.log)
+        cluster_id = cluster_id_of(self.state, node)
         self._view = ServerView(core, self, self.state, cluster_id)
-        self._view.removes_old_addresses = not place.settings.is_upstream
+        self._view.is_upstream = place.settings.is_upstream
         self._view.updates_addresses = place.settings.follows_addresses
         rng = random.Random(f"{seed}/duties")
         autopilot = place.settings.autopilot
@@ -176,7 +178,15 @@ class SimServer(ConsensusView):
             self.wall_time,
             lambda: world.has_requests is not None,
         )
-        node_of_duties = DutyNode(expect, self._view, heartbeats, rng, self.wall_time, autopilot)
+        node_of_duties = DutyNode(
+            expect,
+            self._view,
+            heartbeats,
+            rng,
+            self.wall_time,
+            autopilot,
+            removes_unknown=place.settings.removes_unknown,
+        )
         self.duties = ServerDuties(node_of_duties, self.core, core, self)
 
     def start(self) -> None:
@@ -322,7 +332,7 @@ class SimServer(ConsensusView):
 
     def _serve(self, request: Any, visitor: Visitor) -> None:  # noqa: ANN401 - any RPC request
         if isinstance(request, Request):
-            if problem := self.core.check_recipient(visitor.recipient):
+            if problem := self.core.check_recipient(visitor.recipient, request):
                 self.port.answer(visitor, Refusal(problem))
                 return
             ticket = raft.Ticket(next(self._tickets))
@@ -351,6 +361,8 @@ class SimServer(ConsensusView):
             visitor, request = found
             if self._watch is not None:
                 self._watch.note_answered(self._watched_name, effect.reply, request)
+            if self._place.on_message is not None:
+                self._place.on_message(self.name, effect.reply)
             self.port.answer(visitor, effect.reply)
 
     def send(self, effect: Send, recipient: Recipient) -> None:
@@ -359,6 +371,8 @@ class SimServer(ConsensusView):
         request, number = effect.request, effect.number
         if self._watch is not None:
             self._watch.note_sent(self._watched_name, request)
+        if self._place.on_message is not None:
+            self._place.on_message(self.name, request)
         contents = b""
         if isinstance(request, InstallSnapshot):
             kept = self._disk.snapshots.get(request.snapshot)

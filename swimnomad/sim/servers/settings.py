@@ -9,9 +9,9 @@ import msgspec
 
 from swimnomad.base.names import Address, Value
 from swimnomad.nomad.api.operators import AutopilotConfig
-from swimnomad.nomad.duties.view import UUID_PROTOCOL
 from swimnomad.nomad.gossip.core import NomadCore
-from swimnomad.nomad.timings import HeartbeatSettings
+from swimnomad.nomad.server_core.identity import UUID_PROTOCOL
+from swimnomad.nomad.timings import GRACEFUL_TIMEOUT, HeartbeatSettings
 from swimnomad.protocol.raft.config import RaftConfig, timings
 
 
@@ -34,6 +34,9 @@ class RaftSettings(Value, frozen=True):
     heartbeats: HeartbeatSettings = HeartbeatSettings()
     follows_addresses: bool = True
     """Whether servers find a voter at its new address without a leader."""
+    graceful_timeout: float = GRACEFUL_TIMEOUT
+    migrates_ids: bool = False
+    removes_unknown: bool = False
 
     def config(self, address: Address, server_id: str = "") -> RaftConfig:
         """Return the Raft configuration for a server; its ID defaults to its address.
@@ -43,6 +46,8 @@ class RaftSettings(Value, frozen=True):
         """
         config = RaftConfig(server_id or str(address), str(address))
         fields = {**timings(self.multiplier), **self.limits}
+        if not self.is_upstream:
+            fields["guards_identity"] = True
         config = msgspec.structs.replace(config, **fields)
         config.validate()
         return config

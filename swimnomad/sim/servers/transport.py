@@ -18,7 +18,7 @@ from typing import Any, ClassVar, Final
 from swimnomad.base.faults import FaultTable
 from swimnomad.base.names import Address, Stream, Value
 from swimnomad.nomad.api import operations as api
-from swimnomad.nomad.server_core.recipients import ANY_SERVER, Recipient
+from swimnomad.nomad.server_core.identity import ANY_SERVER, Recipient
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.protocol.raft.lanes import (
     HANG_UPS_MAX,

@@ -11,6 +11,7 @@ from swimnomad.scenario.expect.programs import FinishedCheck, with_test_check
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Expectation, Scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.servers import RecoverStep
 
 EMPTY_DATA, NEW_ADDRESS = "empty-data", "new-address"
 """The variants of `restart` that count as faults of their own."""
@@ -23,6 +24,13 @@ MEMBER_FAULTS = ("force-leave", "prune", "tags", "event")
 DECODER_FAULTS = ("corrupt", "flood")
 """Not for the user's code, because a real kernel drops a corrupt packet by its checksum."""
 RAFT_FAULTS = ("disk", "write", "announce", "copy")
+RESTARTS = ("empty-log", "older-data", "other-address", "upgrade")
+OPERATIONS = ("replace", "force-leave", "prune", "transfer-leadership", "remove-peer")
+RECOVERY_FAULTS = (
+    *(*PROCESS_FAULTS, *LINK_FAULTS, *UDP_FAULTS, *GROWTH_FAULTS),
+    *(*RESTARTS, *OPERATIONS, "disk", "announce", "copy"),
+)
+"""The faults for a scenario that `requires_recovery`."""
 
 
 class Baseline(Value, frozen=True):
@@ -71,7 +79,9 @@ def repertoire_of(
     """
     cluster, tests, baseline = base.cluster, finished_checks(base), baseline or Baseline()
     is_service = bool(tests) or not baseline.has_membership
-    possible = _possible(cluster, is_service=is_service)
+    possible = (
+        RECOVERY_FAULTS if requires_recovery(base) else _possible(cluster, is_service=is_service)
+    )
     for name in (*include, *exclude):
         if name not in possible:
             known = choices(name, possible)
@@ -86,6 +96,11 @@ def repertoire_of(
     if not set(faults) - {EMPTY_DATA, NEW_ADDRESS}:
         raise UsageError("every fault is excluded")
     return Repertoire(faults, tuple(left_out), is_service, tests, baseline)
+
+
+def requires_recovery(scenario: Scenario) -> bool:
+    """Return whether a scenario ends with a `recover` step."""
+    return any(isinstance(step.args, RecoverStep) for step in scenario.steps[-1:])
 
 
 def finished_checks(base: Scenario) -> tuple[Expectation, ...]:

@@ -11,6 +11,7 @@ the rest are counted. Safety violations are listed before failures to converge.
 
 from __future__ import annotations
 
+import math
 import random
 from collections import Counter
 from collections.abc import Callable, Collection
@@ -27,6 +28,7 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.sim.invariants import INVARIANTS
 from swimnomad.tools.engines import Engine, in_order
+from swimnomad.tools.explore.recovery_schedules import random_recovery_scenario
 from swimnomad.tools.explore.repertoire import (
     EMPTY_DATA,
     NEW_ADDRESS,
@@ -34,6 +36,7 @@ from swimnomad.tools.explore.repertoire import (
     Repertoire,
     finished_checks,
     repertoire_of,
+    requires_recovery,
 )
 from swimnomad.tools.explore.schedules import length_of, random_scenario
 from swimnomad.tools.explore.service_schedules import random_service_scenario
@@ -83,6 +86,8 @@ class SearchReport:
         unconfirmed: The violations that did not happen again in a replay.
         injected: How often each fault was injected; with tests, only before they had finished.
         dropped_steps: The generated steps that were left out because they could not be applied.
+        excessive: The runs whose faults exceeded what the servers promise to survive.
+        excused: Those of them that then failed, which is not reported as a violation.
         difference: Where two runs with one seed first differed; empty if they did not.
         log_difference: The first log line that differed, if nothing else did.
     """
@@ -97,6 +102,8 @@ class SearchReport:
     repertoire: Repertoire | None = None
     injected: Counter[str] = field(default_factory=Counter)
     dropped_steps: int = 0
+    excessive: int = 0
+    excused: int = 0
     logged_errors: int = 0
     difference: str = ""
     log_difference: str = ""
@@ -107,6 +114,8 @@ def schedule_of(
 ) -> Scenario:
     """Return the scenario for run `number` of the search with this seed."""
     rng, repertoire = random.Random(f"{seed}/{number}"), repertoire or repertoire_of(base)
+    if requires_recovery(base):
+        return random_recovery_scenario(base, rng, repertoire)
     if repertoire.is_service:
         is_aimed = _is_aimed(number, repertoire)
         return random_service_scenario(base, rng, repertoire, _watch_time(base), is_aimed=is_aimed)
@@ -171,7 +180,7 @@ def search(
         answers = engine.run(partial(_run_schedule, base, seed, repertoire), numbers)
         with closing(in_order(answers)) as trials:
             for trial in trials:
-                _count(report, trial, len(base.steps))
+                _count(report, trial, len(base.steps) - requires_recovery(base))
                 _note_failure(failing, trial)
                 on_progress(report.runs)
                 if failing and stops_at_first:
@@ -248,11 +257,13 @@ def _count(report: SearchReport, trial: Trial, own_steps: int) -> None:
     report.cluster_seconds += outcome.cluster_seconds
     report.cut_short += bool(outcome.cut_short)
     report.first_cut_short = report.first_cut_short or outcome.cut_short
-    report.dropped_steps += trial.dropped
+    report.dropped_steps += trial.dropped + outcome.step_ends.count(math.inf)
+    report.excessive += outcome.is_excessive
+    report.excused += outcome.is_excused
     report.logged_errors += outcome.logged_errors
     done = zip(trial.scenario.steps[own_steps:], outcome.step_ends[own_steps:], strict=False)
     for step, time in done:
-        if outcome.tests_end is None or time <= outcome.tests_end:
+        if time < math.inf and (outcome.tests_end is None or time <= outcome.tests_end):
             report.injected.update(_faults_in(step))
 
 
@@ -262,6 +273,9 @@ def _faults_in(step: TimedStep) -> list[str]:
     if isinstance(args, RestartStep):
         names += [EMPTY_DATA] if args.data == "empty" else []
         names += [NEW_ADDRESS] if args.address == "new" else []
+        names += {"older": ["older-data"], "empty-log": ["empty-log"]}.get(args.data, [])
+        names += ["other-address"] if args.address_of else []
+        names += ["upgrade"] if "raft_protocol" in args.overrides else []
     return ["copy"] if isinstance(args, StartStep) and args.copy_of else names
 
 

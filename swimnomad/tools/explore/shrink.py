@@ -24,9 +24,15 @@ from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.requests import EventStep
-from swimnomad.tools.explore.repertoire import finished_checks
+from swimnomad.tools.explore.repertoire import finished_checks, requires_recovery
 from swimnomad.tools.explore.schedules import CONVERGES, INVARIANTS_HOLD
-from swimnomad.tools.explore.trial import DIVERGED, BrokenInvariant, run_trial
+from swimnomad.tools.explore.trial import (
+    DIVERGED,
+    LINEARIZABLE,
+    LOST_WRITES,
+    BrokenInvariant,
+    run_trial,
+)
 
 RUNS_MAX = 400
 """Maximum number of runs spent on shrinking one failure."""
@@ -77,12 +83,18 @@ class Shrinker:
         on_run: Callable[[int], None] | None = None,
     ) -> None:
         self._tests = expect = finished_checks(scenario)
-        if not scenario.cluster.runs_own_code:
+        if recovers := requires_recovery(scenario):
+            expect = (
+                scenario.expect
+                if failure.invariant in (LINEARIZABLE, LOST_WRITES)
+                else INVARIANTS_HOLD
+            )
+        elif not scenario.cluster.runs_own_code:
             expect = INVARIANTS_HOLD
         elif failure.invariant == DIVERGED:
             expect = (*expect, replace(CONVERGES, within=None))
         self._best = replace(scenario, expect=expect)
-        if not self._tests or failure.invariant == DIVERGED:  # Nothing else would end the run.
+        if not (self._tests or recovers) or failure.invariant == DIVERGED:  # Nothing else ends it.
             self._best = replace(self._best, duration=float(math.ceil(seconds)))
         self._runs_max = runs_max(scenario.cluster)
         self._seed = seed
@@ -254,7 +266,7 @@ def _renamed(args: Value, victim: str, renamed: dict[str, str]) -> Value | None:
     return replace(args, **changes)
 
 
-NODE_FIELDS = ("target", "peers", "side", "against", "to", "by", "copy_of")
+NODE_FIELDS = ("target", "peers", "side", "against", "to", "by", "copy_of", "address_of")
 """The step arguments that contain node names."""
 
 
@@ -336,6 +348,9 @@ def _plainer_cluster(scenario: Scenario) -> Iterator[Scenario]:
     """Yield variants of the scenario with one cluster setting reset to its default."""
     if scenario.network != NetworkSpec():
         yield replace(scenario, network=NetworkSpec())
+    for name in (overrides := scenario.cluster.overrides):
+        fewer = {key: value for key, value in overrides.items() if key != name}
+        yield replace(scenario, cluster=replace(scenario.cluster, overrides=fewer))
     usual = ScenarioCluster(product=scenario.cluster.product, app=scenario.cluster.app)
     for field in ScenarioCluster.__struct_fields__:
         if field not in _FIXED_FIELDS and getattr(scenario.cluster, field) != getattr(usual, field):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import math
+from collections.abc import Iterable, Iterator
 from functools import partial
 
 import msgspec
@@ -11,17 +12,21 @@ from swimnomad.base.names import Value
 from swimnomad.errors import ConfigError, OperationError
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.expect.programs import FinishedCheck
+from swimnomad.scenario.expect.servers import NoLostWritesCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.isolation import isolated
 from swimnomad.scenario.repeatability import Trace
 from swimnomad.scenario.run import RunOptions, simulated_run
+from swimnomad.scenario.runner import Run
 from swimnomad.scenario.runtime.check_context import wrong_views
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario, word_of
 from swimnomad.scenario.runtime.linearizability import KeyAccess, judge_registers
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.servers import RecoverStep
+from swimnomad.sim.invariants import RAFT_INVARIANTS
 
 LINEARIZABLE = "linearizable"
 """Failure name for a non-linearizable history of client operations."""
@@ -29,6 +34,9 @@ DIVERGED = "convergence"
 """The invariant that an application's own protocol converges once the faults have ended."""
 UNFINISHED = word_of(FinishedCheck)
 """The invariant that the tests finish once the faults have ended."""
+UNRECOVERED = "recovery"
+"""The invariant that the servers pass each `recover` step."""
+LOST_WRITES = word_of(NoLostWritesCheck)
 BUG = "stopped by a bug"
 """Failure name for an unhandled exception outside the protocol cores."""
 
@@ -50,11 +58,18 @@ class TrialOutcome(Value, frozen=True):
     """The step that failed and ended the run, with the reason; empty if none did."""
     cluster_seconds: float
     step_ends: tuple[float, ...] = ()
-    """The time at which each step returned that ran before the run ended, in seconds."""
+    """The time at which each step returned that ran before the run ended, in seconds.
+
+    It is infinity for a step that failed without ending the run.
+    """
     has_membership: bool = True
     tests_end: float | None = None
     """When the last test finished, in seconds; None without tests, or if one did not."""
     logged_errors: int = 0
+    is_excessive: bool = False
+    """Whether the faults exceeded what the servers promise to survive."""
+    is_excused: bool = False
+    """Whether the run has failed for that reason."""
 
 
 def run_traced(scenario: Scenario, seed: int) -> tuple[TrialOutcome, Trace]:
@@ -95,14 +110,16 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
     except Exception as error:
         text = f"{type(error).__name__}: {error}"
         return TrialOutcome(BrokenInvariant(BUG, text), "", backend.now), 0.0
-    failed = run.failed_steps
+    failed = [] if scenario.exact_timing else run.failed_steps
+    violations = list(_violations(run, result))
     cut_short = f"{failed[0].name}: {failed[0].measured}" if failed else ""
     failure: BrokenInvariant | None
     if result.app_errors:  # It may have stopped the node that a step needed.
         failure = BrokenInvariant(result.app_errors[0].origin, result.checks[0].measured, True)
         cut_short = ""
     else:
-        failure = _violation(backend, facts) or (None if cut_short else _unfinished(result))
+        promised = next((one for one, is_promised in violations if is_promised), None)
+        failure = promised or (None if cut_short else _unfinished(result))
     converged = word_of(ConvergedCheck)
     has_agreed = all(check.passed for check in result.checks if check.name == converged)
     rest = 0.0 if has_agreed or is_own_code else backend.patience(result.nodes)
@@ -117,18 +134,36 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
         failure,
         cut_short,
         result.cluster_seconds,
-        step_ends=tuple(one.released for one in run.actions if not one.problem),
+        step_ends=tuple(
+            math.inf if one.problem else one.released
+            for one in run.actions
+            if not (one.problem and cut_short)
+        ),
         has_membership=facts.has_membership,
         tests_end=max(facts.finished.values()) if tests and all(tests) else None,
         logged_errors=facts.caught.logged,
+        is_excessive=bool(backend.excesses()),
+        is_excused=bool(violations) and failure is None,
     )
     return outcome, rest
 
 
-def _violation(backend: SimBackend, facts: Facts) -> BrokenInvariant | None:
-    for violation in backend.invariants.violations if backend.invariants else ():
-        return BrokenInvariant(violation.invariant, str(violation))
-    return unexplained(facts.history.registers)
+def _violations(run: Run[SimBackend], result: Result) -> Iterator[tuple[BrokenInvariant, bool]]:
+    """Yield each violation, and whether the servers had promised that it would not happen."""
+    backend, excesses = run.backend, run.backend.excesses()
+    safe_until = min((one.time for one in excesses if one.risks_data), default=math.inf)
+    for found in backend.invariants.violations if backend.invariants else ():
+        is_promised = found.invariant not in RAFT_INVARIANTS or found.time < safe_until
+        yield BrokenInvariant(found.invariant, str(found)), is_promised
+    if broken := unexplained(run.facts.history.registers):
+        yield broken, safe_until == math.inf
+    for check in result.checks:
+        if check.name == LOST_WRITES and not check.passed and result.lost_data:
+            yield BrokenInvariant(LOST_WRITES, check.measured), safe_until == math.inf
+    for action in run.actions:
+        if isinstance(action.step.args, RecoverStep) and action.problem:
+            is_promised = all(one.time > action.ended for one in excesses)
+            yield BrokenInvariant(UNRECOVERED, action.problem), is_promised
 
 
 def _unfinished(result: Result) -> BrokenInvariant | None:

@@ -75,5 +75,10 @@ def _faults(report: SearchReport, repertoire: Repertoire) -> Iterator[str]:
     yield "injected: " + ", ".join(f"{name} {report.injected[name]}" for name in counts)
     if repertoire.left_out:
         yield f"not injected, unless you --include them: {', '.join(repertoire.left_out)}"
+    if report.excessive:
+        yield (
+            f"beyond the servers' promise: {plural(report.excessive, 'run')}, of which"
+            f" {report.excused} then lost data or did not recover; those do not count as violations"
+        )
     if report.dropped_steps:
         yield f"left out: {plural(report.dropped_steps, 'step')} that could not be applied"

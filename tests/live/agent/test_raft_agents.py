@@ -24,7 +24,7 @@ from swimnomad.nomad.api.status import StatusLeader, StatusPeers
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, Hosts, ServerConfig
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
-from swimnomad.nomad.server_core.recipients import ANY_SERVER
+from swimnomad.nomad.server_core.identity import ANY_SERVER
 from swimnomad.nomad.state.commands import UpsertPolicies, Written
 from swimnomad.protocol.raft.messages import RequestVote
 from swimnomad.protocol.serf.events import Status

@@ -157,3 +157,21 @@ def test_migration_needs_its_setting_and_protocol_3(tmp_path, setting):
     before = node_id(config), stored(config).configuration
     migrate(replace(config, server=replace(config.server, **setting)))
     assert (node_id(config), stored(config).configuration) == before
+
+
+async def test_emptied_server_does_not_elect_a_leader_that_lacks_writes(tmp_path):
+    hosts = [fresh_host() for _ in range(3)]
+    first, second, stale = (server(tmp_path, f"s{n}", host) for n, host in enumerate(hosts))
+    for name, configs in (("before", [first, second, stale]), ("later", [first, second])):
+        async with region_of(configs) as agents:
+            await until(lambda: known_leader(agents) is not None)
+            await write_policy(at(agents, known_leader(agents)), name)
+            await until(lambda: all(map(policies_of, agents)))
+    emptied = server(tmp_path / "empty", "s1", hosts[1])
+    with trio.fail_after(PATIENCE):
+        async with logged_agent(stale) as candidate, logged_agent(emptied) as voter:
+            await voter.agent.facade.join([hosts[2]])
+            await until(lambda: sum("unanimous" in line for line in candidate.texts("nomad.raft")))
+            assert known_leader([candidate.agent, voter.agent]) is None
+            async with logged_agent(first):
+                await until(lambda: "later" in policies_of(candidate.agent))

@@ -73,7 +73,7 @@ def peer(number: int, *, is_voter: bool = True, name: str = "") -> RaftPeer:
 class FakeView:
     """A `ServerView` filled by the test; members may belong to any region."""
 
-    removes_old_addresses = updates_addresses = True
+    is_upstream, updates_addresses = False, True
     members: dict[str, Member] = field(default_factory=dict)
     peers: tuple[RaftPeer, ...] = ()
     raft: RaftStatus = field(default_factory=RaftStatus)

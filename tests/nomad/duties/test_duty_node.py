@@ -331,6 +331,14 @@ def test_rolling_replacement_updates_raft_peers() -> None:
         }
 
 
+def test_stale_peer_that_returns_while_its_removal_is_queued_stays() -> None:
+    found = world(*three(), peers=(*VOTERS, peer(8), peer(9)), leads=True)
+    (first,) = only(ChangePeer, found.node.handle(TimerFired(DutyTimer.AUTOPILOT), found.now))
+    assert first.peer == peer(8)
+    found.know(9)
+    assert not only(ChangePeer, found.node.handle(Finished(first.number), found.now))
+
+
 def test_peers_missing_from_member_list_are_removed() -> None:
     """region-16"""
     found = world(*three(), peers=(*VOTERS, peer(9)), leads=True)
@@ -339,7 +347,8 @@ def test_peers_missing_from_member_list_are_removed() -> None:
 
 
 @pytest.mark.parametrize(
-    ("removes_unknown", "min_quorum", "removed"), [(True, 0, [9]), (True, 4, []), (False, 0, [])]
+    ("removes_unknown", "min_quorum", "removed"),
+    [(True, 0, [9]), (True, 3, [9]), (True, 4, []), (False, 0, [])],
 )
 def test_remove_unknown_peers_keeps_failed_members(removes_unknown, min_quorum, removed) -> None:
     found = world(*three(), peers=(*VOTERS, peer(9)), leads=True, removes_unknown=removes_unknown)
@@ -500,6 +509,13 @@ def test_silent_node_is_marked_down_after_leadership_is_confirmed() -> None:
     assert down.events is not None
     assert down.events[-1].message == "Node heartbeat missed"
     assert not only(ConfirmLead, found.pass_time(500.0))
+
+
+def test_result_of_another_operation_does_not_confirm_leadership() -> None:
+    found = with_nodes(1)
+    (asked,) = only(ConfirmLead, found.pass_time(301.0))
+    assert not only(Propose, found.feed(Finished(asked.number - 1)))
+    assert only(Propose, found.feed(Finished(asked.number)))
 
 
 def test_unconfirmed_leader_does_not_mark_nodes_down() -> None:

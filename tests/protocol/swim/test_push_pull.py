@@ -17,7 +17,7 @@ from swimnomad.protocol.swim.events import (
 )
 from swimnomad.protocol.swim.inputs import StreamFailed
 from swimnomad.protocol.swim.members import NodeEntry
-from swimnomad.protocol.swim.pushpull import find_version_conflict, push_pull_interval
+from swimnomad.protocol.swim.pushpull import Exchanger, find_version_conflict, push_pull_interval
 from swimnomad.protocol.swim.timers import PushPullTick, StreamDeadline
 from swimnomad.protocol.wire.messages import (
     Ack,
@@ -288,6 +288,21 @@ def test_conflicting_versions_reject_the_whole_merge() -> None:
     assert "'c' speaks protocol version 9" in failure.reason
     # The local state was still sent.
     assert len(rig.written()) == 1
+
+
+def test_table_with_conflicting_versions_is_rejected_even_if_it_is_our_own(monkeypatch) -> None:
+    rig = rig_with("b")
+    rig.hear(Alive("c", 1, bytes([10, 9, 9, 9]), 7946, b"", bytes([1, 9, 9, 0, 0, 0])))
+    merge = Exchanger._merge
+
+    def merge_shared(self, remote, is_join, peer):
+        # Simulated nodes with equal tables share one tuple of records.
+        return merge(self, PushPull(False, self._records().nodes), is_join, peer)
+
+    monkeypatch.setattr(Exchanger, "_merge", merge_shared)
+    rig.merge()
+    (failure,) = rig.events(ExchangeFailed)
+    assert "'c' speaks protocol version 9" in failure.reason
 
 
 def test_merged_states_follow_the_same_rules_as_gossip() -> None:

@@ -36,7 +36,7 @@ from swimnomad.live.rpc.raft.entries import (
     marks_to_wire,
 )
 from swimnomad.nomad.api.fields import LATER, ApiRecord, As, Named, codec_of
-from swimnomad.nomad.server_core.recipients import (
+from swimnomad.nomad.server_core.identity import (
     ANY_SERVER,
     Recipient,
 )
@@ -72,10 +72,11 @@ class _WireRequest(ApiRecord, frozen=True, kw_only=True):
 
     recipient_region: Annotated[str, LATER] = ""
     recipient_id: Annotated[str, LATER] = ""
+    recipient_exact: Annotated[bool, LATER] = False
 
     @property
     def recipient(self) -> Recipient:
-        return Recipient(self.recipient_region, self.recipient_id)
+        return Recipient(self.recipient_region, self.recipient_id, self.recipient_exact)
 
 
 class _WireTimeoutNow(_WireRequest, frozen=True):
@@ -147,7 +148,12 @@ def encode_request(
         recipient: The server that the request is meant for.
     """
     kind, record = _request_to_wire(request, protocol)
-    record = replace(record, recipient_region=recipient.region, recipient_id=recipient.node_id)
+    record = replace(
+        record,
+        recipient_region=recipient.region,
+        recipient_id=recipient.node_id,
+        recipient_exact=recipient.is_exact,
+    )
     return bytes((kind,)) + codec_of(type(record)).encode(record)
 
 

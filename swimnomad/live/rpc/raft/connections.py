@@ -30,7 +30,7 @@ from swimnomad.live.rpc.raft.codec import encode_request
 from swimnomad.live.rpc.raft.entries import RaftWireLimits
 from swimnomad.live.rpc.raft.reader import ReplyReader
 from swimnomad.live.tls.failures import describe_failure
-from swimnomad.nomad.server_core.recipients import (
+from swimnomad.nomad.server_core.identity import (
     Recipient,
 )
 from swimnomad.protocol.raft import lanes

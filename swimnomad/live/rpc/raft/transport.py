@@ -34,7 +34,7 @@ from swimnomad.live.rpc.raft.reader import RequestReader, SnapshotPiece
 from swimnomad.live.rpc.service import RpcLog, no_log
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.live.tls.contexts import TlsClient
-from swimnomad.nomad.server_core.recipients import (
+from swimnomad.nomad.server_core.identity import (
     ANY_SERVER,
     Recipient,
 )
@@ -98,7 +98,7 @@ class RaftTransport:
         self.limits = RaftLimits() if limits is None else limits
         self.log = log
         self.unanswered_bytes = 0
-        self.check_recipient: Callable[[Recipient], str] = lambda _: ""
+        self.check_recipient: Callable[[Recipient, Request], str] = lambda *_: ""
         self._region = region
         self._dialler = Dialler(tls, source_host, DIAL_TIMEOUT, dial)
         self._lines: Lines | None = None
@@ -315,7 +315,7 @@ class _Incoming:
         self._slots.append(slot)
         transport = self._transport
         refusal = protocol_refusal(asked.protocol, transport.protocol)
-        if problem := transport.check_recipient(asked.recipient):
+        if problem := transport.check_recipient(asked.recipient, asked.request):
             refusal = Refusal(problem)
         if refusal is not None:
             slot.answer(encode_reply(refusal, transport.protocol))

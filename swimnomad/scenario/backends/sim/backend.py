@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import cached_property, partial
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -12,7 +13,7 @@ import msgspec
 
 from swimnomad.base.cpu_quotas import quota_of
 from swimnomad.base.faults import Latency, LinkFault
-from swimnomad.base.names import OPERATION_TIMEOUT, Operation, Value
+from swimnomad.base.names import OPERATION_TIMEOUT, Operation, Value, host_of_ip
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.protocol.cluster_events import fan_out, ignore
@@ -55,7 +56,9 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.clients import OutsideClients
     from swimnomad.scenario.backends.sim.junk_sender import JunkSender
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+    from swimnomad.scenario.backends.sim.server_control import SimServers
     from swimnomad.scenario.backends.sim.watch import SimWatch
+    from swimnomad.sim.excess import Excess
 
 T = TypeVar("T")
 START_UP_MAX = 1.0
@@ -268,6 +271,9 @@ class SimBackend(Backend):
         else:
             self._assign_sites(name)
         self.cluster.start(spec, join, copy_of)
+        for replaced, successor in self._facts.successors.items():
+            if successor == name and self.cluster.servers:
+                self.cluster.servers.retire(replaced)
 
     def _assign_sites(self, *names: str) -> None:
         """Assign the nodes to sites, if the network has any."""
@@ -308,6 +314,31 @@ class SimBackend(Backend):
         if self._spec.definition.name == "swimnomad" and not (has_raft_peers or self._app):
             self.cluster.look_ahead(name, join)
 
+    def swap_addresses(self, one: str, other: str, *, renews_other: bool) -> None:
+        first, second = self.cluster.host(one), self.cluster.host(other)
+        address = self.world.new_address() if renews_other else first.address
+        first.move(second.address)
+        second.move(address)
+        for name, peer in product((one, other), self._facts.lives):  # It may have moved back.
+            member = self.cluster.members(peer).get(self.cluster.specs[name].member_name)
+            if member is not None and host_of_ip(member.ip) == self.host_of(name):
+                self._facts.saw_address(self.now, peer, name, is_right=True)
+
+    def prepare_log(self, name: str, data: str) -> None:
+        disk = self.cluster.disk(name)
+        if data == "older":
+            disk.put_back(disk.at_start)
+        elif data == "empty-log":
+            disk.wipe()
+        elif data == "same":
+            disk.load()
+
+    def servers(self) -> SimServers:
+        """Return the Raft servers, for the steps that look inside them."""
+        from swimnomad.scenario.backends.sim.server_control import SimServers
+
+        return SimServers(self.cluster, self._facts)
+
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         await self._join(names, self.cluster.join_targets(to))
 
@@ -322,10 +353,17 @@ class SimBackend(Backend):
         """Make nodes leave gracefully, then stop them as a real agent would."""
         if self._logs is not None:
             self._logs.note_leave(names)
-        if self.cluster.servers is None and self._app is None:
-            await self._finish(names, Leave, "leave")
-        else:
-            await self._leave_in_stages(names)
+        try:
+            if self.cluster.servers is None and self._app is None:
+                await self._finish(names, Leave, "leave")
+            else:
+                await self._leave_in_stages(names)
+        except OperationError:
+            self._stop(names)  # A real agent exits even if its leave times out.
+            raise
+        self._stop(names)
+
+    def _stop(self, names: Sequence[str]) -> None:
         for name in () if self._app else names:  # An application stops by itself.
             # A server with a copied disk may have stopped by itself in the meantime.
             if self.cluster.host(name).is_running:
@@ -502,6 +540,9 @@ class SimBackend(Backend):
     def violations(self) -> Sequence[str]:
         """Return the invariant violations found so far."""
         return [str(one) for one in self.invariants.violations] if self.invariants else ()
+
+    def excesses(self) -> Sequence[Excess]:
+        return self.cluster.servers.excesses if self.cluster.servers else ()
 
     def journal_sha256(self) -> str | None:
         """Return the hash of the run's journal, or None if there is no journal."""

@@ -24,7 +24,12 @@ from swimnomad.sim.world import World
 
 def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSettings:
     """Return the Raft settings of a server with these values of `AGENT_TYPES`."""
-    limits = {"pre_vote": not values["raft_prevote_disabled"]}
+    limits = {
+        "pre_vote": not values["raft_prevote_disabled"],
+        "snapshot_interval": values["raft_snapshot_interval"],
+        "snapshot_threshold": values["raft_snapshot_threshold"],
+        "trailing_entries": values["raft_trailing_logs"],
+    }
     is_upstream = cluster.definition.compat == "upstream"
     if is_upstream:
         limits["periodic_timer"] = True
@@ -42,6 +47,9 @@ def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSe
             failover_ttl=values["failover_heartbeat_ttl"],
         ),
         cluster.definition.follows_addresses,
+        values["graceful_timeout"],
+        values["migrate_raft_ids"],
+        values["remove_unknown_peers"],
     )
 
 

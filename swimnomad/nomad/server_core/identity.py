@@ -1,0 +1,195 @@
+"""Decides whether two servers are the same, for elections, admission and reconciliation.
+
+A vote belongs to a disk. Raft protocol 3 names the disk by its node ID, and protocol 2 only by the
+address of its server. Neither a name nor an address proves anything: a container engine gives the
+address of a stopped server to whichever container starts next.
+
+Raft sends to addresses, so each request names its recipient. Otherwise a vote could count twice,
+or a server could accept the log of another region. HashiCorp's raft and early versions of swimnomad
+neither send nor read these fields.
+"""
+
+from __future__ import annotations
+
+import enum
+import uuid
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from swimnomad.base.names import Address
+from swimnomad.nomad.config.tags import NO_ID, Server
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.protocol.raft.effects import Send
+from swimnomad.protocol.raft.messages import (
+    AppendEntries,
+    InstallSnapshot,
+    Mark,
+    PreVote,
+    Request,
+    RequestVote,
+)
+from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.raft.servers import Configuration, ServerAddress, ServerId, split_address
+
+UUID_PROTOCOL: Final = 3
+"""The first Raft protocol version that identifies servers by UUID."""
+
+# --- a server and an entry of the Raft configuration ----------------------------------------------
+
+
+class Relation(enum.IntEnum):
+    """What a server is to an entry. A higher value is a stronger claim to the entry."""
+
+    NONE = 0
+    SUCCESSOR = 1
+    """Another server, which has taken the entry's address."""
+    RENAMED = 2
+    """The same voter, after a change of its Raft protocol."""
+    MOVED = 3
+    """The same voter at another address, unless it is a copy."""
+    SAME = 4
+
+
+def raft_id(server: Server) -> ServerId:
+    """Return the ID under which a server looks for itself in the configuration."""
+    return server.id if server.raft_version >= UUID_PROTOCOL else str(server.address)
+
+
+def relation(server: Server, peer: RaftPeer) -> Relation:
+    """Return what a server is to an entry."""
+    if peer.address != server.address:
+        return Relation.MOVED if peer.id == server.id else Relation.NONE
+    if peer.id == (own := raft_id(server)):
+        return Relation.SAME
+    is_renamed = is_address_id(peer) or peer.id in (server.id, migrated_id(server.region, own))
+    return Relation.RENAMED if is_renamed else Relation.SUCCESSOR
+
+
+def is_owner(server: Server, peer: RaftPeer) -> bool:
+    """Return whether an entry stands for this server, and not for its predecessor."""
+    return relation(server, peer) > Relation.SUCCESSOR
+
+
+def entry_of(server: Server, peers: Iterable[RaftPeer]) -> RaftPeer | None:
+    """Return the entry that stands for a server, if there is one."""
+    owned = (peer for peer in peers if is_owner(server, peer))
+    return max(owned, key=lambda peer: relation(server, peer), default=None)
+
+
+def former_entry(server: Server, peers: Iterable[RaftPeer]) -> RaftPeer | None:
+    """Return a server's entry if that has another address."""
+    return next((peer for peer in peers if relation(server, peer) is Relation.MOVED), None)
+
+
+def entry_at(address: Address | None, peers: Iterable[RaftPeer]) -> RaftPeer | None:
+    """Return the entry with this address, whichever server it stands for."""
+    return next((peer for peer in peers if peer.address == address), None)
+
+
+def is_address_id(peer: RaftPeer) -> bool:
+    """Return whether an entry is one of Raft protocol 2."""
+    return peer.id == str(peer.address)
+
+
+def are_copies(one: Server, other: Server) -> bool:
+    """Return whether two members have the same node ID, as after a disk was copied."""
+    return one.id == other.id != NO_ID and one.name != other.name
+
+
+# --- a server and a request -----------------------------------------------------------------------
+
+
+class Recipient(NamedTuple):
+    """The server that a request is meant for. An empty field matches any server."""
+
+    region: str = ""
+    node_id: str = ""
+    is_exact: bool = False
+    """Whether a successor with an empty disk must not answer in its place."""
+
+
+ANY_SERVER: Final = Recipient()
+
+
+def recipient_of(send: Send, node: RaftNode, region: str) -> Recipient:
+    """Return the server that must answer a request.
+
+    The voter may be running elsewhere, so a successor answers only where no quorum can form without
+    it: in a region of two, and for a leader that needed every vote.
+    """
+    server = node.configuration.by_address(send.to)
+    if server is None or server.id == server.address:
+        return Recipient(region)
+    needs_all = len(node.configuration.voters) <= 2
+    if isinstance(send.request, PreVote | RequestVote):
+        # Except in the first election, an empty server's vote counts only if all voters agree.
+        return Recipient(region, server.id, not needs_all and send.request.last_index <= 1)
+    return Recipient(region, server.id, not (needs_all or node.has_needed_all_votes))
+
+
+def recipient_problem(
+    wanted: Recipient, request: Request, own: Recipient, node: RaftNode, *, is_new: bool
+) -> str:
+    """Return why this server must refuse a request, or "" if it may answer.
+
+    Args:
+        wanted: The request's recipient.
+        request: The request.
+        own: This server.
+        node: Its Raft node.
+        is_new: Whether it started without Raft data, and has not been a peer since.
+    """
+    if wanted.region not in ("", own.region):
+        return f"the address now belongs to a server of region {own.region}"
+    if wanted.node_id in ("", own.node_id):
+        return ""
+    if wanted.node_id == migrated_id(own.region, node.config.id):
+        return ""
+    # A leader that was elected without this server does not need it.
+    is_needed = (
+        not isinstance(request, AppendEntries | InstallSnapshot) or request.term == node.term
+    )
+    may_succeed = is_new and is_needed and not wanted.is_exact
+    return "" if may_succeed else f"the address now belongs to server {own.node_id}"
+
+
+# --- a server before and after `migrate_raft_ids` -------------------------------------------------
+
+
+def migrated_id(region: str, server_id: ServerId) -> ServerId:
+    """Return the UUID for an ID that is an address. Any other ID is returned unchanged."""
+    if split_address(server_id) is None:
+        return server_id
+    # Servers of different versions must agree on this formula.
+    return str(uuid.uuid5(uuid.NAMESPACE_URL, f"raft://{server_id}/{region}"))
+
+
+def migrated_peers(region: str, peers: Configuration) -> Configuration:
+    """Return a configuration with the `migrated_id` of each server, where that is free."""
+    servers = (replace(one, id=_free_id(region, peers, one.id)) for one in peers.servers)
+    return Configuration(tuple(servers))
+
+
+def migrated_marks(region: str, peers: Configuration, marks: Iterable[Mark]) -> tuple[Mark, ...]:
+    """Return what the peers have acknowledged, under their IDs in `migrated_peers`."""
+    return tuple(replace(mark, server=_free_id(region, peers, mark.server)) for mark in marks)
+
+
+def migrated_own_id(
+    region: str, peers: Configuration, node_id: str, addresses: Iterable[ServerAddress]
+) -> ServerId | None:
+    """Return the ID of a server with these earlier addresses, or None if it is not a peer."""
+    migrated = migrated_peers(region, peers)
+    if migrated.by_id(node_id):
+        return node_id
+    entries = filter(None, map(migrated.by_address, addresses))
+    return next((one.id for one in entries if one.id == migrated_id(region, one.address)), None)
+
+
+def _free_id(region: str, peers: Configuration, server_id: ServerId) -> ServerId:
+    """Return the `migrated_id`, unless the previous owner of the address has moved with it."""
+    wanted = migrated_id(region, server_id)
+    owner = peers.by_id(wanted)
+    return server_id if owner and owner.address != server_id else wanted

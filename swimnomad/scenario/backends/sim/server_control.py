@@ -1,0 +1,69 @@
+"""Implements the `Servers` of `steps/servers.py` on simulated nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Literal
+
+from swimnomad.errors import UsageError
+from swimnomad.protocol.cluster_events import ignore
+from swimnomad.protocol.raft.effects import Event
+from swimnomad.protocol.raft.events import BecameLeader, ConfigurationChanged, ElectionStarted
+from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.tokens import ANSWER_TIME
+from swimnomad.scenario.steps.servers import RaftEvent
+from swimnomad.sim.cluster import SimCluster
+from swimnomad.sim.servers.recovery import recovery_problem
+from swimnomad.sim.servers.server import SimServer
+
+EVENTS = {"election": ElectionStarted, "leader": BecameLeader, "peers": ConfigurationChanged}
+
+
+class SimServers:
+    """The Raft servers of a simulated run."""
+
+    def __init__(self, cluster: SimCluster, facts: Facts) -> None:
+        assert cluster.servers is not None
+        self._cluster, self._servers, self._facts = cluster, cluster.servers, facts
+
+    async def next_event(self, event: RaftEvent, limit: float) -> str | None:
+        found: list[str] = []
+
+        def observe(_now: float, node: str, emitted: Event) -> None:
+            if type(emitted) is EVENTS[event] and node in self._facts.lives:
+                found.append(node)
+
+        self._servers.observers.append(observe)
+        await VirtualAlarm().wait(limit, lambda: not found)
+        self._servers.observers.remove(observe)
+        return found[0] if found else None
+
+    def transfer_leadership(self, name: str) -> None:
+        for leader, server_id in self._leaders_of(name):
+            leader.core.transfer_leadership(server_id, ANSWER_TIME, ignore)
+
+    def remove_peer(self, name: str) -> None:
+        for leader, server_id in self._leaders_of(name):
+            leader.core.remove_server(server_id, ANSWER_TIME, ignore)
+        if budget := self._servers.budgets.get(self._facts.regions[name]):
+            budget.note_loss()
+
+    def _leaders_of(self, name: str) -> Iterator[tuple[SimServer, str]]:
+        """Yield each server that claims to lead a server's region, and the latter's Raft ID."""
+        if (server := self._cluster.server(name)) is None:
+            raise UsageError(f"{name} is not a server")
+        for other in list(self._servers.running.values()):
+            if other.leads and self._facts.pool_of(other.name) == self._facts.pool_of(name):
+                yield other, server.node.config.id
+
+    def repair_of(self, name: str) -> Literal["same", "empty", "empty-log"]:
+        if self._cluster.is_copy(name):
+            return "empty"
+        return "empty-log" if self._cluster.disk(name).is_damaged else "same"
+
+    def problem(self, names: Sequence[str]) -> str:
+        running = self._servers.running
+        if exited := [name for name in names if self._cluster.server(name) is None]:
+            return f"{exited[0]} has exited"
+        return recovery_problem([running[name] for name in names])

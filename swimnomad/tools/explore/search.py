@@ -87,7 +87,7 @@ class SearchReport:
         injected: How often each fault was injected; with tests, only before they had finished.
         dropped_steps: The generated steps that were left out because they could not be applied.
         excessive: The runs whose faults exceeded what the servers promise to survive.
-        excused: Those of them that then failed, which is not reported as a violation.
+        excessive_failures: Those of them that then failed, which is not reported as a violation.
         difference: Where two runs with one seed first differed; empty if they did not.
         log_difference: The first log line that differed, if nothing else did.
     """
@@ -103,7 +103,7 @@ class SearchReport:
     injected: Counter[str] = field(default_factory=Counter)
     dropped_steps: int = 0
     excessive: int = 0
-    excused: int = 0
+    excessive_failures: int = 0
     logged_errors: int = 0
     difference: str = ""
     log_difference: str = ""
@@ -259,7 +259,7 @@ def _count(report: SearchReport, trial: Trial, own_steps: int) -> None:
     report.first_cut_short = report.first_cut_short or outcome.cut_short
     report.dropped_steps += trial.dropped + outcome.step_ends.count(math.inf)
     report.excessive += outcome.is_excessive
-    report.excused += outcome.is_excused
+    report.excessive_failures += outcome.is_excessive_failure
     report.logged_errors += outcome.logged_errors
     done = zip(trial.scenario.steps[own_steps:], outcome.step_ends[own_steps:], strict=False)
     for step, time in done:

@@ -68,7 +68,7 @@ class TrialOutcome(Value, frozen=True):
     logged_errors: int = 0
     is_excessive: bool = False
     """Whether the faults exceeded what the servers promise to survive."""
-    is_excused: bool = False
+    is_excessive_failure: bool = False
     """Whether the run has failed for that reason."""
 
 
@@ -143,7 +143,7 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
         tests_end=max(facts.finished.values()) if tests and all(tests) else None,
         logged_errors=facts.caught.logged,
         is_excessive=bool(backend.excesses()),
-        is_excused=bool(violations) and failure is None,
+        is_excessive_failure=bool(violations) and failure is None,
     )
     return outcome, rest
 

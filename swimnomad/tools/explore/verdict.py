@@ -78,7 +78,8 @@ def _faults(report: SearchReport, repertoire: Repertoire) -> Iterator[str]:
     if report.excessive:
         yield (
             f"beyond the servers' promise: {plural(report.excessive, 'run')}, of which"
-            f" {report.excused} then lost data or did not recover; those do not count as violations"
+            f" {report.excessive_failures} then lost data or did not recover;"
+            " those do not count as violations"
         )
     if report.dropped_steps:
         yield f"left out: {plural(report.dropped_steps, 'step')} that could not be applied"

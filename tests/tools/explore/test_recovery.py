@@ -63,7 +63,7 @@ def test_servers_keep_their_promise(seed):
         report = search(BASE, RUNS, seed, engine)
     assert not [to_yaml(one.shrunk.scenario, f"seed {one.shrunk.seed}") for one in report.found]
     assert not doubts(report)
-    assert report.excused < RUNS / 2
+    assert report.excessive_failures < RUNS / 2
 
 
 @pytest.mark.slow

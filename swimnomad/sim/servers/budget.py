@@ -99,7 +99,13 @@ class FaultBudget:
         machine = self._machines.get(name)
         if machine is None:
             return
-        if machine.is_newcomer and type(message) is RequestVoteReply and message.if_unanimous:
+        is_conditional = type(message) is RequestVoteReply and message.if_unanimous
+        if (
+            is_conditional
+            and machine.is_newcomer
+            and machine.is_flagged
+            and self._history.committed
+        ):
             self._review()  # Raft protocol 2 has made it a voter before it had the log.
         if not machine.impostor or machine.is_flagged:
             return

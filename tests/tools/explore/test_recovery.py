@@ -66,6 +66,11 @@ def test_servers_keep_their_promise(seed):
     assert report.excessive_failures < RUNS / 2
 
 
+@pytest.mark.parametrize("seed", range(6))
+def test_bootstrap_is_within_the_promise(seed):
+    assert not run_trial(BASE, seed).is_excessive
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("undo", UNDONE)
 def test_search_finds_an_earlier_bug(monkeypatch, undo):

@@ -59,6 +59,12 @@ from swimnomad.scenario.steps.requests import (
     WriteStep,
 )
 from swimnomad.scenario.steps.rollout import RolloutStep
+from swimnomad.scenario.steps.servers import (
+    AwaitRaftStep,
+    RecoverStep,
+    RemovePeerStep,
+    TransferLeadershipStep,
+)
 
 A = ("a",)
 STEP_TEXTS = {
@@ -70,6 +76,10 @@ STEP_TEXTS = {
     "kill": (KillStep(A), "kill a"),
     "replace": (ReplaceStep(A, overrides={"encrypt": True}), "replace a with encrypt = true"),
     "restart": (RestartStep(A, data="empty"), "restart a with empty data"),
+    "await-raft": (AwaitRaftStep("peers"), "wait for the Raft event peers"),
+    "transfer-leadership": (TransferLeadershipStep(A), "transfer leadership to a"),
+    "remove-peer": (RemovePeerStep(A), "remove a from Raft"),
+    "recover": (RecoverStep(), "undo all faults, and wait for the recovery"),
     "pause": (PauseStep(A), "pause a"),
     "resume": (ResumeStep(A), "resume a"),
     "starve": (StarveStep(A, lasting=9.0), "starve a of CPU (delays of 0 s to 1 s) for 9 s"),

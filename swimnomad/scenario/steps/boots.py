@@ -140,7 +140,13 @@ class StartStep(BootStep, frozen=True, tag="start"):
         return f"start {who}{self.with_changes(copy)}"
 
 
-class RestartStep(BootStep, frozen=True, tag="restart"):
+class MovingStep(BootStep, frozen=True, kw_only=True):
+    """Base class that places `address_of` after the released parameters of `restart`."""
+
+    address_of: str = ""
+
+
+class RestartStep(MovingStep, frozen=True, tag="restart"):
     """Restarts dead nodes. A running or paused node is killed first.
 
     Globs and random picks select only dead nodes, unless some target then has no match.
@@ -149,8 +155,8 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     address, and join automatically. `program` switches to another program or version.
 
     On `sim`, `address-of: node-2` takes the address of that stopped node, which gets this one's, or
-    an unused one with `address: new`. A server's `data` can also be `empty-log`, which keeps its
-    node ID, or `older`: its Raft log as it was at its previous start.
+    an unused one with `address: new`. `data: empty-log` keeps a server's node ID, and with
+    `data: older` its Raft log is as it was at its previous start.
 
     `overrides` changes settings, which then stay changed; `encrypt` is short for that setting. A
     node whose key changes loses its stored keyring. On `live` and `compose`, settings are fixed.
@@ -168,7 +174,6 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     """The new label, empty for none; None keeps the current one."""
     program: str = ""
     """A built-in product or a name from `cluster.programs`; empty keeps the current one."""
-    address_of: str = ""
 
     def problems(self, survey: Survey, key: str) -> Problems:
         yield from super().problems(survey, key)

@@ -40,8 +40,8 @@ class StepMethods(Generic[T]):
     def restart(
         self, target: Targets, *, data: Literal["same", "empty", "empty-log", "older"] = "same",
         address: Literal["same", "new"] = "same", join: bool = True, label: str | None = None,
-        program: str = "", address_of: str = "", overrides: Mapping[str, object] | None = None,
-        encrypt: bool | None = None, **options: Unpack[StepOptions]
+        program: str = "", overrides: Mapping[str, object] | None = None,
+        encrypt: bool | None = None, address_of: str = "", **options: Unpack[StepOptions]
     ) -> T:
         """Restarts dead nodes. A running or paused node is killed first.
 
@@ -51,8 +51,8 @@ class StepMethods(Generic[T]):
         address, and join automatically. `program` switches to another program or version.
 
         On `sim`, `address_of="node-2"` takes the address of that stopped node, which gets this
-        one's, or an unused one with `address="new"`. A server's `data` can also be `empty_log`,
-        which keeps its node ID, or `older`: its Raft log as it was at its previous start.
+        one's, or an unused one with `address="new"`. `data="empty-log"` keeps a server's node ID,
+        and with `data="older"` its Raft log is as it was at its previous start.
 
         `overrides` changes settings, which then stay changed; `encrypt` is short for that setting.
         A node whose key changes loses its stored keyring. On `live` and `compose`, settings are
@@ -60,7 +60,7 @@ class StepMethods(Generic[T]):
         """
         return self._step(StepSpec("restart", {
             "target": target, "data": data, "address": address, "join": join, "label": label,
-            "program": program, "address-of": address_of, "overrides": overrides, "encrypt": encrypt
+            "program": program, "overrides": overrides, "encrypt": encrypt, "address-of": address_of
         }, options))
 
     def join(self, target: Targets, *, to: Targets = (), **options: Unpack[StepOptions]) -> T:

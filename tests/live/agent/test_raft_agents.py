@@ -180,7 +180,7 @@ async def test_new_server_accepts_leader_not_yet_seen_in_gossip() -> None:
 @pytest.mark.live
 async def test_new_server_rejects_leader_of_another_region(monkeypatch: pytest.MonkeyPatch) -> None:
     # Like earlier versions, the leader names no recipient, so only gossip reveals its region.
-    monkeypatch.setattr("swimnomad.nomad.server_core.consensus.Recipient", lambda *_: ANY_SERVER)
+    monkeypatch.setattr("swimnomad.nomad.server_core.consensus.recipient_of", lambda *_: ANY_SERVER)
     other = msgspec.structs.replace(expecting(0, "s2"), region="eu")
     async with open_agent(expecting(1, "s1")) as first, logged_agent(other) as second:
         assert first.raft is not None

@@ -289,6 +289,18 @@ def elections(history):
     ]
 
 
+def minority_since(history, node, time):
+    """Return since when partitions have left a node among at most half of the running ones."""
+    if time < math.inf:
+        state = [state for state in history.states if state.time <= time][-1]
+        running = side = state.nodes("running") | {node}
+        for step in history.partitions(time):
+            side = {other for other in side if (other in step.nodes) == (node in step.nodes)}
+            if 2 * len(side) <= len(running):
+                return step.start
+    return time
+
+
 def longest_time_without_leader(history):
     terms, led = elections(history), []
     for (elected, node), (replaced, _) in pairwise([*terms, (math.inf, None)]):
@@ -305,7 +317,6 @@ def longest_time_without_leader(history):
             if name != "leader" or (was_deposed_in_pause and then == "follower"):
                 continue
             # A leader that loses its office in a minority has committed nothing since then.
-            cuts = [step.start for step in history.partitions(end) if node in step.nodes]
-            led.append((start, max(min(cuts), start) if cuts and end < math.inf else end))
+            led.append((start, max(start, minority_since(history, node, end))))
     gaps = (start - end for (_, end), (start, _) in pairwise([*led, (history.end, None)]))
     return max(0.0, *gaps)

@@ -91,6 +91,9 @@ class Oracle:
                 is_new and not self.expects_health
             )
             if since < deadline - RESOLUTION and is_final:
+                late = history.between(deadline, longest) if deadline < longest < until else ()
+                if not all(map(self.holds, late)):  # It was wrong for less than the resolution.
+                    return Opinion(None)
                 times = [since, *(time for time in possible if time <= max(since, longest))]
                 return Opinion(True, tuple(self.measured(time) - self.start for time in times))
         return Opinion(None if possible else False)

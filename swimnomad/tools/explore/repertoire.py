@@ -79,9 +79,13 @@ def repertoire_of(
     """
     cluster, tests, baseline = base.cluster, finished_checks(base), baseline or Baseline()
     is_service = bool(tests) or not baseline.has_membership
-    possible = (
-        RECOVERY_FAULTS if requires_recovery(base) else _possible(cluster, is_service=is_service)
-    )
+    possible = _possible(cluster, is_service=is_service)
+    if requires_recovery(base):
+        if len(cluster.sizes) > 1 or cluster.labels or len(cluster.node_regions) < 2:
+            raise UsageError(
+                "a search with `recover` needs one region of at least two servers, without labels"
+            )
+        possible = list(RECOVERY_FAULTS)
     for name in (*include, *exclude):
         if name not in possible:
             known = choices(name, possible)

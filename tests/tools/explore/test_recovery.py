@@ -96,6 +96,13 @@ def test_failed_recovery_is_shrunk_to_a_file_that_passes_after_the_fix(monkeypat
     assert run_scenario(saved, found.shrunk.seed).passed
 
 
+@pytest.mark.parametrize("cluster", ["nodes: 1", "regions: {a: 3, b: 3}"])
+def test_search_refuses_a_cluster_that_it_cannot_judge(cluster):
+    base = load_text(f"{{cluster: {{{cluster}, raft: true}}, steps: [recover: ]}}")
+    with pytest.raises(UsageError, match="one region of at least two servers"):
+        schedule_of(base, 1, 1)
+
+
 def test_compose_settings_are_those_of_its_configuration_file():
     text = (ROOT / "containers" / "compose.hcl").read_text()
     written = dict(re.findall(r'(?m)^  (\w+) += "?(\w+)', text))

@@ -277,7 +277,8 @@ class InvariantsCheck(CheckKind, tag="invariants"):
         found = self._found()
         more = f" and {len(found) - 1} more" if len(found) > 1 else ""
         text = f"{found[0]}{more}" if found else "no invariant was violated"
-        for excess in ability(self.scene.backend, Inspection).excesses():
+        excesses = ability(self.scene.backend, Inspection).excesses()
+        for excess in (one for one in excesses if one is excesses[0] or one.risks_data):
             what = "Raft's invariants were" if excess.risks_data else "a recovery was"
             text += f"; {what} not promised after {show_seconds(excess.time)}, when {excess.reason}"
         return text

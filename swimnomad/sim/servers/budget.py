@@ -41,6 +41,8 @@ class _Machine:
     impostor: str = ""
     """What it holds in place of its voter's disk, until a leader has updated it."""
     has_new_id: bool = False
+    is_original: bool = False
+    """Whether it started without a log, and has kept its disk and its ID since."""
     is_newcomer: bool = False
     """Whether it started without a log and without a vote."""
 
@@ -74,9 +76,12 @@ class FaultBudget:
         )
         if before is None:
             machine.impostor = "a copy of another server's disk" if has_log else ""
+            machine.is_original = not has_log
             return
         was = before.server.node.config
         machine.has_new_id = self._id_of(was.id) != own or before.may_lag
+        is_same = before.disk_number == disk.number and self._id_of(was.id) == own
+        machine.is_original = before.is_original and is_same
         if before.disk_number != disk.number:
             machine.impostor = "an older copy of its disk" if has_log else ""
             self._note_forgotten(before.server)
@@ -138,15 +143,18 @@ class FaultBudget:
     def _review(self) -> None:
         machines = self._machines.values()
         intact = self._ids(filter(self._is_intact, machines))
+        originals = self._ids(one for one in machines if one.is_original)
         lagging = self._ids(one for one in machines if one.may_lag)
         for peers in self._history.current_configurations():
             voters = self._voters(peers)
-            # Voters that have only traded their IDs can still hold a unanimous election.
             missing = voters - intact
-            lost = len(missing | (voters & lagging)) if missing else 0
+            if missing <= originals:
+                continue  # Nothing was forgotten, and a unanimous election is possible.
+            lost = len(missing | (voters & lagging))
             if len(voters) - lost < peers.quorum:
                 text = f"{lost} of {plural(len(voters), 'voter')} lacked their log or their Raft ID"
-                self._exceed(text, risks_data=len(missing) >= peers.quorum)
+                has_data = bool(self._history.leaders)
+                self._exceed(text, risks_data=has_data and len(missing) >= peers.quorum)
 
     def _review_bootstrap(self) -> None:
         for one, other in combinations(self._history.bootstraps, 2):
@@ -180,5 +188,5 @@ class FaultBudget:
         return migrated_id(self._region, server)
 
     def _exceed(self, reason: str, *, risks_data: bool) -> None:
-        if not any(known.risks_data >= risks_data for known in self._excesses):
+        if not any(last.risks_data for last in self._excesses[-1:]):
             self._excesses.append(Excess(self._schedule.now, reason, risks_data))

@@ -45,7 +45,7 @@ class Servers:
     Attributes:
         observers: Callbacks for Raft events; add them before any server boots.
         budgets: The disks and identities of each region. It needs `report`.
-        excesses: The first faults beyond the servers' promise. It needs `report`.
+        excesses: The faults beyond the promise, up to the first that risks data. It needs `report`.
         make_node: Factory for Raft cores.
         report: Callback for invariant violations, or None to skip the checks, which is faster.
     """

@@ -160,10 +160,15 @@ def _violations(run: Run[SimBackend], result: Result) -> Iterator[tuple[BrokenIn
     for check in result.checks:
         if check.name == LOST_WRITES and not check.passed and result.lost_data:
             yield BrokenInvariant(LOST_WRITES, check.measured), safe_until == math.inf
-    for action in run.actions:
-        if isinstance(action.step.args, RecoverStep) and action.problem:
-            is_promised = all(one.time > action.ended for one in excesses)
+    recovered_at = -math.inf  # A recovery renews the promise, unless data was at risk.
+    for action in (one for one in run.actions if isinstance(one.step.args, RecoverStep)):
+        if action.problem:
+            is_promised = action.ended < safe_until and not any(
+                recovered_at <= one.time <= action.ended for one in excesses
+            )
             yield BrokenInvariant(UNRECOVERED, action.problem), is_promised
+        else:
+            recovered_at = action.ended
 
 
 def _unfinished(result: Result) -> BrokenInvariant | None:

@@ -68,7 +68,10 @@ def test_servers_keep_their_promise(seed):
 
 @pytest.mark.parametrize("seed", range(6))
 def test_bootstrap_is_within_the_promise(seed):
-    assert not run_trial(BASE, seed).is_excessive
+    cluster = "nodes: 5, raft: true, raft-protocol: 3"
+    move = "after: 0.5s, restart: {target: node-2, address: new}"
+    scenario = load_text(f"{{cluster: {{{cluster}}}, steps: [{{{move}}}], duration: 5s}}")
+    assert not run_trial(scenario, seed).is_excessive
 
 
 @pytest.mark.slow

@@ -25,7 +25,12 @@ from swimnomad.nomad.routing.replicated import READ_TIME, WRITE_TIME
 from swimnomad.nomad.server_core.consensus import ConsensusCore
 from swimnomad.nomad.server_core.operations import Then
 from swimnomad.nomad.state.commands import encode_command
-from swimnomad.protocol.raft.events import LostLeadership, RequestRefused
+from swimnomad.protocol.raft.events import (
+    ElectionAborted,
+    ElectionStarted,
+    LostLeadership,
+    RequestRefused,
+)
 from swimnomad.protocol.raft.inputs import Introduce, StandAside, TakePart
 from swimnomad.protocol.serf.events import MemberEvent
 
@@ -152,6 +157,8 @@ class ServerDuties:
             self.feed(duty.LeadBegan())
         elif isinstance(event, LostLeadership):
             self.feed(duty.LeadEnded())
+        elif isinstance(event, ElectionStarted | ElectionAborted):
+            self.feed(duty.LeaderMissed())
         elif isinstance(event, RequestRefused):
             self.feed(duty.SenderRefused(event.sender))
         elif isinstance(event, INTRODUCING):

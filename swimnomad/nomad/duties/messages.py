@@ -40,6 +40,7 @@ class DutyTimer(enum.Enum):
     ADMISSION = "retry identity checks"
     ORIGINAL = "check for a duplicate node ID"
     ASK_AGAIN = "retry bootstrapping"
+    DEFERRED = "retry deferred changes of peers"
     SWEEP = "compare gossip with Raft's peers"
     AUTOPILOT = "clean up, promote"
     HEALTH = "poll server health"
@@ -71,6 +72,10 @@ class LeadBegan(Value, frozen=True):
 
 class LeadEnded(Value, frozen=True):
     """This server lost leadership."""
+
+
+class LeaderMissed(Value, frozen=True):
+    """This server's election timer expired."""
 
 
 class IdentityReported(Value, frozen=True):
@@ -143,6 +148,7 @@ DutyInput = (
     | MemberChanged
     | LeadBegan
     | LeadEnded
+    | LeaderMissed
     | TimerFired[DutyTimer]
     | IdentityReported
     | RegionIsForeign

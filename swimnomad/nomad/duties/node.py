@@ -134,6 +134,8 @@ class DutyNode:
                 self._on_lead(now)
             case duty.LeadEnded():
                 self._on_lead_ended()
+            case duty.LeaderMissed():
+                self.servers.on_leader_missed(now)
             case TimerFired(timer):
                 self._on_timer(timer, now)
             case duty.IdentityReported():
@@ -200,6 +202,7 @@ class DutyNode:
             timer is duty.DutyTimer.ASK_AGAIN
             or timer is duty.DutyTimer.ADMISSION
             or timer is duty.DutyTimer.ORIGINAL
+            or timer is duty.DutyTimer.DEFERRED
         ):
             self.servers.on_timer(timer, now)
             return

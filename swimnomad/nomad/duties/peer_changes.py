@@ -10,10 +10,11 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
+from swimnomad.base.timers import SetTimer
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.admission import Admission
-from swimnomad.nomad.duties.messages import ChangePeer, DutyEffect, Log
-from swimnomad.nomad.duties.reconcile import Step, breaks_quorum, next_step
+from swimnomad.nomad.duties.messages import ChangePeer, DutyEffect, DutyTimer, Log
+from swimnomad.nomad.duties.reconcile import Step, must_wait, next_step, promotion
 from swimnomad.nomad.duties.view import Moment
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.nomad.server_core.identity import Relation, relation
@@ -21,6 +22,9 @@ from swimnomad.protocol.serf.events import Status
 
 QUEUE_MAX: Final = 32
 """Maximum number of queued member events. Any further servers wait for the next sweep."""
+RETRY_DELAY: Final = 0.05
+"""Initial delay in seconds before a deferred change is retried. Doubles each time."""
+RETRY_DELAY_MAX: Final = 5.0
 
 
 class PeerChanges:
@@ -36,10 +40,11 @@ class PeerChanges:
         self._next_number = next_number
         self._announced: dict[str, tuple[Server, bool]] = {}
         self._sweeping: deque[str] = deque()
-        self._stale: deque[str] = deque()
-        self._promoting: deque[str] = deque()
+        self._tidying: list[tuple[str, Callable[[RaftPeer], Step | None]]] = []
+        """The peers that autopilot wants to change, each with the function that decides how."""
         self._deferred: dict[str, tuple[Server, bool]] = {}
-        """Servers whose removal is deferred because it would break the quorum."""
+        """Servers whose change is deferred because it would put the quorum at risk."""
+        self._retry_delay = RETRY_DELAY
         self._changing: int | None = None
         self._again: tuple[Server, bool] | None = None
         self.dropped = 0
@@ -48,8 +53,8 @@ class PeerChanges:
         """Discard all pending changes after losing leadership."""
         self._announced.clear()
         self._deferred.clear()
-        for queue in (self._sweeping, self._stale, self._promoting):
-            queue.clear()
+        self._sweeping.clear()
+        self._tidying.clear()
         self._changing = self._again = None
 
     def announce(self, server: Server, now: float, *, is_reaped: bool = False) -> list[DutyEffect]:
@@ -69,10 +74,15 @@ class PeerChanges:
         self, stale: Iterable[RaftPeer], promotable: Iterable[RaftPeer], now: float
     ) -> list[DutyEffect]:
         """Queue the removal of stale peers and the promotion of non-voters."""
+        self._tidying = [(peer.id, self._stale_removal) for peer in stale]
+        self._tidying += [(peer.id, promotion) for peer in promotable]
+        return self.retry(now)
+
+    def retry(self, now: float) -> list[DutyEffect]:
+        """Queue the deferred changes again."""
         deferred, self._deferred = self._deferred, {}
         self._announced = {**deferred, **self._announced}
-        self._stale = deque(peer.id for peer in stale)
-        self._promoting = deque(peer.id for peer in promotable)
+        self._retry_delay = min(2 * self._retry_delay, RETRY_DELAY_MAX)
         return self._proceed(now)
 
     def is_changing(self, number: int) -> bool:
@@ -101,6 +111,10 @@ class PeerChanges:
                 continue
             self._changing = self._next_number()
             effects += [step.log, ChangePeer(self._changing, step.action, step.peer)]
+        if self._changing is not None or not (self._deferred or self._tidying):
+            self._retry_delay = RETRY_DELAY
+        elif not self._view.is_upstream:
+            effects.append(SetTimer(DutyTimer.DEFERRED, now + self._retry_delay))
         return effects
 
     def _next_step(self, now: float) -> Step | Log | None:
@@ -119,7 +133,7 @@ class PeerChanges:
             if not is_gone and server.name != view.own_name and not admission.admits(server, now):
                 continue  # It is queued again once it passes the identity check.
             if isinstance(step, Step) and (
-                self._must_wait(step) or self._evicts(server, step, now)
+                must_wait(step, view) or self._evicts(server, step, now)
             ):
                 self._deferred[server.name] = found
                 continue
@@ -127,9 +141,6 @@ class PeerChanges:
                 self._again = (server, is_reaped)
             return step
         return self._peer_step()
-
-    def _must_wait(self, step: Step) -> bool:
-        return step.action == "remove" and breaks_quorum(step.peer, self._view)
 
     def _evicts(self, server: Server, step: Step, now: float) -> bool:
         """Return whether a successor would displace a peer that has only moved, even the leader."""
@@ -155,21 +166,19 @@ class PeerChanges:
         return (server, is_reaped) if current is None else (current, False)
 
     def _peer_step(self) -> Step | None:
-        """Return the next autopilot change that still applies."""
+        """Return the next autopilot change that still applies, and need not wait."""
         peers = {peer.id: peer for peer in self._view.peers}
-        while self._stale:
-            peer = peers.get(self._stale.popleft())
-            if peer is not None and not self._is_known(peer):
-                log = Log("info", f"removing stale peer: id={peer.id} address={peer.address}")
-                step = Step("remove", peer, log)
-                if not self._must_wait(step):
-                    return step
-        while self._promoting:
-            peer = peers.get(self._promoting.popleft())
-            if peer is not None and not peer.is_voter:
-                log = Log("info", f"promoting server to voter: id={peer.id}")
-                return Step("add", RaftPeer(peer.id, peer.address, True), log)
+        for peer_id, decide in list(self._tidying):
+            step = decide(peers[peer_id]) if peer_id in peers else None
+            is_early = step is not None and must_wait(step, self._view)
+            if not is_early or self._view.is_upstream:
+                self._tidying.remove((peer_id, decide))
+            if step is not None and not is_early:
+                return step
         return None
 
-    def _is_known(self, peer: RaftPeer) -> bool:
-        return bool(self._view.servers_matching(peer))
+    def _stale_removal(self, peer: RaftPeer) -> Step | None:
+        if self._view.servers_matching(peer):
+            return None
+        log = Log("info", f"removing stale peer: id={peer.id} address={peer.address}")
+        return Step("remove", peer, log)

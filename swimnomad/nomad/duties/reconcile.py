@@ -97,11 +97,15 @@ def _addition(server: Server, view: Moment, former: Address | None) -> Step | Lo
         text = f"removing the old address of {server.name}: {_shown(old)}"
         return Step("remove", old, Log("info", text), more=True)
     peer = entry_of(server, view.peers) or entry_at(server.address, view.peers)
+    # Raft protocol 2 has no stabilization time, but a voter without the log could block elections.
+    is_staged = wanted.is_voter and not server.is_nonvoter and not view.is_upstream
     if peer is None:
-        return Step("add", wanted, Log("info", f"adding server to Raft: {_shown(wanted)}"))
+        added = RaftPeer(wanted.id, wanted.address, wanted.is_voter and not is_staged)
+        text = f"adding server to Raft: {_shown(added)}"
+        return Step("add", added, Log("info", text), more=is_staged)
     match relation(server, peer):
         case Relation.SAME:
-            return None
+            return promotion(peer) if is_staged else None
         case Relation.RENAMED if not view.is_upstream:
             text = f"server has a new Raft ID: {_shown(wanted)} former={peer.id}"
             return Step("add", wanted, Log("info", text))
@@ -112,6 +116,14 @@ def _addition(server: Server, view: Moment, former: Address | None) -> Step | Lo
             return _duplicate(peer) if is_copy else _moved(server, peer, view)
         case _:  # Keeping both entries would count the server twice.
             return _duplicate(peer)
+
+
+def promotion(peer: RaftPeer) -> Step | None:
+    """Return the change that makes a peer a voter, or None if it is one."""
+    if peer.is_voter:
+        return None
+    log = Log("info", f"promoting server to voter: id={peer.id}")
+    return Step("add", RaftPeer(peer.id, peer.address, True), log)
 
 
 def _is_taken(peer: RaftPeer, server: Server, view: Moment) -> bool:
@@ -157,7 +169,19 @@ def _shown(peer: RaftPeer) -> str:
     return f"id={peer.id} address={peer.address}"
 
 
-def breaks_quorum(peer: RaftPeer, view: Moment) -> bool:
+def must_wait(step: Step, view: Moment) -> bool:
+    """Return whether a change would make the quorum depend on a server that cannot vote."""
+    if step.action == "remove":
+        return _breaks_quorum(step.peer, view)
+    is_promotion = RaftPeer(step.peer.id, step.peer.address, False) in view.peers
+    return is_promotion and _lags(step.peer, view)
+
+
+def _lags(peer: RaftPeer, view: Moment) -> bool:
+    return not view.is_upstream and peer.id in view.raft.lagging
+
+
+def _breaks_quorum(peer: RaftPeer, view: Moment) -> bool:
     """Return whether removing this peer would leave too few responsive voters.
 
     A server that gossip marks as failed may still be needed for quorum if another voter is down.
@@ -171,7 +195,7 @@ def breaks_quorum(peer: RaftPeer, view: Moment) -> bool:
     if not peer.is_voter or len(contacts) != len(others):
         return False
     answering = sum(
-        contact <= CONTACT_TIME + view.raft.contact_slack
+        contact <= CONTACT_TIME + view.raft.contact_slack and not _lags(other, view)
         for other, contact in zip(others, contacts, strict=True)
         if other.id != peer.id
     )

@@ -26,6 +26,7 @@ from swimnomad.nomad.duties.messages import (
     DutyEffect,
     DutyTimer,
     IdentityReported,
+    IntroduceServers,
     Log,
     MemberChanged,
     PeersReported,
@@ -190,6 +191,12 @@ class RegionServers:
         for server in self._view.at(address):
             self._admission.admits(server, now)
 
+    def on_leader_missed(self, now: float) -> None:
+        """Look for the other servers again. No event reports that a leaving one is alive again."""
+        if not self._view.is_upstream:
+            self._discover(now)
+            self._effects.append(IntroduceServers())
+
     def on_peers(self, report: PeersReported, now: float) -> None:
         """Handle the responses to a peer query."""
         self._follow_guest(self._guest.on_peers(report))
@@ -215,7 +222,10 @@ class RegionServers:
             self._discover(now)
 
     def on_timer(self, timer: DutyTimer, now: float) -> None:
-        """Retry bootstrapping or the identity checks that are due."""
+        """Retry bootstrapping, deferred changes or the identity checks that are due."""
+        if timer is DutyTimer.DEFERRED:
+            self._effects += self._changes.retry(now)
+            return
         if timer is DutyTimer.ASK_AGAIN:
             self._effects += self.bootstrapping.attempt(now)
             return

@@ -48,6 +48,7 @@ class RaftStatus(Value, frozen=True, kw_only=True):
         contact_slack: Seconds by which `raft_multiplier` can raise both contact times. Unlike
             hashicorp/raft, which also replicates every `CommitTimeout`, an idle leader sends only
             heartbeats.
+        lagging: On the leader, the IDs of the servers that are not known to be up to date.
         owns_id: False if this server's log is a copy of another server's.
         settled_index: An index that covers all entries committed before startup; 0 until known.
     """
@@ -64,6 +65,7 @@ class RaftStatus(Value, frozen=True, kw_only=True):
     last_contact: float | None = None
     voter_contacts: tuple[float, ...] = ()
     contact_slack: float = 0.0
+    lagging: tuple[str, ...] = ()
     protocol_version: int = 2
     owns_id: bool = True
     settled_index: int = 0
@@ -133,6 +135,7 @@ def status_of(stats: NodeStats, applied_index: int, protocol_version: int = 2) -
         last_contact=stats.last_contact,
         voter_contacts=stats.voter_contacts,
         contact_slack=max(stats.heartbeat_gap - DEFAULT_HEARTBEAT_GAP, 0.0),
+        lagging=stats.lagging,
         protocol_version=protocol_version,
         owns_id=stats.owns_id,
         settled_index=stats.settled_index,

@@ -242,6 +242,7 @@ class RaftNode:
             num_peers=len(known.voters) - 1 if known.is_voter else 0,
             last_contact=0.0 if leads else contact,
             voter_contacts=tuple(max(now - time, 0.0) for time in heard),
+            lagging=self._replication.lagging,
             heartbeat_gap=heartbeat_gap(context.config.heartbeat_timeout),
             latest_configuration=known.latest,
             latest_configuration_index=known.latest_index,

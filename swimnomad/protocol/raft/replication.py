@@ -24,7 +24,7 @@ from swimnomad.protocol.raft.messages import (
     InstallSnapshotReply,
 )
 from swimnomad.protocol.raft.progress import Mode, Progress
-from swimnomad.protocol.raft.servers import ServerAddress
+from swimnomad.protocol.raft.servers import ServerAddress, ServerId
 from swimnomad.protocol.raft.timers import RetryReplication
 
 _BACKOFF_DOUBLINGS_MAX = 32
@@ -366,6 +366,16 @@ class Followers:
         """The time of the last reply from each of the other voters."""
         voters, own_id = self._context.configurations.voters, self._context.config.id
         return tuple(self._peers[each.address].contact for each in voters if each.id != own_id)
+
+    @property
+    def lagging(self) -> tuple[ServerId, ...]:
+        """The followers that fail, or have not confirmed this term and this configuration."""
+        needed = max(self._context.term_start, self._context.configurations.latest_index)
+        return tuple(
+            peer.server.id
+            for peer in self._peers.values()
+            if peer.until is None and (peer.failures or peer.known_commit < needed)
+        )
 
 
 def _remove(peer: Progress, number: int) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 
 from swimnomad.base.names import Value
-from swimnomad.protocol.raft.servers import Configuration, ServerAddress
+from swimnomad.protocol.raft.servers import Configuration, ServerAddress, ServerId
 
 
 class State(enum.Enum):
@@ -31,6 +31,7 @@ class NodeStats(Value, frozen=True):
         num_peers: The number of other voters, or 0 if this node is not a voter.
         last_contact: Seconds since the last leader contact: 0 on the leader, None if never.
         voter_contacts: On the leader, the seconds since each other voter last replied.
+        lagging: On the leader, the servers that are not known to be up to date.
         heartbeat_gap: The longest time in seconds between two heartbeats, if this node leads.
         applied_index: Equal to `commit_index`, because entries are applied once committed.
         owns_id: Whether no other server is known to have this node's ID.
@@ -56,3 +57,4 @@ class NodeStats(Value, frozen=True):
     is_configuration_committed: bool
     owns_id: bool
     settled_index: int
+    lagging: tuple[ServerId, ...] = ()

@@ -43,8 +43,6 @@ class _Machine:
     has_new_id: bool = False
     is_original: bool = False
     """Whether it started without a log, and has kept its disk and its ID since."""
-    is_newcomer: bool = False
-    """Whether it started without a log and without a vote."""
 
     @property
     def may_lag(self) -> bool:
@@ -71,9 +69,6 @@ class FaultBudget:
         before, config = self._machines.get(server.name), server.node.config
         machine = self._machines[server.name] = _Machine(server, disk, disk.number)
         has_log, own = bool(server.node.log.last_index), self._id_of(config.id)
-        machine.is_newcomer = not has_log and (
-            not self._votes(own) or (before is not None and before.is_newcomer)
-        )
         if before is None:
             machine.impostor = "a copy of another server's disk" if has_log else ""
             machine.is_original = not has_log
@@ -102,17 +97,7 @@ class FaultBudget:
         if type(message) is RequestVote and message.last_index == 1:
             self._review_bootstrap()
         machine = self._machines.get(name)
-        if machine is None:
-            return
-        is_conditional = type(message) is RequestVoteReply and message.if_unanimous
-        if (
-            is_conditional
-            and machine.is_newcomer
-            and machine.is_flagged
-            and self._history.committed
-        ):
-            self._review()  # Raft protocol 2 has made it a voter before it had the log.
-        if not machine.impostor or machine.is_flagged:
+        if machine is None or not machine.impostor or machine.is_flagged:
             return
         is_vote = type(message) is RequestVote or (
             type(message) is RequestVoteReply and message.granted

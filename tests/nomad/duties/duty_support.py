@@ -69,6 +69,11 @@ def peer(number: int, *, is_voter: bool = True, name: str = "") -> RaftPeer:
     return RaftPeer(name or str(address(number)), address(number), is_voter)
 
 
+def addition(number: int) -> list[tuple[str, RaftPeer]]:
+    """Return the changes that make a new server of Raft protocol 2 a voter."""
+    return [("add", peer(number, is_voter=False)), ("add", peer(number))]
+
+
 @dataclass
 class FakeView:
     """A `ServerView` filled by the test; members may belong to any region."""

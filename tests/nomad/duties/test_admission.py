@@ -25,9 +25,19 @@ from swimnomad.nomad.duties.messages import (
     Started,
 )
 from swimnomad.nomad.duties.region_servers import Introduced
+from swimnomad.nomad.interfaces.raft_api import RaftStatus
 from swimnomad.nomad.timings import AUTOPILOT_INTERVAL, SWEEP_INTERVAL
 from swimnomad.protocol.serf.events import Member, MemberFailed, MemberJoined, MemberLeft, Status
-from tests.nomad.duties.duty_support import World, address, identity, member, only, peer, world
+from tests.nomad.duties.duty_support import (
+    World,
+    addition,
+    address,
+    identity,
+    member,
+    only,
+    peer,
+    world,
+)
 from tests.nomad.duties.test_duty_node import UUIDS, VOTERS, changes, three
 
 
@@ -65,7 +75,7 @@ def test_server_is_admitted_once_it_responds() -> None:
     found.answers[address(4)] = None
     assert not changes(found.announce(MemberJoined(member(4))))
     del found.answers[address(4)]
-    assert changes(found.pass_time(2.0)) == [("add", peer(4))]
+    assert changes(found.pass_time(2.0)) == addition(4)
 
 
 def test_nonexistent_server_is_only_probed_occasionally() -> None:
@@ -119,7 +129,7 @@ def test_server_from_another_cluster_is_not_admitted(who: ServerIdentity, reason
 def test_server_with_same_or_no_cluster_id_is_admitted(who: ServerIdentity) -> None:
     found = world(*three(), peers=VOTERS, leads=True, cluster_id="ours")
     found.answers[address(4)] = who
-    assert changes(found.announce(MemberJoined(member(4)))) == [("add", peer(4))]
+    assert changes(found.announce(MemberJoined(member(4)))) == addition(4)
 
 
 def test_unverified_servers_do_not_block_cleanup_or_bootstrap_mode_admission() -> None:
@@ -132,7 +142,7 @@ def test_unverified_servers_do_not_block_cleanup_or_bootstrap_mode_admission() -
     assert clean_up(found.view, AutopilotConfig()).refused == 0
     forced = only(ForceLeave, found.pass_time(AUTOPILOT_INTERVAL))
     assert {each.name for each in forced} == {f"s{number}.global" for number in (2, 7, 8, 9)}
-    assert changes(found.announce(MemberJoined(member(4, bootstrap="1")))) == [("add", peer(4))]
+    assert changes(found.announce(MemberJoined(member(4, bootstrap="1")))) == addition(4)
 
 
 def test_unverified_servers_do_not_affect_server_ids_or_health() -> None:
@@ -252,7 +262,7 @@ def test_fake_server_with_same_id_does_not_block_admission() -> None:
     found = region()
     found.answers[address(9)] = None
     found.view.put(clone(9, 4))
-    assert changes(found.announce(MemberJoined(member(4)))) == [("add", peer(4))]
+    assert changes(found.announce(MemberJoined(member(4)))) == addition(4)
 
 
 # --- addresses ----------------------------------------------------------------------------------
@@ -275,7 +285,7 @@ def test_moved_server_is_replaced_when_ids_are_addresses() -> None:
     found = region()
     found.announce(MemberFailed(member(2, Status.FAILED)))
     effects = found.announce(MemberJoined(at(2, 22)))
-    assert changes(effects) == [("remove", peer(2)), ("add", peer(22))]
+    assert changes(effects) == [("remove", peer(2)), *addition(22)]
 
 
 def test_departed_voter_is_kept_if_needed_for_quorum() -> None:
@@ -286,6 +296,23 @@ def test_departed_voter_is_kept_if_needed_for_quorum() -> None:
     assert not changes(found.pass_time(30.0))
     found.view.raft = msgspec.structs.replace(found.view.raft, voter_contacts=(0.1, 0.1))
     assert changes(found.pass_time(AUTOPILOT_INTERVAL)) == [("remove", peer(3))]
+
+
+def test_removal_waits_for_a_voter_that_has_not_answered_the_new_leader() -> None:
+    found = region()
+    found.view.raft = RaftStatus(voter_contacts=(0.0, 0.0), lagging=(peer(2).id,))
+    assert not changes(found.announce(MemberLeft(member(3, Status.LEFT))))
+    found.view.raft = RaftStatus(voter_contacts=(0.0, 0.0))
+    assert changes(found.pass_time(0.1)) == [("remove", peer(3))]
+
+
+def test_new_server_gets_its_vote_only_once_it_has_the_log() -> None:
+    found = region()
+    found.view.raft = RaftStatus(lagging=(peer(4).id,))
+    assert changes(found.announce(MemberJoined(member(4)))) == addition(4)[:1]
+    assert not changes(found.pass_time(30.0))
+    found.view.raft = RaftStatus()
+    assert changes(found.pass_time(5.0)) == addition(4)[1:]
 
 
 def test_voter_between_two_slow_heartbeats_counts_for_the_quorum() -> None:

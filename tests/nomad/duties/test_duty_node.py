@@ -53,7 +53,16 @@ from swimnomad.protocol.serf.events import (
     Status,
 )
 from tests.nomad.consensus_fakes import apply
-from tests.nomad.duties.duty_support import EPOCH, World, address, member, only, peer, world
+from tests.nomad.duties.duty_support import (
+    EPOCH,
+    World,
+    addition,
+    address,
+    member,
+    only,
+    peer,
+    world,
+)
 from tests.nomad.state.state_support import node, uuid
 
 
@@ -124,7 +133,7 @@ def test_duties_stop_when_leadership_is_lost() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     cancelled = only(CancelTimer, found.feed(LeadEnded()))
     never_begun = {DutyTimer.ASK_AGAIN, DutyTimer.COPY_POLICIES, DutyTimer.COPY_TOKENS}
-    others = never_begun | {DutyTimer.ADMISSION, DutyTimer.ORIGINAL}
+    others = never_begun | {DutyTimer.ADMISSION, DutyTimer.ORIGINAL, DutyTimer.DEFERRED}
     assert {each.timer for each in cancelled} == set(DutyTimer) - others
     assert not found.heartbeats.is_armed
     assert not found.node.leads
@@ -157,12 +166,12 @@ def test_new_leader_reconciles_members_with_peers() -> None:
         leads=True,
     )
     # The removal comes first because s2's identity must be verified before it is added.
-    assert changes(found.effects) == [("remove", peer(3)), ("add", peer(2))]
+    assert changes(found.effects) == [("remove", peer(3)), *addition(2)]
 
 
 def test_joined_server_is_added_and_departed_server_removed() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
-    assert changes(found.announce(MemberJoined(member(4)))) == [("add", peer(4))]
+    assert changes(found.announce(MemberJoined(member(4)))) == addition(4)
     assert not changes(found.announce(MemberFailed(member(4, Status.FAILED))))
     assert changes(found.announce(MemberLeft(member(4, Status.LEFT)))) == [("remove", peer(4))]
     assert not changes(found.announce(MemberUpdated(member(2))))
@@ -205,7 +214,8 @@ def test_peer_changes_are_serialized_and_reevaluated() -> None:
     # The second server has left in the meantime, so it is no longer added.
     found.view.put(member(5, Status.LEFT))
     found.node.handle(MemberChanged(MemberLeft(member(5, Status.LEFT))), found.now)
-    assert not only(ChangePeer, found.node.handle(Finished(change.number), found.now))
+    found.view.peers += (change.peer,)
+    assert changes(found.feed(Finished(change.number))) == [("add", peer(4))]
 
 
 def test_periodic_reconciliation_retries_failed_change() -> None:
@@ -215,7 +225,7 @@ def test_periodic_reconciliation_retries_failed_change() -> None:
     assert logs[-1].message == "failed to change Raft configuration: busy"
     found.changes_fail = ""
     assert not changes(found.pass_time(SWEEP_INTERVAL - 1))
-    assert changes(found.pass_time(2.0)) == [("add", peer(4))]
+    assert changes(found.pass_time(2.0)) == addition(4)
 
 
 def test_excess_member_events_wait_for_periodic_reconciliation() -> None:

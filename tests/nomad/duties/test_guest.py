@@ -8,7 +8,6 @@ from swimnomad.nomad.api.status import NOMAD
 from swimnomad.nomad.duties.messages import (
     AskPeers,
     BootstrapRaft,
-    ChangePeer,
     DutyEffect,
     GossipAs,
     Log,
@@ -114,5 +113,5 @@ def test_guest_mode_persists_with_real_servers_or_no_members() -> None:
 
 def test_leader_admits_former_guest() -> None:
     found = world(member(1), member(2, region="global.swimnomad"), peers=(peer(1),), leads=True)
-    (change,) = only(ChangePeer, found.announce(MemberUpdated(member(2))))
-    assert change.peer.address == address(2)
+    found.announce(MemberUpdated(member(2)))
+    assert found.view.peers == (peer(1), peer(2))

@@ -28,6 +28,7 @@ from tests.tools.explore import undone_fixes
 
 ROOT = Path(__file__).parents[3]
 BASE = load_scenario(ROOT / "scenarios" / "explore-recovery.yaml")
+FOUND = Path(__file__).with_name("found")
 RUNS = 20
 RUNS_TRIED = 1000
 """Maximum number of schedules to try before a bug must be found."""
@@ -64,6 +65,12 @@ def test_servers_keep_their_promise(seed):
     assert not [to_yaml(one.shrunk.scenario, f"seed {one.shrunk.seed}") for one in report.found]
     assert not doubts(report)
     assert report.excessive_failures < RUNS / 2
+
+
+@pytest.mark.parametrize("path", sorted(FOUND.iterdir()), ids=lambda path: path.stem)
+def test_schedule_that_once_failed_passes(path):
+    seed = int(re.search(r"--seed (\d+)", path.read_text())[1])
+    assert run_scenario(load_scenario(path), seed, NO_JOURNAL).passed
 
 
 @pytest.mark.parametrize("seed", range(6))

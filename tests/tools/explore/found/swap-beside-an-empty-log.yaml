@@ -1,4 +1,4 @@
-# After a swap, node-2 keeps asking for the vote of node-1 at its former address.
+# After a swap, node-2 kept asking for the vote of node-1 at its former address.
 # Run it with --seed 30508.
 name: explore-recovery
 cluster:

@@ -1,4 +1,4 @@
-# A leader removes leaving servers, and itself, until the quorum needs a lost voter.
+# A leader removed leaving servers, and itself, until the quorum needed a lost voter.
 # Run it with --seed 30612.
 name: explore-recovery
 cluster:

@@ -1,4 +1,4 @@
-# A new leader removes leaving servers, and counts on a voter that never answered it.
+# A new leader removed leaving servers, and counted on a voter that never answered it.
 # Run it with --seed 30864.
 name: explore-recovery
 cluster:

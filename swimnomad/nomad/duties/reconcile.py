@@ -32,10 +32,9 @@ from swimnomad.nomad.server_core.identity import (
     raft_id,
     relation,
 )
+from swimnomad.nomad.server_core.quorum import breaks_quorum
 from swimnomad.protocol.serf.events import Status
 
-CONTACT_TIME: Final = 1.0
-"""Seconds without a response before a voter is considered unresponsive."""
 SELF_REMOVAL_PEERS_MIN: Final = 3
 """Minimum number of peers for Nomad's leader to remove its own outdated entry."""
 
@@ -171,32 +170,12 @@ def _shown(peer: RaftPeer) -> str:
 
 def must_wait(step: Step, view: Moment) -> bool:
     """Return whether a change would make the quorum depend on a server that cannot vote."""
-    if step.action == "remove":
-        return _breaks_quorum(step.peer, view)
-    is_promotion = RaftPeer(step.peer.id, step.peer.address, False) in view.peers
-    return is_promotion and _lags(step.peer, view)
-
-
-def _lags(peer: RaftPeer, view: Moment) -> bool:
-    return not view.is_upstream and peer.id in view.raft.lagging
-
-
-def _breaks_quorum(peer: RaftPeer, view: Moment) -> bool:
-    """Return whether removing this peer would leave too few responsive voters.
-
-    A server that gossip marks as failed may still be needed for quorum if another voter is down.
-    The new configuration could then never be committed, and neither could any later entry.
-    """
+    lagging = () if view.is_upstream else view.raft.lagging
+    if step.action == "add":
+        is_promotion = RaftPeer(step.peer.id, step.peer.address, False) in view.peers
+        return is_promotion and step.peer.id in lagging
     own = view.servers.get(view.own_name)
-    voters = [each for each in view.peers if each.is_voter]
-    own_entry = own and entry_of(own, voters)
-    others = [each for each in voters if each is not own_entry]
-    contacts = view.raft.voter_contacts
-    if not peer.is_voter or len(contacts) != len(others):
+    leader = own and entry_of(own, view.peers)
+    if view.is_upstream and step.peer == leader:
         return False
-    answering = sum(
-        contact <= CONTACT_TIME + view.raft.contact_slack and not _lags(other, view)
-        for other, contact in zip(others, contacts, strict=True)
-        if other.id != peer.id
-    )
-    return answering + 1 < (len(voters) - 1) // 2 + 1
+    return breaks_quorum(step.peer, leader, view.peers, view.raft, lagging)

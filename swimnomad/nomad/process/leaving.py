@@ -1,7 +1,8 @@
 """Graceful leave of a server, which gives up its vote so that the others keep their quorum.
 
 1. Record the leave, so that a server killed midway does not rejoin unless configured to.
-2. If leader, transfer leadership. If that fails, remove this server from Raft.
+2. If leader, transfer leadership. If that fails, remove this server from Raft, unless the others
+   would have no quorum: with its vote, a restart of this server can still restore one.
 3. Leave the gossip pool, which makes the leader remove this server from Raft.
 4. Wait for that removal, up to a timeout.
 
@@ -22,6 +23,7 @@ from swimnomad.base.names import Address, Operation
 from swimnomad.errors import OperationError
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.nomad.server_core.calls import Consensus
+from swimnomad.nomad.server_core.quorum import breaks_quorum
 from swimnomad.nomad.timings import GRACEFUL_TIMEOUT
 from swimnomad.protocol.serf.inputs import SerfInput
 from swimnomad.protocol.swim.effects import Event
@@ -77,6 +79,7 @@ async def leave(
     *,
     transfers: bool = True,
     removal_timeout: float = GRACEFUL_TIMEOUT,
+    guards_quorum: bool = True,
 ) -> bool:
     """Leave Raft and the gossip pool without stopping the agent.
 
@@ -86,6 +89,7 @@ async def leave(
         consensus: This server's Raft instance.
         transfers: Whether a leader transfers leadership, or only removes itself as Nomad's does.
         removal_timeout: Seconds to wait for the removal (Nomad's raftRemoveGracePeriod).
+        guards_quorum: Whether a leader keeps a vote that the others need. Nomad's does not.
 
     Returns:
         Whether the leave message was broadcast before the timeout.
@@ -93,6 +97,10 @@ async def leave(
     Raises:
         OperationError: The gossip core stopped before the leave finished.
     """
+
+    def may_remove_itself() -> bool:
+        return consensus.leads and not (guards_quorum and _is_needed(own, consensus))
+
     logger.info("server starting leave")
     await services.begin_leave_step(LeaveStep.RECORD)
     if consensus.leads and _others_vote(own, consensus):
@@ -100,7 +108,7 @@ async def leave(
         deadline = services.now() + HANDOVER_TIME
         if transfers:
             await _transfer(consensus, deadline)
-        if consensus.leads:
+        if may_remove_itself():
             await _remove_itself(own, consensus, deadline)
     await services.begin_leave_step(LeaveStep.GOSSIP)
     event = await services.execute(Leave)
@@ -109,7 +117,9 @@ async def leave(
         about = {"error": "timeout while waiting for graceful leave"}
         logger.error("failed to leave Serf cluster", extra={"pairs": about})
     await services.begin_leave_step(LeaveStep.REMOVAL)
-    await _wait_for_removal(own, services, consensus, services.now() + removal_timeout)
+    await _wait_for_removal(
+        own, services, consensus, services.now() + removal_timeout, may_remove_itself
+    )
     return event.heard
 
 
@@ -121,6 +131,12 @@ def _entry(own: Address, consensus: Consensus) -> RaftPeer | None:
 def _others_vote(own: Address, consensus: Consensus) -> bool:
     """Return whether the Raft configuration has any other voter."""
     return any(peer.is_voter and peer.address != own for peer in consensus.configuration)
+
+
+def _is_needed(own: Address, consensus: Consensus) -> bool:
+    """Return whether the other voters would have no quorum without this leader."""
+    peer, peers, status = _entry(own, consensus), consensus.configuration, consensus.status
+    return peer is not None and breaks_quorum(peer, peer, peers, status, status.lagging)
 
 
 async def _transfer(consensus: Consensus, deadline: float) -> None:
@@ -141,12 +157,16 @@ async def _remove_itself(own: Address, consensus: Consensus, deadline: float) ->
 
 
 async def _wait_for_removal(
-    own: Address, services: LeaveServices, consensus: Consensus, deadline: float
+    own: Address,
+    services: LeaveServices,
+    consensus: Consensus,
+    deadline: float,
+    may_remove_itself: Callable[[], bool],
 ) -> None:
     while _entry(own, consensus) is not None and _others_vote(own, consensus):
         if services.now() >= deadline:
             logger.warning("failed to leave raft configuration gracefully, timeout")
             return
-        if consensus.leads:  # Another leaving server transferred leadership to us.
+        if may_remove_itself():  # Another leaving server transferred leadership to us.
             await _remove_itself(own, consensus, services.now() + CHANGE_TIME)
         await services.sleep(LOOK_INTERVAL)

@@ -130,16 +130,29 @@ class FaultBudget:
         intact = self._ids(filter(self._is_intact, machines))
         originals = self._ids(one for one in machines if one.is_original)
         lagging = self._ids(one for one in machines if one.may_lag)
+        moved = self._unrecognizable()
         for peers in self._history.current_configurations():
             voters = self._voters(peers)
             missing = voters - intact
-            if missing <= originals:
+            if missing <= originals and not voters & moved:
                 continue  # Nothing was forgotten, and a unanimous election is possible.
-            lost = len(missing | (voters & lagging))
+            lost = len(missing | (voters & (lagging | moved)))
             if len(voters) - lost < peers.quorum:
                 text = f"{lost} of {plural(len(voters), 'voter')} lacked their log or their Raft ID"
                 has_data = bool(self._history.leaders)
                 self._exceed(text, risks_data=has_data and len(missing) >= peers.quorum)
+
+    def _unrecognizable(self) -> set[ServerId]:
+        """Return the migrated servers that a peer of Raft protocol 2 lists at another address."""
+        nodes = [machine.server.node for machine in self._machines.values()]
+        listed = {
+            self._id_of(voter.id): voter.address
+            for node in nodes
+            for voter in node.configuration.voters
+            if voter.id == voter.address and node.config.id == node.config.address
+        }
+        configs = (node.config for node in nodes)
+        return {one.id for one in configs if listed.get(one.id, one.address) != one.address}
 
     def _review_bootstrap(self) -> None:
         for one, other in combinations(self._history.bootstraps, 2):

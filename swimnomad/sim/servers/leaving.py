@@ -40,7 +40,7 @@ class _Leaver:
         await Wait(lambda wake: loop.set_timer("leaving", loop.now + seconds, partial(wake, None)))
 
     async def begin_leave_step(self, step: LeaveStep) -> None:
-        """Do nothing: simulated servers always rejoin the members that they knew."""
+        """Do nothing: the cluster updates the Serf snapshot when the process ends."""
 
     async def execute(self, make: Callable[[Operation], Value]) -> Event:
         def begin(wake: Wake) -> None:
@@ -63,5 +63,6 @@ def leave_raft_and_gossip(server: SimServer, command: Command, done: Callable[[]
         SimConsensus(server.core),
         transfers=server.settings.transfers,
         removal_timeout=server.settings.graceful_timeout,
+        guards_quorum=not server.settings.is_upstream,
     )
     _advance(work, done, None)

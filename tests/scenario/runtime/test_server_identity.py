@@ -98,6 +98,18 @@ def test_migration_lets_all_servers_change_protocol_and_address_at_once(migrates
     assert list(failed) == ([] if migrates else ["step 2 (recover)"])
 
 
+def test_server_that_moves_during_its_migration_votes_again_once_all_have_migrated():
+    failed, _ = simulate(
+        f"{THREE}, overrides: {{migrate_raft_ids: true}}",
+        WRITE,
+        "after: 1s, kill: [node-1, node-2]",
+        f"restart: {{target: [node-1, node-2], address: new, {UPGRADE}}}",
+        f"after: 30s, restart: {{target: node-3, {UPGRADE}}}",
+        "recover: 90s",
+    )
+    assert not failed
+
+
 SWAP = "kill: node-3", "restart: {target: node-2, address-of: node-3}", "restart: node-3"
 
 

@@ -87,6 +87,8 @@ class ProcessLoop:
 
     def set_timer(self, key: Hashable, at: float, fire: Action) -> None:
         """Call `fire` at local time `at`, replacing any timer with the same key."""
+        if self.has_ended:  # Its end fails the pending operations, whose callbacks start others.
+            return
         self._timers[key] = setting = _Setting(at, fire)
         self._arm(key, setting)
 

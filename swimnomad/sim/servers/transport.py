@@ -207,6 +207,8 @@ class RequestPort:
         return not isinstance(peer, RequestPort) or peer._host.has_fault or self._host.has_fault
 
     def _send(self, call: _Call, lane: Hashable) -> None:
+        if self._loop.has_ended:
+            return
         if lane is None:
             line = self._idle_line(call)
         else:

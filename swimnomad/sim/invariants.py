@@ -212,14 +212,16 @@ class Invariants:
                 Violation(invariant, self._world.now, node, expected, found[:1000])
             )
 
-    def on_death(self, observer: str, member: str) -> None:
-        """Check whether `observer` was justified in declaring `member` dead."""
-        label = self._nodes[observer].label
+    def on_death(self, observer: str, entry: NodeEntry) -> None:
+        """Check whether `observer` was justified in declaring a member dead."""
+        label, member = self._nodes[observer].label, entry.name
         running = [name for name in self._running(member) if self._nodes[name].label == label]
         if len(running) != 1:
             # The member is down or in another pool, or a name conflict makes it ambiguous.
             return
         name = running[0]
+        if entry.address != self._world.hosts[name].address:
+            return  # The member has moved, and its old entry must die first.
         calm = self._world.now - self._disturbed[name]
         if calm > self._bound:
             self.report(
@@ -429,7 +431,7 @@ class WatchedCore:
             elif incarnation < before.incarnation:
                 self._report("incarnation", f"no lower incarnation for {was}", found)
         if state is NodeState.DEAD and (before is None or before.state is not NodeState.DEAD):
-            self._invariants.on_death(self._node, entry.name)
+            self._invariants.on_death(self._node, entry)
 
     def _on_clocks(self, times: tuple[int, ...]) -> None:
         for name, before, after in zip(_CLOCKS, self._times, times, strict=True):

@@ -517,7 +517,7 @@ def test_differently_labelled_nodes_need_not_agree_and_may_be_marked_failed() ->
     assert serf_of(cluster, "node-1")._context.table.failed == ("node-3.global",)
     assert serf_of(cluster, "node-3").swim.live_count == 1
     assert list(invariants.disagreements()) == []
-    invariants.on_death("node-1", "node-3.global")
+    invariants.on_death("node-1", serf_of(cluster, "node-3").swim.table.get("node-3.global"))
     assert invariants.violations == []
     set_state(cluster, "node-1", "node-2", NodeState.DEAD)
     world.run_for(0.3)

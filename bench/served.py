@@ -11,6 +11,7 @@ import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection
+from unittest.mock import patch
 
 import psutil
 from rich.console import Console
@@ -20,24 +21,48 @@ from swimnomad.base.children import module_command
 
 LIVE, SIM = "127.96.0.1", "127.97.0.1"
 SERVERS, CLIENTS = 1000, 5000
+HEAL_CLIENTS, HEALED = 2000, 600
 IDLE_SECONDS = 30.0
 REQUESTS = 2000
+
+
+def run(*words: str) -> bytes:
+    """Run a `cluster` command, and return its output."""
+    return subprocess.check_output([*module_command("swimnomad"), "cluster", *words])
 
 
 @contextmanager
 def cluster(base: str, *options: str) -> Iterator[psutil.Process]:
     """Run a cluster with the `lan` profile, and yield the process of its first node."""
-    with tempfile.TemporaryDirectory() as directory:
+    run("up", "--detach", "--profile", "lan", "--base", base, *options)
+    try:
+        yield psutil.Process(json.loads(run("status", "--base", base, "--json"))["nodes"][0]["pid"])
+    finally:
+        run("down", "--base", base)
 
-        def run(*words: str) -> bytes:
-            command = [*module_command("swimnomad"), "cluster", *words]
-            return subprocess.check_output(command, env={**os.environ, "XDG_STATE_HOME": directory})
 
-        run("up", "--detach", "--profile", "lan", "--base", base, *options)
-        try:
-            yield psutil.Process(json.loads(run("status", "--json"))["nodes"][0]["pid"])
-        finally:
-            run("down")
+def count_clients(status: str) -> int:
+    """Return how many clients of the only cluster have this status."""
+    nodes = json.loads(run("status", "--json"))["nodes"]
+    return sum(node["node_status"] == status for node in nodes)
+
+
+def heal_times() -> tuple[float, float]:
+    """Return the seconds for `cluster up`, and for `cluster heal` once 30% are marked down."""
+    start = time.perf_counter()
+    run("up", "--detach", "--on", "sim", "--base", SIM, "--clients", str(HEAL_CLIENTS))
+    up = time.perf_counter() - start
+    try:
+        run("kill", f"random {HEALED} of clients")
+        while count_clients("down") < HEALED:
+            time.sleep(10)
+        start = time.perf_counter()
+        run("heal")
+        heal = time.perf_counter() - start
+        assert count_clients("ready") == HEAL_CLIENTS
+    finally:
+        run("down")
+    return up, heal
 
 
 def cpu_seconds(process: psutil.Process) -> float:
@@ -66,7 +91,13 @@ def members_latency(host: str) -> float:
 
 
 def main() -> None:
-    """Print the table."""
+    """Print the table. The clusters have a state directory of their own."""
+    with tempfile.TemporaryDirectory() as state, patch.dict(os.environ, XDG_STATE_HOME=state):
+        Console().print(measure())
+
+
+def measure() -> Table:
+    """Return the table."""
     table = Table("", "measured", "target")
     with cluster(LIVE) as agent, cluster(SIM, "--on", "sim"):
         agent_memory = agent.memory_info().rss / 1e6
@@ -87,7 +118,11 @@ def main() -> None:
     table.add_row(f"5 servers, {CLIENTS:,} clients: idle CPU", f"{cpu:.2g}%", "≤ 10%")
     table.add_row("  memory", f"{memory:.3g} MB")
     table.add_row("  start and first status", f"{ready:.2g} CPU-s")
-    Console().print(table)
+
+    up, heal = heal_times()
+    table.add_row(f"{HEAL_CLIENTS:,} clients: cluster up", f"{up:.2g} s")
+    table.add_row(f"  cluster heal of {HEALED}", f"{heal:.2g} s, {heal / up:.2f}×", "≤ 2×")
+    return table
 
 
 if __name__ == "__main__":

@@ -46,6 +46,7 @@ from typing import Generic, Literal, TypedDict, TypeVar, Unpack
 
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scripting.arguments import CheckSpec, Delay, Rate, StepOptions, StepSpec, Targets
+from swimnomad.scripting.arguments import StepResult
 
 '''
 STEP_METHODS = '''T = TypeVar("T")
@@ -86,6 +87,11 @@ MARKED = {
 """The Python type for each marker of `scenario/spec/quantities.py`."""
 DEPENDS_ON_PRODUCT = {("loss", "transport")}
 """The arguments whose default the loader chooses."""
+WIDENED = {
+    ("start", "target"): "Targets | int",
+    ("heal", "step"): "str | StepResult | Sequence[str | StepResult] = ()",
+}
+"""The arguments that take more in Python than their field does."""
 POSITIONAL = {("partition", "against")}
 """The optional arguments that need no keyword."""
 OMITTED = ("nodes", "app", "app_members")
@@ -146,6 +152,8 @@ def method(word: str, kind: type[StepKind] | type[CheckKind]) -> str:
         hint = hints[fields[key].name]
         if (word, key) in DEPENDS_ON_PRODUCT:
             parameters.append(f"{name}: {annotation(hint)} | None = None")
+        elif (word, key) in WIDENED:
+            parameters.append(f"{name}: {WIDENED[word, key]}")
         else:
             parameters.append(parameter(name, fields[key], hint))
         is_time = re.search(r"\b(Duration|Delay)\b", parameters[-1])

@@ -20,14 +20,15 @@ _EXPORTS = {
     for module, names in {
         "scripting.cluster": "Cluster",
         "scripting.simulation": "Simulation",
-        "scripting.session": "StepResult ExpectationFailed",
+        "scripting.session": "ExpectationFailed",
+        "scripting.playback": "NodeInfo",
         "scripting.driver": "MemberView",
         "protocol.cluster_views": "OutsideMember OutsideReport",
         "scripting.generated.options": "ClusterOptions",
         "scripting.events": "EventRecord EventKind",
         "scenario.runtime.result": "Result CheckResult",
         "scripting.builders": "steps checks",
-        "scripting.arguments": "StepOptions StepSpec CheckSpec Rate Targets Delay",
+        "scripting.arguments": "StepResult StepOptions StepSpec CheckSpec Rate Targets Delay",
         "scenario.spec.python_values": "Duration",
         "scripting.sweeping": "sweep SweepResult",
         "scripting.tuning": "tune",
@@ -50,6 +51,7 @@ __all__ = [  # noqa: RUF022 - in the order of the reference
     "Simulation",
     "ClusterOptions",
     "StepResult",
+    "NodeInfo",
     "MemberView",
     "OutsideMember",
     "OutsideReport",
@@ -117,13 +119,22 @@ if TYPE_CHECKING:
     from swimnomad.protocol.cluster_views import OutsideMember, OutsideReport
     from swimnomad.scenario.runtime.result import CheckResult, Result
     from swimnomad.scenario.spec.python_values import Duration
-    from swimnomad.scripting.arguments import CheckSpec, Delay, Rate, StepOptions, StepSpec, Targets
+    from swimnomad.scripting.arguments import (
+        CheckSpec,
+        Delay,
+        Rate,
+        StepOptions,
+        StepResult,
+        StepSpec,
+        Targets,
+    )
     from swimnomad.scripting.builders import checks, steps
     from swimnomad.scripting.cluster import Cluster
     from swimnomad.scripting.driver import MemberView
     from swimnomad.scripting.events import EventKind, EventRecord
     from swimnomad.scripting.generated.options import ClusterOptions
-    from swimnomad.scripting.session import ExpectationFailed, StepResult
+    from swimnomad.scripting.playback import NodeInfo
+    from swimnomad.scripting.session import ExpectationFailed
     from swimnomad.scripting.simulation import Simulation
     from swimnomad.scripting.sweeping import SweepResult, sweep
     from swimnomad.scripting.tuning import tune

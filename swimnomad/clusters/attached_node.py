@@ -54,6 +54,7 @@ class AttachedNode(ProgramNode):
             done. It raises `OperationError`.
         documents: Its configuration files, and then its command line.
         is_server: Whether it runs Raft.
+        joins: Whether its next start gets join addresses, in a place that chooses them.
         has_api: Whether its member list is read through its own API, and not with a push/pull.
         problem: Why its member list could not be read; empty if it could.
         raft_problem: Why its Raft state could not be read although it is a server.
@@ -71,7 +72,7 @@ class AttachedNode(ProgramNode):
         self.execute: Callable[[Sequence[str]], Awaitable[bytes]] | None = None
         self.documents: Sequence[ConfigDocument] = ()
         self.is_server = False
-        self.has_api = True
+        self.has_api = self.joins = True
         self.view: NodeView | None = None
         self.exit: NodeExit | None = None
         self._tail: deque[str] = deque(maxlen=TAIL_LINES)

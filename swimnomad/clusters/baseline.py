@@ -48,18 +48,25 @@ async def record_baseline(place: ControlledPlace) -> None:
         faults.baseline = baseline
 
 
-async def compare_with_baseline(place: ControlledPlace) -> Comparison | None:
-    """Wait until the cluster matches the ledger's baseline, and clear it. None if it has none."""
+async def wait_for_baseline(place: ControlledPlace) -> list[Difference]:
+    """Wait until the cluster matches the ledger's baseline, if any. Return what still differs."""
     if (baseline := place.ledger.read().baseline) is None:
-        return None
+        return []
     deadline, notice = trio.current_time() + RECOVERY_TIME, WaitNotice()
     while True:
         differences = await _differences(place, baseline)
         pending = [difference for difference in differences if difference.may_resolve]
         if not pending or trio.current_time() >= deadline:
-            break
+            return differences
         notice.update(f"waiting for the cluster to be as it was: {pending[0].problem}")
         await trio.sleep(INTERVAL)
+
+
+async def compare_with_baseline(place: ControlledPlace) -> Comparison | None:
+    """Wait until the cluster matches the ledger's baseline, and clear it. None if it has none."""
+    if (baseline := place.ledger.read().baseline) is None:
+        return None
+    differences = await wait_for_baseline(place)
     with place.ledger.edit() as faults:
         faults.baseline = None
     if differences:
@@ -75,7 +82,12 @@ async def compare_with_baseline(place: ControlledPlace) -> Comparison | None:
 
 
 async def _differences(place: ControlledPlace, baseline: Baseline) -> list[Difference]:
-    differences = list(_container_differences(baseline.containers, await place.container_states()))
+    containers = await place.container_states()
+    await place.find_added()
+    for node in place.roster.nodes.values():
+        if node.container not in baseline.containers:  # Only the user can have added this node.
+            containers.pop(node.container, None)
+    differences = list(_container_differences(baseline.containers, containers))
     await place.refresh()
     survey = Survey(place)
     diagnose = f"run `swimnomad diagnose --attach {shlex.quote(place.target)}`"

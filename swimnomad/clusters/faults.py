@@ -6,8 +6,16 @@ import logging
 import secrets
 import shlex
 from collections import defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Iterable,
+    Iterator,
+    Mapping,
+    Sequence,
+)
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, nullcontext
 
 import trio
 
@@ -15,10 +23,13 @@ from swimnomad.base.faults import LinkFault, partition_faults
 from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST
 from swimnomad.base.prose import abbreviated, listed, some_names
 from swimnomad.clusters.attached_node import AttachedNode
-from swimnomad.clusters.ledger import KilledNode
+from swimnomad.clusters.growth import Growth
+from swimnomad.clusters.ledger import InjectedFaults, KilledNode
 from swimnomad.clusters.places.place import ControlledPlace, LinkFaults, running
+from swimnomad.clusters.waiting import counting_down
 from swimnomad.clusters.written_data import remove_written
 from swimnomad.errors import ClusterRefusal, OperationError, SwimnomadError
+from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.protocol.cluster_events import StepDone
 
 logger = logging.getLogger(__name__)
@@ -35,6 +46,7 @@ class Faults:
     def __init__(self, place: ControlledPlace, *, is_temporary: bool = False) -> None:
         self.place, self.ledger = place, place.ledger
         self._nodes, self._members = place.roster.nodes, place.roster.members
+        self.growth = Growth(self)
         self._is_temporary = is_temporary
         self._is_in_run = False
         self._clients: dict[str, AttachedNode] = {}
@@ -100,29 +112,69 @@ class Faults:
             with self.ledger.edit() as faults:
                 faults.paused.discard(name)
 
-    async def start(self, name: str) -> None:
-        """Undo a kill: restart the node, and then its sidecars."""
-        await self.start_process(name)
-        await self.finish_start(name)
+    async def start(self, *names: str) -> None:
+        """Start stopped nodes together, and then their sidecars. A failure stops no other node."""
+        errors: list[SwimnomadError] = []
+        # Servers come first: a client that finds none waits 15 s before it retries.
+        for is_client in (False, True):
+            if group := [name for name in names if self._nodes[name].is_client == is_client]:
+                await self._start_group(group, errors)
+        if errors:
+            raise errors[0]
+
+    async def _start_group(self, names: Sequence[str], errors: list[SwimnomadError]) -> None:
+        launched, finished = [], []
+        with self.place.simultaneously():
+            for name in names:
+                with _collecting(errors):
+                    await self._launch(name)
+                    launched.append(name)
+        with _collecting(errors):
+            await self._update_firewalls()
+        faults = self.ledger.read()
+
+        async def finish(name: str) -> None:
+            with _collecting(errors):
+                await self._wait_ready(name, faults)
+                await self._reconnect(name, faults)
+                finished.append(name)
+            del pending[name]
+
+        async with counting_down(launched, "to start") as pending:
+            await run_for_each(finish, launched)
+        self._forget_kills(finished)
 
     async def start_process(self, name: str) -> None:
         """Restart a stopped node with its data and its link faults, and wait until it responds."""
+        await self._launch(name)
+        await self._update_firewalls()
+        await self._wait_ready(name, self.ledger.read())
+
+    async def finish_start(self, name: str) -> None:
+        """Reconnect a restarted node's sidecars, and remove its kill from the ledger."""
+        await self._reconnect(name, self.ledger.read())
+        self._forget_kills([name])
+
+    async def _launch(self, name: str) -> None:
         node = self._nodes[name]
         async with self._changing(name):
             await self.place.start(node)
             node.condition = "running"
             with self.ledger.edit() as faults:
                 faults.paused.discard(name)
-            await self._update_firewalls()
-        await self.place.wait_ready(node)
-        await self._set_shim_faults(name, self.ledger.read().links.get(name, {}))
 
-    async def finish_start(self, name: str) -> None:
-        """Reconnect a restarted node's sidecars, and remove its kill from the ledger."""
-        killed = self.ledger.read().killed.get(name, KilledNode())
+    async def _wait_ready(self, name: str, faults: InjectedFaults) -> None:
+        await self.place.wait_ready(self._nodes[name])
+        await self._set_shim_faults(name, faults.links.get(name, {}))
+
+    async def _reconnect(self, name: str, faults: InjectedFaults) -> None:
+        sidecars = faults.killed.get(name, KilledNode()).sidecars
         async with self._changing(name):
-            await self.place.reconnect(self._nodes[name], killed.sidecars)
-            with self.ledger.edit() as faults:
+            await self.place.reconnect(self._nodes[name], sidecars)
+
+    def _forget_kills(self, names: Iterable[str]) -> None:
+        with self.ledger.edit() as faults:
+            for name in names:
                 faults.killed.pop(name, None)
 
     @asynccontextmanager
@@ -219,6 +271,8 @@ class Faults:
                 texts.append(f"kill {name}")
             elif name in faults.paused and node.condition == "paused":
                 texts.append(f"pause {name}")
+        texts += [f"add {name}" for name in faults.added]
+        texts += [f"move {name} from {host}" for name, host in faults.moved.items()]
         return texts + [f"write data with the prefix {prefix}" for prefix in sorted(faults.written)]
 
     async def unrecorded(self) -> LinkFaults:
@@ -249,23 +303,23 @@ class Faults:
         Args:
             is_thorough: Whether to also remove link faults that are not in the ledger.
         """
-        errors: list[str] = []
+        errors: list[SwimnomadError] = []
 
         async def attempt(work: Awaitable[object]) -> None:
-            try:
+            with _collecting(errors):
                 await work
-            except SwimnomadError as error:
-                errors.append(str(error))
 
         async with AsyncExitStack() as changes:
             for lock in list(self._change_locks.values()):
                 await changes.enter_async_context(lock)
             await attempt(self.place.refresh())
         faults = self.ledger.read()
-        had_faults = bool(faults.killed or faults.paused or any(faults.links.values()))
+        had_faults = any((faults.killed, faults.paused, faults.added, *faults.links.values()))
+        with _collecting(errors), self.place.simultaneously():
+            for name, node in self._nodes.items():
+                if name in faults.paused and node.condition == "paused":
+                    await attempt(self.resume(name))
         for name, node in self._nodes.items():
-            if name in faults.paused and node.condition == "paused":
-                await attempt(self.resume(name))
             links = dict(faults.links.get(name, {}))
             has_shim_part = node.is_client and any(map(self.place.shim_part, links.values()))
             if has_shim_part and await node.shim_faults():
@@ -277,11 +331,13 @@ class Faults:
                 for fault_name in unrecorded:
                     await attempt(self._nodes[name].clear_shim_fault(fault_name))
         await attempt(self._clear_firewalls(is_forced=is_thorough))
-        for name, node in self._nodes.items():
-            if name in faults.killed and node.condition == "stopped":
-                await attempt(self.start(name))
-            elif name in faults.killed and node.condition == "running":
-                await attempt(self._complete_start(node))
+        killed = {name: node for name, node in self._nodes.items() if name in faults.killed}
+        restarted = running(killed)
+        await attempt(self.start(*(name for name in killed if killed[name].condition == "stopped")))
+        for node in restarted:
+            await attempt(self._complete_start(node))
+        if not errors:  # The quorum may depend on the added nodes until then.
+            await attempt(self.growth.undo())
         if errors:
             text = f"could not undo all faults: {errors[0]}; {self.remedy}"
             raise OperationError(text, may_have_happened=False)
@@ -307,3 +363,12 @@ class Faults:
                 raise OperationError(f"{error}; {self.remedy}", may_have_happened=True) from None
             with self.ledger.edit() as faults:
                 faults.written.discard(prefix)
+
+
+@contextmanager
+def _collecting(errors: list[SwimnomadError]) -> Iterator[None]:
+    """Append the block's error to a list, instead of raising it."""
+    try:
+        yield
+    except SwimnomadError as error:
+        errors.append(error)

@@ -26,10 +26,11 @@ class PastFault(msgspec.Struct):
 def update_history(history: list[PastFault], active: Sequence[ActiveFault], now: float) -> None:
     """End the faults that are no longer active, and append the new ones."""
     latest = {(fault.kind, fault.nodes): fault for fault in history}
+    current = dict.fromkeys(active)
     for key, fault in latest.items():
-        if fault.end is None and key not in active:
+        if fault.end is None and key not in current:
             fault.end = now
-    for kind, nodes in dict.fromkeys(active):
+    for kind, nodes in current:
         previous = latest.get((kind, nodes))
         if previous and (previous.end is None or now - previous.end <= REPEATED_WITHIN):
             previous.end = None

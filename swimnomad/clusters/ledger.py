@@ -58,6 +58,10 @@ class InjectedFaults(msgspec.Struct):
     """Marks of the nodes' processes. If none of them is left, the cluster is a new one."""
     killed: dict[str, KilledNode] = {}
     paused: set[str] = set()
+    added: list[str] = []
+    """The nodes that a run has created."""
+    moved: dict[str, str] = {}
+    """The first IP address of each other node that a run has moved."""
     links: dict[str, dict[str, LinkFault]] = {}
     """The link faults of each node, by name."""
     steps: dict[str, StepDone] = {}

@@ -42,6 +42,14 @@ class Roster(Generic[Node_co]):
         if not node.is_client:
             self.members[node.name] = node
 
+    def extend(self: Roster[Node], nodes: Iterable[Node]) -> None:
+        """Add nodes while the cluster is bound to an HTTP client, which they get too."""
+        client = next(iter(self.nodes.values())).client
+        for node in nodes:
+            node.client = client
+            self.add(node)
+        self.index_addresses()
+
     def keep(self, names: Container[str]) -> None:
         """Forget all other nodes."""
         for name in [name for name in self.nodes if name not in names]:

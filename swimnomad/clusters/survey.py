@@ -51,7 +51,7 @@ class Survey:
             for has_api in _ways_to_ask(node):
                 node.has_api = has_api
                 try:
-                    alive_by_node[node.name] = await self._identify(node)
+                    alive_by_node[node.name] = await self.identify(node)
                     return
                 except (NoAnswer, OperationError) as error:
                     problems.append(str(error))
@@ -69,7 +69,8 @@ class Survey:
                 node.has_api, node.problem = model is None or model.has_api, problem
         return alive_by_node
 
-    async def _identify(self, node: AttachedNode) -> list[str]:
+    async def identify(self, node: AttachedNode) -> list[str]:
+        """Examine one member, or raise `NoAnswer`. Return the nodes that it lists as alive."""
         entries = await node.members()
         for entry in entries:
             if name := self._roster.node_of(entry):

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 
 import trio
 
 from swimnomad.base.texts import printable
+from swimnomad.live.runtime.nurseries import plain_nursery
 
 QUIET_TIME = 4.0
 """Seconds for which a wait is not mentioned."""
@@ -31,3 +34,19 @@ class WaitNotice:
         if self._due is not None and trio.current_time() >= self._due:
             self._due = None
             logger.warning("%s", printable(self._status))
+
+
+@asynccontextmanager
+async def counting_down(names: Sequence[str], action: str) -> AsyncIterator[dict[str, None]]:
+    """Yield the names, and regularly log how many of them the block has not deleted yet."""
+    pending = dict.fromkeys(names)
+
+    async def report() -> None:
+        while len(names) > 1:
+            await trio.sleep(QUIET_TIME)
+            logger.warning("waiting for %d of %d nodes %s", len(pending), len(names), action)
+
+    async with plain_nursery() as nursery:
+        nursery.start_soon(report)
+        yield pending
+        nursery.cancel_scope.cancel()

@@ -48,7 +48,13 @@ HEARTBEAT_TYPES: Mapping[str, Any] = MappingProxyType(
 )
 """The type of each setting with which Nomad's servers watch its clients."""
 AGENT_TYPES: Mapping[str, Any] = MappingProxyType(
-    {**RAFT_TYPES, **HEARTBEAT_TYPES, "encrypt": Key, "advertise_addr": str}
+    {
+        **RAFT_TYPES,
+        **HEARTBEAT_TYPES,
+        "encrypt": Key,
+        "advertise_addr": str,
+        "rejoin_after_leave": bool,
+    }
 )
 AUTOPILOT_NOT_SIMULATED = ("autopilot.last_contact_threshold", "autopilot.max_trailing_logs")
 """The settings of Consul's and Nomad's Autopilot that are not simulated."""
@@ -82,3 +88,5 @@ class AgentDefaults(Value, frozen=True, kw_only=True):
     encrypt: bool = False
     advertise_addr: str = ""
     """The IP address that a node announces; empty for its own."""
+    rejoin_after_leave: bool = False
+    """Whether a node that has left joins the members in its Serf snapshot when it restarts."""

@@ -78,7 +78,7 @@ def _launch(node: NodeSetup) -> Launch:
         "disable_update_check": True,
         "encrypt": node.key,
     }
-    if node.servers:
+    if node.servers or node.is_added_server:
         config |= {"server": True, "bootstrap_expect": node.servers}
     files = {node.directory / "agent.json": json.dumps(config)}
     if node.gossip:
@@ -115,7 +115,7 @@ _LAUNCHER = Launcher(
 
 _ENCRYPTION_KEYS = {"encrypt": "encrypt", **{own: name for name, own in _VERIFY.items()}}
 _NOT_SIMULATED = (
-    *("leave_on_terminate", "skip_leave_on_interrupt", "rejoin_after_leave"),
+    *("leave_on_terminate", "skip_leave_on_interrupt"),
     *("retry_interval", "retry_max", "advertise_reconnect_timeout", "serf_lan_allowed_cidrs"),
     *("non_voting_server", "read_replica", "segments"),
     *("raft_snapshot_threshold", "raft_snapshot_interval", "raft_trailing_logs"),
@@ -137,6 +137,7 @@ _LAYOUT = ConfigLayout(
     is_closed=True,
     keys={
         **_ENCRYPTION_KEYS,
+        "rejoin_after_leave": "rejoin_after_leave",
         **{name: name for name in ("reconnect_timeout", "raft_protocol", "raft_prevote_disabled")},
         **{f"{block}.{name}": name for name, block in _BLOCKS.items()},
     },

@@ -78,7 +78,9 @@ class NodeSetup(Value, frozen=True, kw_only=True):
     key: str
     """The gossip key in Base64, or empty."""
     servers: int
-    """The number of servers that elect a leader; 0 if the node is not a server."""
+    """The number of servers that elect the first leader; 0 if the node is not one of them."""
+    is_added_server: bool = False
+    """Whether it is a server that joins a region which has been bootstrapped."""
     may_leave: bool
     """Whether the scenario has a step that makes a node leave."""
     region: str

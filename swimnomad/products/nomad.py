@@ -41,6 +41,7 @@ NOMAD_BLOCKS = {
     **dict.fromkeys(("raft_multiplier", "raft_protocol", "encrypt", *HEARTBEAT_TYPES), "server"),
     **dict.fromkeys(AUTOPILOT_SETTINGS, "autopilot"),
     "advertise_addr": "advertise",
+    "rejoin_after_leave": "server",
 }
 """The block of each setting."""
 NOMAD_KEYS = {
@@ -164,7 +165,7 @@ NOMAD = Product(
     agent_defaults=AgentDefaults(raft_protocol=3, cleanup_dead_servers=True),
     agent_settings={name: name for name in NOMAD_BLOCKS},
     not_simulated=(
-        *("leave_on_interrupt", "leave_on_terminate", "server.rejoin_after_leave"),
+        *("leave_on_interrupt", "leave_on_terminate"),
         *("server.server_join.retry_interval", "server.server_join.retry_max"),
         *("server.retry_interval", "server.retry_max", "server.non_voting_server"),
         *("server.raft_snapshot_threshold", "server.raft_snapshot_interval"),
@@ -176,6 +177,7 @@ NOMAD = Product(
     follows_addresses=False,
     earlier=(
         Earlier(before="1.9", agent_defaults={"raft_prevote_disabled": True}),
+        Earlier(before="1.5", agent_defaults={"rejoin_after_leave": True}),  # hashicorp/nomad#15552
         Earlier(before="1.3", agent_defaults={"raft_protocol": 2}),
     ),
     oldest_version="1.0",

@@ -82,9 +82,13 @@ SERF_AGENT = Product(
     aliases=("serf-agent",),
     profiles=("lan", "wan", "local"),
     settings={name: name for name in _SETTINGS},
-    agent_settings={"encrypt": "encrypt_key", "advertise_addr": "advertise"},
+    agent_settings={
+        "encrypt": "encrypt_key",
+        "advertise_addr": "advertise",
+        "rejoin_after_leave": "rejoin_after_leave",
+    },
     not_simulated=(
-        *("leave_on_terminate", "skip_leave_on_interrupt", "rejoin_after_leave"),
+        *("leave_on_terminate", "skip_leave_on_interrupt"),
         *("retry_interval", "retry_max_attempts", "enable_compression", "disable_name_resolution"),
         *("query_size_limit", "query_response_size_limit", "user_event_size_limit"),
     ),
@@ -92,7 +96,10 @@ SERF_AGENT = Product(
     layout=ConfigLayout(
         programs=("serf",),
         markers=r"^(?:bind|node_name|discover|encrypt_key|event_handlers|rpc_addr|snapshot_path)$",
-        keys={**{name: name for name in ("profile", *_SETTINGS)}, "encrypt_key": "encrypt"},
+        keys={
+            **{name: name for name in ("profile", "rejoin_after_leave", *_SETTINGS)},
+            "encrypt_key": "encrypt",
+        },
         profile="lan",
         zero_is_default=_SETTINGS,
     ),

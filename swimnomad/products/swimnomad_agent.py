@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from swimnomad.nomad.config.blocks import GossipConfig
-from swimnomad.products.agent_settings import AGENT_TYPES
+from swimnomad.products.agent_settings import AGENT_TYPES, AgentDefaults
 from swimnomad.products.launch import Launch, NodeRequest, NodeSetup
 from swimnomad.products.nomad import (
     NOMAD,
@@ -60,13 +60,14 @@ SWIMNOMAD = Product(
     title="swimnomad",
     profiles=("lan", "wan", "local", "nomad", "paper"),
     settings={name: name for name in (*SWIM_TYPES, *SERF_TYPES)},
+    agent_defaults=AgentDefaults(rejoin_after_leave=GossipConfig().rejoin_after_leave),
     agent_settings={name: name for name in AGENT_TYPES},
     layout=ConfigLayout(
         programs=("swimnomad",),
         markers=r"^gossip\.",
         blocks=("gossip",),
         profile=GossipConfig().profile,
-        keys=NOMAD_KEYS,
+        keys={**NOMAD_KEYS, "gossip.rejoin_after_leave": "rejoin_after_leave"},
         zero_is_default=ZERO_IS_DEFAULT,
     ),
     not_simulated=("gossip.scale", "gossip.compat", *NOMAD.not_simulated),

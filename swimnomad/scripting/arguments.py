@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NoReturn, TypeAlias, TypedDict
+from typing import NamedTuple, NoReturn, TypeAlias, TypedDict
 
 import yaml
 
@@ -90,6 +90,20 @@ class StepSpec:
         return given({self.name: given(self.arguments), **options})
 
 
+class StepResult(NamedTuple):
+    """A step that was run.
+
+    Attributes:
+        id: The step's ID. `heal` and `expect` take it, or the whole result.
+        time: The value of `now` when it started.
+        nodes: The nodes that it acted on; empty for a background step.
+    """
+
+    id: str
+    time: float
+    nodes: tuple[str, ...]
+
+
 def python_name(key: str) -> str:
     """Return the Python name of a key in scenario files."""
     name = "duration" if key == "for" else key.replace("-", "_")
@@ -122,6 +136,8 @@ def yaml_node(value: object, depth: int = 0) -> yaml.Node:
             return yaml.ScalarNode("tag:yaml.org,2002:null", "null", _MARK, _MARK)
         case StepSpec():
             return yaml_node(value.entry, depth)
+        case StepResult():
+            return yaml_node(value.id)
         case CheckSpec():
             return yaml_node({value.name: given(value.arguments)}, depth)
         case Mapping():

@@ -10,16 +10,23 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
+from swimnomad.base.prose import listed, plural
 from swimnomad.errors import ConfigError
 from swimnomad.products.nomad import NOMAD
-from swimnomad.scenario.files.attaching import fitted, renamed, targets_in, with_fault_targets
+from swimnomad.scenario.files.attaching import (
+    fitted,
+    ignored_keys,
+    renamed,
+    targets_in,
+    with_fault_targets,
+)
 from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.programs import without_programs
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.targets import SERVERS, is_random
-from swimnomad.scripting.arguments import validate
+from swimnomad.scripting.arguments import python_text, validate
 
 
 def fitted_setup(setup: Scenario, attached: AttachedCluster, keys: Collection[str]) -> Scenario:
@@ -36,6 +43,23 @@ def fitted_setup(setup: Scenario, attached: AttachedCluster, keys: Collection[st
     setup = with_fault_targets(with_role_names(setup))
     validate(setup, ATTACHED)
     return setup
+
+
+def ignored_note(given: ScenarioCluster, setup: Scenario, keys: Collection[str]) -> str:
+    """Return a sentence on the arguments that an attached cluster does not follow, if any."""
+    if (attached := setup.attached) is None:
+        return ""
+    real, size = attached.cluster, len(attached.members)
+    ignored = list(ignored_keys(given, real, set(keys) - {"cluster.clients"}))
+    if "cluster.nodes" in keys and sum(given.sizes.values()) != size:
+        ignored.insert(0, "`nodes`")
+    if "cluster.raft" in keys and given.raft != real.raft:
+        ignored.append("`raft`")
+    if not ignored:
+        return ""
+    nodes = f"{plural(size, 'member')} of {real.main_program.title}"
+    kept = f"{attached.title} keeps its {nodes}, and their settings"
+    return f"ignored {python_text(listed(ignored))}: {kept}"
 
 
 def fitted_call(call: Scenario, setup: Scenario, given: ScenarioCluster) -> Scenario:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import html
 import operator
 import os
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, get_args
 
@@ -16,7 +16,7 @@ import msgspec
 
 from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.base.prose import plural
-from swimnomad.base.suggestions import choices, did_you_mean
+from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.protocol.cluster_views import OutsideMember
@@ -26,7 +26,7 @@ from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, seconds_of
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scripting.arguments import CheckSpec, StepSpec, given, reject_unknown
+from swimnomad.scripting.arguments import CheckSpec, StepResult, StepSpec, given, reject_unknown
 from swimnomad.scripting.attached import detached
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.events import EventKind, EventRecord
@@ -41,9 +41,9 @@ from swimnomad.scripting.opening import (
     serve_cluster,
     start_cluster,
 )
-from swimnomad.scripting.playback import Playback
+from swimnomad.scripting.playback import NodeInfo, Playback
 from swimnomad.scripting.script import PLACES, Script
-from swimnomad.scripting.session import ExpectationFailed, Session, StepResult
+from swimnomad.scripting.session import ExpectationFailed, Session
 from swimnomad.tools.report.page import make_page
 from swimnomad.tools.report.record import Ending, RunRecord
 from swimnomad.tools.report.recorder import header_of
@@ -65,6 +65,24 @@ _ATTACH_KEYWORDS = ("key_file", "datacenter", "keep_faults", "allow_remote_engin
 _PORT_KEYWORDS = ("listen", "join", "tags")
 FRAME_HEIGHT = 760
 """Height of the report in a notebook, in pixels."""
+
+
+class _States(dict[str, Life]):
+    """The state of each member. A lookup also takes the other names of any node."""
+
+    def __init__(self, states: Mapping[str, Life], find: Callable[[str], NodeInfo]) -> None:
+        super().__init__(states)
+        self._find = find
+
+    def __missing__(self, name: str) -> Life:
+        try:
+            node = self._find(name)
+        except UsageError:
+            raise KeyError(name) from None
+        return self.get(node.name, node.state)
+
+    def __reduce__(self) -> tuple[type, tuple[object, ...]]:
+        return dict, (dict(self),)  # The cluster cannot be copied.
 
 
 class Cluster(StepMethods[StepResult]):
@@ -169,7 +187,23 @@ class Cluster(StepMethods[StepResult]):
     @property
     def nodes(self) -> dict[str, Life]:
         """The true state of each node's process: `running`, `paused`, `killed` or `left`."""
-        return self._driver.read(Playback.lives)
+        return _States(self._driver.read(Playback.lives), self.node)
+
+    @property
+    def leader(self) -> str | None:
+        """The name of the leader, of the first region that has one. None if there is none now."""
+        return next((roles.leader for roles in self._driver.roles().values()), None)
+
+    def node(self, name: str) -> NodeInfo:
+        """Return a node's names, address and state.
+
+        Like every method, it also takes `s3` for `node-3`, `leader`, `leader eu` and `follower`.
+
+        Raises:
+            UsageError: If there is no such node.
+        """
+        name = self._driver.node_named(name)
+        return self._driver.read(Playback.nodes)[name]
 
     def run(
         self,
@@ -218,7 +252,7 @@ class Cluster(StepMethods[StepResult]):
         *,
         within: Duration | Literal["bound"] | None = None,
         always: bool = False,
-        of: str = "",
+        of: str | StepResult = "",
     ) -> CheckResult:
         """Assert that a check passes now, and add it to the result and the saved scenario.
 
@@ -231,7 +265,7 @@ class Cluster(StepMethods[StepResult]):
                 is the convergence bound of the cluster's settings. Before the first step, the
                 limit counts from now.
             always: Instead, require that it has always passed and continues to.
-            of: The ID of the step at which the check starts. The default is the last step with
+            of: The step at which the check starts, or its ID. The default is the last step with
                 `within`, and otherwise the start of the run.
 
         Raises:
@@ -240,8 +274,9 @@ class Cluster(StepMethods[StepResult]):
         """
         if not isinstance(check, CheckSpec):
             raise TypeError(f"expected a check such as checks.converged(), got {check!r}")
+        step = of.id if isinstance(of, StepResult) else of
         with self._driver.lock:
-            return self._session.expect(check, within, always=always, of=of)
+            return self._session.expect(check, within, always=always, of=step)
 
     def always(self, condition: Callable[[], object]) -> None:
         """Assert a condition on the application's objects, now and whenever its tasks have run.
@@ -279,7 +314,7 @@ class Cluster(StepMethods[StepResult]):
         Raises:
             UsageError: If the node does not exist, or has no such default port.
         """
-        node = self._node_named(node, [*self.nodes, *self._script.setup.cluster.client_places])
+        node = self._driver.node_named(node)
         with self._driver.lock:
             client = self._driver.http(node, port, options, self._session.wait_until)
         self._driver.has_sent_requests = True
@@ -318,7 +353,9 @@ class Cluster(StepMethods[StepResult]):
         Raises:
             UsageError: If the node does not exist or its process has ended.
         """
-        return self._driver.members(self._node_named(node, self.nodes))
+        if (name := self._driver.node_named(node)) not in self.nodes:
+            raise UsageError(f"{name} is a Nomad client, which has no member list")
+        return self._driver.members(name)
 
     def outside_members(self) -> dict[str, OutsideMember]:
         """Return the real programs that have joined the simulated nodes, by member name."""
@@ -392,12 +429,6 @@ class Cluster(StepMethods[StepResult]):
     def _step(self, spec: StepSpec) -> StepResult:
         with self._driver.lock:
             return self._session.step(spec)
-
-    def _node_named(self, name: str, known: Collection[str]) -> str:
-        node = name if name in known else self._driver.names().get(name, name)
-        if node not in known:
-            raise UsageError(f"unknown node {name!r}{did_you_mean(name, known)}")
-        return node
 
     def _page(self) -> str:
         ending = Ending(self.now, msgspec.to_builtins(self.result()))

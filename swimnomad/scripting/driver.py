@@ -9,9 +9,11 @@ from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, TypeV
 
 from msgspec.structs import replace
 
+from swimnomad.base.node_names import NodeResolver, RaftRoles
+from swimnomad.errors import UsageError
 from swimnomad.scenario.actions import Action
 from swimnomad.scenario.backends.sim.application import Application
-from swimnomad.scenario.files.attaching import renamed
+from swimnomad.scenario.files.attaching import renamed, targets_in
 from swimnomad.scenario.files.role_names import role_names, uses_role_names
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult, Result
@@ -124,8 +126,33 @@ class Driver(ABC):
         if not uses_role_names(part):
             return part
         whole = replace(self.script.setup, steps=(*self.script.steps, *part.steps))
-        return renamed(part, role_names(whole))
+        names = role_names(whole, self.script.aliases)
+        targets = targets_in((part.steps, part.expect))
+        self.script.aliases.update(name for name in targets if names.get(name, name) != name)
+        return renamed(part, names)
 
     def names(self) -> dict[str, str]:
         """Return the node that each name stands for."""
-        return role_names(self.script.scenario())
+        names = role_names(self.script.scenario(), self.script.aliases)
+        return names | {name: name for name in self.read(Playback.lives)}
+
+    def node_named(self, name: str) -> str:
+        """Return the node for a name, an alias or a role, or raise `UsageError`."""
+        if name in self.read(Playback.lives):
+            return name
+        node = NodeResolver(self.names(), self.roles).node(str(name))
+        self.script.aliases.add(name)
+        return node
+
+    def roles(self) -> dict[str, RaftRoles]:
+        """Return the roles in each region that has a leader, or raise `UsageError` without Raft."""
+        if not self.script.setup.cluster.raft:
+            raise UsageError(self.no_raft)
+        return self.read(Playback.roles)
+
+    @property
+    def no_raft(self) -> str:
+        """The error for a request that needs a leader, in a cluster that only gossips."""
+        if attached := self.script.setup.attached:
+            return f"no Raft servers were found in {attached.title}"
+        return "the nodes only gossip, and have no leader; pass raft=True"

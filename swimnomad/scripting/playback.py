@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from msgspec.structs import replace
 
+from swimnomad.base.node_names import RaftRoles
 from swimnomad.protocol.cluster_events import Life, RunEvent
 from swimnomad.protocol.cluster_views import OutsideMember
 from swimnomad.scenario.actions import Action
@@ -19,6 +22,22 @@ from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scripting.events import EventRecord, event_records
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker
+
+
+class NodeInfo(NamedTuple):
+    """A node of a script's cluster.
+
+    Attributes:
+        name: Its name in results and events, such as `node-3`.
+        api_name: Its name in the Agent API, such as `s3.global`.
+        address: Its current IP address.
+        state: The state of its process: `running`, `paused`, `killed` or `left`.
+    """
+
+    name: str
+    api_name: str
+    address: str
+    state: Life
 
 
 class Playback:
@@ -82,6 +101,24 @@ class Playback:
     def lives(self) -> dict[str, Life]:
         """Return the state of each member's process."""
         return dict(self.run.facts.lives)
+
+    def nodes(self) -> dict[str, NodeInfo]:
+        """Return the members and the Nomad clients."""
+        backend = self.run.backend
+        return {
+            name: NodeInfo(name, backend.api_name_of(name), backend.host_of(name), life)
+            for name, life in self.run.facts.processes.items()
+        }
+
+    def roles(self) -> dict[str, RaftRoles]:
+        """Return the roles in each region whose latest leader is running and still claims to be."""
+        facts, roles = self.run.facts, {}
+        for servers in facts.groups(facts.running_servers):
+            pool = facts.pool_of(servers[0])
+            region = facts.leadership.regions.get(pool)
+            if region and (leader := region.claimant) in servers:
+                roles[pool] = RaftRoles(leader, [name for name in servers if name != leader])
+        return roles
 
     def outside_members(self) -> list[OutsideMember]:
         """Return the real programs that have joined simulated nodes."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import pickle
 import subprocess
 import threading
@@ -17,11 +18,12 @@ import outcome
 from msgspec.structs import replace
 
 from swimnomad.base.children import module_command
+from swimnomad.base.node_names import numbered_names
 from swimnomad.errors import ConfigError, OperationError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.runtime.interrupts import interrupts_deferred
 from swimnomad.scenario.actions import Action
-from swimnomad.scenario.files.attaching import numbered_names
+from swimnomad.scenario.files.attaching import renamed
 from swimnomad.scenario.late_checker import PastNotKept
 from swimnomad.scenario.programs import as_configured, requirements_of, with_real_version
 from swimnomad.scenario.run import RunOptions, real_agents
@@ -29,7 +31,7 @@ from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scripting import worker
 from swimnomad.scripting.arguments import python_name
-from swimnomad.scripting.attached import fitted_call
+from swimnomad.scripting.attached import fitted_call, ignored_note
 from swimnomad.scripting.driver import Call, Driver, MemberView, P, T
 from swimnomad.scripting.http import TRANSPORT_OPTIONS
 from swimnomad.scripting.playback import Playback
@@ -120,6 +122,8 @@ class RealDriver(Driver):
         self._worker = _Worker(command, resources)
         weakref.finalize(self, self._worker.close)
         self.script = Script(self._worker.ask(start), is_real_time=True)
+        if note := ignored_note(self._given, self.script.setup, start.keys):
+            logging.getLogger("swimnomad").warning("note: %s", note)
         self._start_seconds = perf_counter() - began - self.now
 
     @property
@@ -172,7 +176,9 @@ class RealDriver(Driver):
             raise UsageError("verify: on real agents, expected a boolean or the path of a CA file")
         number, address = self._worker.call(RealTimePlayback.open_http, node, port, own)
         url = f"{'https' if 'verify' in own else 'http'}://{address}"
-        transport = _Transport(self._worker, number)
+        cluster = self.script.setup.cluster
+        may_elect = cluster.raft or cluster.runs_commands
+        transport = _Transport(self._worker, number, "" if may_elect else self.no_raft)
         return httpx.Client(base_url=url, transport=transport, trust_env=False, **options)
 
     def logs(self) -> dict[str, str]:
@@ -196,22 +202,50 @@ class RealDriver(Driver):
     def resolved(self, part: Scenario) -> Scenario:
         setup = self.script.setup
         if setup.attached is not None:
-            part = fitted_call(part, setup, self._given)
+            part = renamed(fitted_call(part, setup, self._given), self._added_names())
         return super().resolved(part)
 
     def names(self) -> dict[str, str]:
         attached = self.script.setup.attached
         numbered = numbered_names(attached.members, attached.clients) if attached else {}
-        return numbered | super().names()
+        names = super().names()
+        return (
+            {key: node for key, node in numbered.items() if node in names}
+            | self._added_names()
+            | names
+        )
+
+    def _added_names(self) -> dict[str, str]:
+        """Return the names such as `node-4` of the members that an attached cluster has gained."""
+        setup = self.script.setup
+        if (attached := setup.attached) is None:
+            return {}
+        added = tuple(name for name in self.read(Playback.lives) if name not in attached.members)
+        if "growth" in attached.refusals:  # No step has started them, so validation must be told.
+            self.script.setup = replace(setup, attached=replace(attached, followed=added))
+        numbered = numbered_names((*attached.members, *added), ())
+        taken = {*attached.members, *added}
+        return {key: node for key, node in numbered.items() if node in added and key not in taken}
 
 
 class _Transport(httpx.BaseTransport):
-    def __init__(self, child: _Worker, number: int) -> None:
-        self._child, self._number = child, number
+    """A transport in the worker. `hint` is added to a timeout: agents wait long for a leader."""
+
+    def __init__(self, child: _Worker, number: int, hint: str) -> None:
+        self._child, self._number, self._hint = child, number, hint
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         request.read()
-        reply = self._child.call(RealTimePlayback.send, self._number, request, request.extensions)
+        try:
+            reply = self._child.call(
+                RealTimePlayback.send, self._number, request, request.extensions
+            )
+        except httpx.ReadTimeout:
+            if not self._hint:
+                raise
+            raise httpx.ReadTimeout(
+                f"timed out. If this request needs a leader: {self._hint}"
+            ) from None
         number, status, headers = reply
         return httpx.Response(status, headers=headers, stream=_Body(self._child, number))
 

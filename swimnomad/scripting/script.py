@@ -32,12 +32,14 @@ class Script:
         setup: The cluster and the network, without steps or checks.
         is_real_time: Whether a condition takes another time in each run.
         now: The run's time, in seconds.
+        aliases: The names such as `s3` that it has used, and that therefore keep their nodes.
     """
 
     setup: Scenario
     is_real_time: bool = False
     now: float = 0.0
     actions: list[Action] = field(default_factory=list)
+    aliases: set[str] = field(default_factory=set)
     _checks: list[Expectation] = field(default_factory=list)
     _opened: float = 0.0
     _condition: tuple[Condition, float] | None = None

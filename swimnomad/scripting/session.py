@@ -8,21 +8,34 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from copy import copy
-from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from swimnomad.base.node_names import common_prefix, unused_names
 from swimnomad.errors import ConfigError, SwimnomadError
 from swimnomad.scenario.expect.failures import DetectedCheck
+from swimnomad.scenario.files.attaching import targets_in, with_aliases
 from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.runtime.agenda import EPSILON, POLL
 from swimnomad.scenario.runtime.app_failures import app_check
-from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.runtime.kinds import CheckKind, Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.result import CheckResult
 from swimnomad.scenario.spec.python_values import Duration, timed
+from swimnomad.scenario.spec.quantities import NODES_MAX
+from swimnomad.scenario.spec.targets import raft_role
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
+from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import all_steps
-from swimnomad.scripting.arguments import CheckSpec, StepSpec, given, parse, python_name, validate
+from swimnomad.scripting.arguments import (
+    CheckSpec,
+    StepResult,
+    StepSpec,
+    given,
+    parse,
+    python_name,
+    validate,
+)
 from swimnomad.scripting.driver import Driver
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import PLACES, Script
@@ -51,20 +64,6 @@ class ExpectationFailed(SwimnomadError, AssertionError):
         return "\n".join(check_lines(self.check))
 
 
-class StepResult(NamedTuple):
-    """A step that was run.
-
-    Attributes:
-        id: The step's ID, for `heal` and `expect`.
-        time: The value of `now` when it started.
-        nodes: The nodes that it acted on; empty for a background step.
-    """
-
-    id: str
-    time: float
-    nodes: tuple[str, ...]
-
-
 class Session:
     """The steps, waits and checks of one script."""
 
@@ -88,7 +87,7 @@ class Session:
         """Run a step, after the wait that its `at` or `after` asks for."""
         script = self.updated_script()
         steps = script.steps
-        (step,) = self._parse("steps", spec).steps
+        (step,) = self._parse("steps", self._with_names(spec)).steps
         step = replace(step, id=step.id or f"step-{len(steps) + 1}")
         self._validate(step)
         before = copy(script)
@@ -115,6 +114,7 @@ class Session:
         (expectation,) = self._parse(
             "expect", {check.name: given(check.arguments), **timing}
         ).expect
+        expectation = replace(expectation, args=self._with_roles(expectation.args))
         needs_step = isinstance(expectation.args, DetectedCheck)  # Validation says so below.
         if expectation.within is not None and not of and not always and not needs_step:
             # In a scenario, the limit would count from a step that is added later.
@@ -219,6 +219,30 @@ class Session:
         new, self._reported = failures[self._reported :], len(failures)
         if new:
             raise ExpectationFailed(new[0])
+
+    def _with_names(self, spec: StepSpec) -> StepSpec:
+        """Name the nodes of `start(2)`. Where all nodes are named by numbers, 2 is a name."""
+        number = spec.arguments.get("target")
+        if STEPS[spec.name] is not StartStep or type(number) is not int:
+            return spec
+        nodes = self._script.setup.cluster.node_regions
+        if all(name.isdecimal() for name in nodes):
+            return spec
+        if not 1 <= number <= NODES_MAX:
+            raise ConfigError(f"start: expected 1 to {NODES_MAX} nodes, got {number}")
+        attached = self._script.setup.attached
+        taken = {*self._driver.names(), *(attached.left_alone if attached else ())}
+        names = unused_names(common_prefix(nodes), taken, number)
+        return StepSpec(spec.name, {**spec.arguments, "target": names}, spec.options)
+
+    def _with_roles(self, check: CheckKind) -> CheckKind:
+        """Return a check with the current leader and follower in place of these words."""
+        places = self._script.setup.cluster.node_places
+        roles = [one for one in targets_in(check) if raft_role(one, places)]
+        if not roles or not self._script.setup.cluster.raft:
+            return check
+        named: CheckKind = with_aliases(check, {one: self._driver.node_named(one) for one in roles})
+        return named
 
     def _parse(self, section: str, entry: object) -> Scenario:
         product = self._script.setup.cluster.product  # Some defaults depend on it.

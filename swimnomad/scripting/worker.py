@@ -39,6 +39,8 @@ RESULT_TIME = 10.0
 QUERIES = (
     Playback.now,
     Playback.lives,
+    Playback.nodes,
+    Playback.roles,
     Playback.outside_members,
     Playback.failures,
     Playback.app_errors,

@@ -7,7 +7,7 @@ import uuid
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from itertools import takewhile
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Literal, Protocol
 
 import msgspec
 
@@ -18,8 +18,9 @@ from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, ServerConfig
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.serf.config import SerfConfig
-from swimnomad.protocol.serf.events import Member
+from swimnomad.protocol.serf.events import Lifecycle, Member
 from swimnomad.protocol.serf.inputs import ForceLeave
+from swimnomad.protocol.serf.lamport import Ltimes
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.snapshot import PoolSnapshot
 from swimnomad.protocol.swim.codecs import codecs
@@ -72,6 +73,8 @@ class NodeSpec(Value, frozen=True):
     has_short_name: bool = False
     """Whether its member name lacks the region."""
     incarnation: int = 1
+    rejoins: Literal["always", "unless-left", "never"] = "always"
+    """When it joins the members that its previous process knew."""
 
     @property
     def member_name(self) -> str:
@@ -163,6 +166,8 @@ class SimCluster:
         self._make_core = make_core
         self._cores: dict[str, GossipCore] = {}
         self._snapshots: dict[str, PoolSnapshot] = {}
+        self._left: set[str] = set()
+        """The nodes whose previous process had started to leave."""
         self._node_ids: dict[str, str] = {}
         """Stored node ID of each Raft server and served node, by node name."""
         self._operation: Operation = 0
@@ -383,7 +388,11 @@ class SimCluster:
         advertise = Address(spec.advertise, host.address.port) if spec.advertise else None
         host.boot(core, spec.incarnation, advertise)
         if (snapshot := self._snapshots.get(name)) is not None:
+            if spec.rejoins == "never" or (spec.rejoins == "unless-left" and name in self._left):
+                # Serf writes the member clock again after the record of the leave.
+                snapshot.nodes, snapshot.ltimes = {}, Ltimes(snapshot.ltimes.member)
             host.give(snapshot.rejoin())
+        self._left.discard(name)
         if servers is not None and stored is not None:
             servers.boot(host, spec.region, spec.expect, stored, spec.raft or servers.settings)
         self.world.note_boot(host)
@@ -420,3 +429,5 @@ class SimCluster:
         serf = self._cores[name].serf
         snapshot = self._snapshots.setdefault(name, PoolSnapshot())
         snapshot.update(serf.members.values(), serf.ltimes)
+        if serf.lifecycle in (Lifecycle.LEAVING, Lifecycle.LEFT):
+            self._left.add(name)

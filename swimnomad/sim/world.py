@@ -58,6 +58,8 @@ class World:
         """The links that were set, other than the default."""
         self.jump: Jump | None = None
         """The idle time that is being skipped, if any."""
+        self.next_ip: IPv4Address | None = None
+        """What the next `new_address` returns, if the owner of a served cluster has chosen it."""
         self._addresses = 0
 
     @property
@@ -108,6 +110,10 @@ class World:
             UsageError: If no addresses are left.
         """
         self.wake()
+        if self.next_ip is not None:
+            ip, self.next_ip = self.next_ip, None
+            self._addresses = max(self._addresses, int(ip) - int(self.first_address) + 1)
+            return Address(str(ip), GOSSIP_PORT)
         self._addresses += 1
         number = self._addresses
         if number > HOSTS_MAX:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 from swimnomad.base.faults import LinkFault
+from swimnomad.base.node_names import NodeResolver, RaftRoles, running_names
 from swimnomad.base.prose import abbreviated
 from swimnomad.errors import UsageError
 from swimnomad.live.agent.agent import LiveAgent
@@ -29,9 +30,33 @@ _PARTITION = "partition"
 class ClusterBase(ABC, Generic[A]):
     """The servers s1, s2, … and the client nodes c1, c2, … of a test."""
 
-    def __init__(self) -> None:
+    def __init__(self, servers: Iterable[str], clients: Iterable[str]) -> None:
+        self._resolver = NodeResolver(running_names(list(servers), list(clients), ()), self._roles)
         self._agents: dict[str, A] = {}
         self._secrets: dict[str | None, str] = {}
+
+    @abstractmethod
+    async def start(self, name: str) -> A:
+        """Start an agent that has stopped or left, with the same address and data."""
+
+    @abstractmethod
+    async def stop(self, name: str) -> None:
+        """Stop an agent without notifying the others, as in a crash."""
+
+    async def kill(self, name: str) -> None:
+        """Crash an agent. This is `stop`, under the name that scenarios use."""
+        await self.stop(name)
+
+    async def restart(self, name: str) -> A:
+        """Start an agent again, as `start` does. A running one is killed first."""
+        if (name := self._resolver.node(name)) in self._agents:
+            await self.stop(name)
+        return await self.start(name)
+
+    def _roles(self) -> dict[str, RaftRoles]:
+        if (leader := self.leader) is None:
+            return {}
+        return {"global": RaftRoles(leader, [name for name in self._servers if name != leader])}
 
     @abstractmethod
     async def wait_until(self, condition: Callable[[], bool], timeout: float | None = None) -> None:
@@ -55,13 +80,13 @@ class ClusterBase(ABC, Generic[A]):
         """Join the servers to each other, and wait for membership to converge."""
 
     def __getitem__(self, name: str) -> A:
-        """Return the running agent with this name.
+        """Return the running agent with this name, which may also be `node-3` or `leader`.
 
         Raises:
             UsageError: If no agent of that name is running.
         """
         try:
-            return self._agents[name]
+            return self._agents[self._resolver.node(name)]
         except KeyError:
             running = abbreviated(self.names) if self._agents else "none"
             raise UsageError(f"agent {name!r} is not running (running: {running})") from None
@@ -125,6 +150,7 @@ class ClusterBase(ABC, Generic[A]):
             UsageError: If an agent is not running, or agents on opposite sides share an IP address
                 (fault rules match by address).
         """
+        names = tuple(map(self._resolver.node, names))
         inside = {self[name].config.bind_addr for name in names}
         outside = {self[name].config.bind_addr for name in self._agents if name not in names}
         if inside & outside:

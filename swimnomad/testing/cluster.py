@@ -54,7 +54,10 @@ class InProcessCluster(ClusterBase[LiveAgent]):
     """
 
     def __init__(self, configs: Sequence[AgentConfig], nursery: trio.Nursery) -> None:
-        super().__init__()
+        super().__init__(
+            (config.node_name for config in configs if config.server.enabled),
+            (config.node_name for config in configs if not config.server.enabled),
+        )
         self._configs = {config.node_name: config for config in configs}
         self._ended: dict[str, trio.Event] = {}
         self._nursery = nursery
@@ -85,6 +88,7 @@ class InProcessCluster(ClusterBase[LiveAgent]):
             UsageError: If there is no such node, or it is already running.
             OperationError: If it could not join, or a client node did not become ready.
         """
+        name = self._resolver.node(name)
         agent = await self._start(name, self._gossip_addresses())
         if not agent.config.server.enabled:
             await self._wait_ready(name)
@@ -118,8 +122,6 @@ class InProcessCluster(ClusterBase[LiveAgent]):
         return [str(agent.endpoint.address) for agent in self._agents.values() if agent.endpoint]
 
     async def _start(self, name: str, join: Sequence[str]) -> LiveAgent:
-        if name not in self._configs:
-            raise UsageError(f"unknown node {name!r}; expected one of {', '.join(self._configs)}")
         if name in self._agents:
             raise UsageError(f"agent {name} is already running")
         config = self._configs[name]
@@ -137,6 +139,7 @@ class InProcessCluster(ClusterBase[LiveAgent]):
 
     async def stop(self, name: str) -> None:
         """Stop an agent without notifying the others, as in a crash."""
+        name = self._resolver.node(name)
         agent = self[name]
         agent.stop.request(leave=False, status=1)
         await self._ended[name].wait()
@@ -147,6 +150,7 @@ class InProcessCluster(ClusterBase[LiveAgent]):
         Raises:
             OperationError: If the leave did not complete.
         """
+        name = self._resolver.node(name)
         ended = self._ended[name]
         await self[name].facade.leave()
         await ended.wait()

@@ -34,7 +34,8 @@ class InProcessSimulation(ClusterBase[SimAgent]):
     """Like `InProcessCluster`. Time passes as in reality, but skips ahead during each wait."""
 
     def __init__(self, served: ServedCluster) -> None:
-        super().__init__()
+        cluster = served.run.scenario.cluster
+        super().__init__(cluster.node_regions, cluster.client_places)
         self._served = served
         self._waits = 0
         served.on_boot = self._add
@@ -46,6 +47,7 @@ class InProcessSimulation(ClusterBase[SimAgent]):
 
     async def start(self, name: str) -> SimAgent:
         """Restart an agent; see `InProcessCluster.start`."""
+        name = self._resolver.node(name)
         self._served.start(name)
         if client := self[name].client:
             await self.wait_until(lambda: client.node.is_registered)

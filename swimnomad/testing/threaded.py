@@ -67,6 +67,14 @@ class RunningCluster:
         """Stop an agent without notifying the others, as in a crash."""
         self._wait_for(self.in_loop.stop, name)
 
+    def kill(self, name: str) -> None:
+        """Crash an agent. This is `stop`, under the name that scenarios use."""
+        self._wait_for(self.in_loop.kill, name)
+
+    def restart(self, name: str) -> None:
+        """Start an agent again, as `start` does. A running one is killed first."""
+        self._wait_for(self.in_loop.restart, name)
+
     def leave(self, name: str) -> None:
         """Make an agent leave the cluster gracefully, then stop it."""
         self._wait_for(self.in_loop.leave, name)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
 
 import click
 import pytest
@@ -85,6 +86,8 @@ def test_read_only_place_refuses_faults(swimnomad, words):
 
 class RecordingPlace(ReadOnlyPlace):
     """A place that notes each change, and whether the ledger already listed it."""
+
+    simultaneously = nullcontext
 
     def __init__(self):
         super().__init__("the test cluster", "test", scripted_nodes())

@@ -72,7 +72,7 @@ def test_invalid_cluster_is_refused(options, message):
 def test_real_agents_are_observed_between_calls(on):
     with Cluster(3, on=on) as cluster, cluster.http("s1", timeout=60) as api:
         with pytest.raises(ConfigError, match=f"not supported on {on}"):
-            cluster.start("extra")
+            cluster.conflict("s2")
         with pytest.raises(UsageError, match="node-2 is running; it must be paused"):
             cluster.resume("s2")
         assert not cluster.events("step", "check")

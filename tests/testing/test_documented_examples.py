@@ -18,6 +18,7 @@ GUIDES = Path(__file__).parents[2] / "docs" / "how-to"
 @pytest.mark.parametrize(
     ("page", "first", "end", "tests"),
     [
+        ("testing.md", "# Test my", "## The fixture", 1),
         ("testing.md", "## Client nodes, ACLs and jobs", "## On trio", 4),
         ("simulated-api.md", "## In a script", "## Differences", 1),
     ],

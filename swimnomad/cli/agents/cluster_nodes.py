@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, Literal
 import click
 
 from swimnomad.base.prose import abbreviated
-from swimnomad.cli.agents.cluster_targets import known_names, partition_sides, select_nodes
+from swimnomad.cli.agents.cluster_targets import partition_sides, select_nodes
 from swimnomad.cli.common.attaching import attach_options, attached
 from swimnomad.cli.common.options import option
-from swimnomad.errors import ClusterRefusal, OperationError, UsageError, error_text
+from swimnomad.errors import ClusterRefusal, OperationError, SwimnomadError, UsageError, error_text
 
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 LINES = 20
 FOLLOW_INTERVAL = 0.1
+ADDED_MAX = 10_000
 LISTED_MAX = 20
 """Number of nodes or faults beyond which they do not get a line each."""
 
@@ -74,10 +75,56 @@ def start(*, names: Sequence[str], cluster: RunningCluster) -> None:
     chosen = select_nodes(
         cluster, names, running="already running", paused="paused; use `cluster resume`"
     )
-    with _refusals():
-        cluster.faults.place.check_startable(chosen)
-        cluster.run(cluster.survey.examine)  # This finds out how to tell that an agent is ready.
-        _act(cluster, chosen, cluster.faults.start, "Started")
+    _start(cluster, chosen, "Started")
+
+
+@click.command("restart")
+@_names
+@cluster_options("change")
+def restart(*, names: Sequence[str], cluster: RunningCluster) -> None:
+    """Restart agents. One that is running or paused is killed first.
+
+    NAME is as for `cluster kill`. Each agent keeps its name, address, data and flags.
+    """
+    chosen, nodes = select_nodes(cluster, names), cluster.roster.nodes
+    alive = [name for name in chosen if nodes[name].condition != "stopped"]
+    cluster.faults.announce_sidecars(alive)
+    _signal(cluster, alive, cluster.faults.kill, "Killed")
+    _start(cluster, chosen, "Started")
+
+
+@click.command("add")
+@option(
+    "-n",
+    "--nodes",
+    type=click.IntRange(0, ADDED_MAX),
+    metavar="N",
+    help="Number of servers to add. [default: 1, or 0 with --clients]",
+)
+@option(
+    "--clients",
+    type=click.IntRange(0, ADDED_MAX),
+    default=0,
+    metavar="N",
+    help="Number of client nodes to add.",
+)
+@base_option
+def add(*, nodes: int | None, clients: int, base: str | None) -> None:
+    """Add servers or client nodes to a running local cluster.
+
+    They get the next names and addresses, and the settings of `cluster up`. They stay until
+    `cluster down`. To grow a Compose project, use `docker compose up --scale`.
+    """
+    from swimnomad.cli.common.interrupts import endings_as_interrupts
+    from swimnomad.clusters.places.local import LocalPlace
+
+    servers = int(not clients) if nodes is None else nodes
+    if not servers + clients:
+        raise click.UsageError("--nodes or --clients must be at least 1")
+    with endings_as_interrupts(), _local(base, "change") as cluster, _refusals():
+        assert isinstance(cluster.place, LocalPlace)
+        names = cluster.run(functools.partial(cluster.place.add_numbered, servers, clients))
+        _start(cluster, names, "Added")
 
 
 @click.command("kill")
@@ -86,13 +133,12 @@ def start(*, names: Sequence[str], cluster: RunningCluster) -> None:
 def kill(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Kill agents to simulate a crash (SIGKILL).
 
-    NAME is an agent, `leader`, a glob, or a random pick such as "random 30%". The other agents have
-    to detect the failure. Use `cluster start` to restart a killed agent.
+    NAME is an agent, `leader`, `follower`, a glob, or a random pick such as "random 30%". The other
+    agents have to detect the failure. Use `cluster restart` to bring a killed agent back.
     """
     chosen = select_nodes(cluster, names, stopped="already stopped")
     cluster.faults.announce_sidecars(chosen)
-    with cluster.faults.place.simultaneously():
-        _act(cluster, chosen, cluster.faults.kill, "Killed")
+    _signal(cluster, chosen, cluster.faults.kill, "Killed")
 
 
 @click.command("pause")
@@ -101,8 +147,7 @@ def kill(*, names: Sequence[str], cluster: RunningCluster) -> None:
 def pause(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Pause agents so that they stop responding (SIGSTOP)."""
     chosen = select_nodes(cluster, names, stopped="stopped", paused="already paused")
-    with cluster.faults.place.simultaneously():
-        _act(cluster, chosen, cluster.faults.pause, "Paused")
+    _signal(cluster, chosen, cluster.faults.pause, "Paused")
 
 
 @click.command("resume")
@@ -111,8 +156,7 @@ def pause(*, names: Sequence[str], cluster: RunningCluster) -> None:
 def resume(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Resume paused agents (SIGCONT)."""
     chosen = select_nodes(cluster, names, stopped="stopped", running="not paused")
-    with cluster.faults.place.simultaneously():
-        _act(cluster, chosen, cluster.faults.resume, "Resumed")
+    _signal(cluster, chosen, cluster.faults.resume, "Resumed")
 
 
 @click.command("partition")
@@ -187,7 +231,24 @@ async def fault_lines(cluster: RunningCluster) -> list[str]:
     ]
 
 
-def _act(
+@contextmanager
+def _local(base: str | None, use: Literal["change", "read"]) -> Iterator[RunningCluster]:
+    from swimnomad.clusters.places.place import AttachOptions
+
+    with attached(AttachOptions(f"local:{base or ''}"), use) as cluster:
+        assert cluster is not None
+        yield cluster
+
+
+def _start(cluster: RunningCluster, names: Sequence[str], done: str) -> None:
+    with _refusals():
+        cluster.faults.place.check_startable(names)
+        cluster.run(cluster.survey.examine)  # This finds out how to tell that an agent is ready.
+        with _reporting(cluster, names, done):
+            cluster.run(functools.partial(cluster.faults.start, *names))
+
+
+def _signal(
     cluster: RunningCluster,
     names: Sequence[str],
     action: Callable[[str], Awaitable[None]],
@@ -196,13 +257,30 @@ def _act(
     async def act_on_each() -> None:
         for name in names:
             await action(name)
-            if len(names) <= LISTED_MAX:
-                process = cluster.faults.place.describe_process(cluster.roster.nodes[name])
-                click.echo(f"{done} {name} ({process})")
 
-    cluster.run(act_on_each)
-    if len(names) > LISTED_MAX:
-        click.echo(f"{done} {len(names):,} agents: {abbreviated(names)}")
+    with _reporting(cluster, names, done), cluster.faults.place.simultaneously():
+        cluster.run(act_on_each)
+
+
+@contextmanager
+def _reporting(cluster: RunningCluster, names: Sequence[str], done: str) -> Iterator[None]:
+    """List the agents after the block. If it fails, list only those that it has changed."""
+    nodes, changed = cluster.roster.nodes, list[str]()
+    before = {name: nodes[name].condition for name in names}
+    try:
+        yield
+        changed = list(names)
+    except SwimnomadError:
+        with suppress(SwimnomadError):
+            cluster.run(cluster.place.refresh)
+            changed = [name for name in names if nodes[name].condition != before[name]]
+        raise
+    finally:
+        if len(changed) > LISTED_MAX:
+            click.echo(f"{done} {len(changed):,} agents: {abbreviated(changed)}")
+        else:
+            for name in changed:
+                click.echo(f"{done} {name} ({cluster.faults.place.describe_process(nodes[name])})")
 
 
 @click.command("logs")
@@ -227,7 +305,10 @@ def logs(*, names: Sequence[str], follow: bool, lines: int, base: str | None) ->
     from swimnomad.live.runtime.open_files import allow_open_files
 
     cluster = registry.find(base)
-    chosen = known_names(names, cluster.nodes) or list(cluster.nodes)
+    chosen = list(dict.fromkeys(names or cluster.nodes))
+    if not cluster.nodes.keys() >= set(chosen):  # Plain names also work if the simulator is gone.
+        with _local(base, "read") as running:
+            chosen = select_nodes(running, names)
     allow_open_files(len(chosen))
     width = max(map(len, chosen))
     with ExitStack() as stack, suppress(KeyboardInterrupt):  # Ctrl-C is the normal end of -f.
@@ -243,7 +324,7 @@ def logs(*, names: Sequence[str], follow: bool, lines: int, base: str | None) ->
                 click.echo(prefix + line)
 
 
-COMMANDS = (start, kill, pause, resume, partition, heal, logs)
+COMMANDS = (add, start, restart, kill, pause, resume, partition, heal, logs)
 
 
 def _open_log(cluster: LocalCluster, name: str, lines: int) -> LogReader:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import partial
 
 import click
 
 from swimnomad.base.names import Address
+from swimnomad.cli.agents.cluster_targets import resolver_of
 from swimnomad.cli.common.client import Answers
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped, json_text
@@ -81,6 +83,9 @@ def check_safe_to_stop(cluster: RunningCluster, node: str, wait: float, *, as_js
         raise UsageError(f"--safe-to-stop needs an HTTP API, which {cluster.place.title} lacks")
     if not cluster.place.reads_views:
         cluster.run(cluster.place.connect)
+    with suppress(UsageError):  # It may also be an IP address, or a name that only the API knows.
+        if not node.endswith(".global"):
+            node = resolver_of(cluster).node(node)
     safety = cluster.run(partial(wait_safe_to_stop, reader, node, wait))
     if as_json:
         answer = {"node": node, "safe": safety.is_safe, "reason": safety.reason}

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import random
 from collections.abc import Collection, Sequence
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.base.prose import abbreviated, natural_order
-from swimnomad.base.suggestions import did_you_mean
+from swimnomad.base.node_names import NodeResolver, RaftRoles, running_names
+from swimnomad.base.prose import natural_order
 from swimnomad.errors import ClusterRefusal
 
 if TYPE_CHECKING:
@@ -17,36 +18,24 @@ if TYPE_CHECKING:
 
 
 def select_nodes(cluster: RunningCluster, names: Sequence[str], **refusals: str) -> list[str]:
-    """Return the named nodes, with the leader of each region for `leader`.
+    """Return the named nodes, with one of each region for `leader` and `follower`.
 
     Globs and random picks select among the nodes that are in none of the conditions in `refusals`.
 
     Raises:
-        click.UsageError: The cluster has no such node.
+        UsageError: The cluster has no such node.
         ClusterRefusal: There is no leader, or a node is in one of the conditions in `refusals`.
     """
     from swimnomad.scenario.spec.targets import is_glob, is_random
 
-    async def find_leaders() -> list[str]:
-        await cluster.survey.examine()
-        if not cluster.selected and cluster.has_several_datacenters:
-            cluster.selected = cluster.largest_pool
-        leaders, members = await cluster.survey.leaders(), cluster.roster.members
-        return [name for name in leaders if cluster.selected in ("", members[name].pool)]
-
-    leaders = cluster.run(find_leaders) if "leader" in names else []
-    if "leader" in names and not leaders:
-        raise ClusterRefusal(
-            cluster.survey.raft_problem
-            or f"{cluster.selected or cluster.place.title} has no leader"
-        )
+    resolver = resolver_of(cluster)
     resolved: list[str] = []
     for name in names:
         if name not in cluster.roster.nodes and (is_glob(name) or is_random(name)):
             resolved += _expand(cluster, name, set(resolved), refusals)
         else:
-            resolved += leaders if name == "leader" else [name]
-    chosen = known_names(resolved, cluster.roster.nodes)
+            resolved += resolver.nodes(name, resolved)
+    chosen = list(dict.fromkeys(resolved))
     nodes = [cluster.roster.nodes[name] for name in chosen]
     for node in nodes:
         if cluster.selected not in ("", node.pool):
@@ -78,14 +67,29 @@ def _expand(
     )
 
 
-def known_names(names: Sequence[str], known: Collection[str]) -> list[str]:
-    """Return names without duplicates, or raise a usage error. `s3.global` means `s3`."""
-    chosen = list(dict.fromkeys(name.removesuffix(".global") for name in names))
-    for name in chosen:
-        if name not in known:
-            hint = did_you_mean(name, known) or f"; agents: {abbreviated(list(known), 20)}"
-            raise click.UsageError(f"unknown agent {name!r}{hint}")
-    return chosen
+def resolver_of(cluster: RunningCluster) -> NodeResolver:
+    """Return the resolver for the nodes of a cluster. It asks them only for a role."""
+    nodes = cluster.roster.nodes
+    clients = [name for name in nodes if nodes[name].is_client]
+    servers = {name for name in nodes if nodes[name].is_server}
+    names = running_names(list(cluster.roster.members), clients, servers)
+    return NodeResolver(names, cache(lambda: cluster.run(partial(_read_roles, cluster))))
+
+
+async def _read_roles(cluster: RunningCluster) -> dict[str, RaftRoles]:
+    await cluster.survey.examine()
+    if not cluster.selected and cluster.has_several_datacenters:
+        cluster.selected = cluster.largest_pool
+    members, roles = cluster.roster.members, {}
+    servers = [node for node in members.values() if node.is_server and node.condition == "running"]
+    for leader in await cluster.survey.leaders():
+        if cluster.selected in ("", pool := members[leader].pool):
+            others = [node.name for node in servers if node.pool == pool and node.name != leader]
+            roles[pool] = RaftRoles(leader, others)
+    if not roles:
+        where = cluster.selected or cluster.place.title
+        raise ClusterRefusal(cluster.survey.raft_problem or f"{where} has no leader")
+    return roles
 
 
 def partition_sides(cluster: RunningCluster, names: Sequence[str]) -> tuple[list[str], list[str]]:

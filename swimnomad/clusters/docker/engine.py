@@ -143,16 +143,24 @@ async def inspect(*containers: str) -> list[Container]:
 
 async def inspect_project(project: str) -> list[Container]:
     """Return the containers of a Compose project, except those of `docker compose run`."""
-    labels = f"project={project}", "oneoff=False"
-    filters = [f"--filter=label=com.docker.compose.{label}" for label in labels]
     previous_ids = None
     while True:
-        ids = (await _docker("ps", "--all", "--quiet", *filters)).split()
+        ids = (await _docker("ps", "--all", "--quiet", *_project_filters(project))).split()
         containers = await inspect(*ids) if ids else []
         # A container that was removed after the listing may have a replacement by now.
         if len(containers) == len(ids) or ids == previous_ids:
             return containers
         previous_ids = ids
+
+
+async def running_in_project(project: str) -> set[str]:
+    """Return the names of those containers that are running or paused."""
+    return set((await _docker("ps", "--format", "{{.Names}}", *_project_filters(project))).split())
+
+
+def _project_filters(project: str) -> list[str]:
+    labels = f"project={project}", "oneoff=False"
+    return [f"--filter=label=com.docker.compose.{label}" for label in labels]
 
 
 async def labels_of_containers(label_filter: str, labels: Sequence[str]) -> dict[str, list[str]]:

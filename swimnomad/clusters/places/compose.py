@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path, PurePosixPath
@@ -15,7 +15,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.docker import engine
 from swimnomad.clusters.docker.container import Container
-from swimnomad.clusters.ledger import Ledger
+from swimnomad.clusters.ledger import KilledNode, Ledger
 from swimnomad.clusters.places.containers import ContainerPlace
 from swimnomad.clusters.places.place import AttachOptions, Use
 from swimnomad.errors import ClusterRefusal, OperationError, UsageError
@@ -30,6 +30,8 @@ from swimnomad.products.configuration.command_line import (
 from swimnomad.products.configuration.values import given_keys
 from swimnomad.products.program import Program
 
+_Lines = Mapping[str, Sequence[str]]
+"""The command lines of each container, by node name."""
 _LABEL = "com.docker.compose"
 _TARGET_WORDS = ("leader", "random")
 """Names that no node may have, because they select nodes in scenarios."""
@@ -50,25 +52,77 @@ async def open_compose(
     processes = [container.process for container in containers]
     ledger = Ledger(state_home() / "attached" / digest, processes)
     by_name, killed = _by_node_name(_one_per_replica(containers)), ledger.read().killed
+    lines = await _all_command_lines(by_name, killed)
+    program, notes = program or _main_program(project, lines), list[str]()
+    nodes_in = partial(_nodes_in, program, keys, notes)
+    if not (nodes := await nodes_in(by_name, lines)):
+        raise ClusterRefusal(f"no container of the Compose project {project} runs {program.title}")
+    for node in nodes:
+        node.networks = killed[node.name].addresses if node.name in killed else {}
+    place = UserProject(project, nodes, containers, ledger, use)
+    place.notes, place.nodes_in = notes, nodes_in
+    place.known = {container.name for container in containers}
+    return place
+
+
+class UserProject(ContainerPlace):
+    """A project that the user has started, and may scale at any time.
+
+    Attributes:
+        known: The containers that existed at first, and those of the nodes that were added.
+        nodes_in: Returns the nodes among some containers, given their command lines.
+    """
+
+    known: set[str]
+    nodes_in: Callable[[Mapping[str, Container], _Lines], Awaitable[list[AttachedNode]]]
+
+    async def find_added(self) -> list[AttachedNode]:
+        if await engine.running_in_project(self.target) <= self.known:
+            return []
+        containers = await engine.inspect_project(self.target)
+        added = {
+            name: container
+            for name, container in _by_node_name(_one_per_replica(containers)).items()
+            if container.condition == "running"
+            and container.name not in self.known
+            and name not in self.roster.nodes
+        }
+        nodes = await self.nodes_in(added, await _all_command_lines(added, {}))
+        self.known.update(node.container for node in nodes)
+        # A step may have changed the other containers in the meantime.
+        self.extend(nodes, list(added.values()))
+        return nodes
+
+
+async def _all_command_lines(
+    by_name: Mapping[str, Container], killed: Mapping[str, KilledNode]
+) -> _Lines:
     lines: dict[str, list[str]] = {}
 
-    async def read_command_lines(name: str) -> None:
+    async def read(name: str) -> None:
         if name in killed and by_name[name].condition == "stopped":
             lines[name] = [killed[name].command]
         else:
             lines[name] = await _command_lines(by_name[name])
 
-    await run_for_each(read_command_lines, by_name)
-    program = program or _main_program(project, lines)
-    nodes, notes = [], list[str]()
+    await run_for_each(read, by_name)
+    return lines
+
+
+async def _nodes_in(
+    program: Program,
+    keys: Sequence[bytes],
+    notes: list[str],
+    by_name: Mapping[str, Container],
+    lines: _Lines,
+) -> list[AttachedNode]:
+    """Return a configured node for each container that runs the program."""
+    nodes = []
     for name, container in by_name.items():
         if command := next(filter(partial(runs_program, program), lines[name]), None):
             node = AttachedNode(name, "", program)
             node.container, node.command = container.name, command
-            node.networks = killed[name].addresses if name in killed else {}
             nodes.append(node)
-    if not nodes:
-        raise ClusterRefusal(f"no container of the Compose project {project} runs {program.title}")
 
     async def configure(node: AttachedNode) -> None:
         container = by_name[node.name]
@@ -79,9 +133,7 @@ async def open_compose(
         node.configure(documents, keys)
 
     await run_for_each(configure, nodes)
-    place = ContainerPlace(project, nodes, containers, ledger, use)
-    place.notes = notes
-    return place
+    return nodes
 
 
 async def find_project(target: str) -> tuple[str, list[Container]]:
@@ -156,7 +208,7 @@ async def _command_lines(container: Container) -> list[str]:
     return [*(" ".join(words[start:]) for start in starts), " ".join([image, *container.arguments])]
 
 
-def _main_program(project: str, lines: Mapping[str, Sequence[str]]) -> Program:
+def _main_program(project: str, lines: _Lines) -> Program:
     """Return the product that the containers run, preferring one that runs in several."""
     counts: Counter[str] = Counter()
     for command_lines in lines.values():

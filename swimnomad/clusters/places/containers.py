@@ -66,6 +66,14 @@ class ContainerPlace(ControlledPlace):
         self._helpers = HelperPool(f"{project}/{use}")
         self._containers: dict[str, Container] = {}
         """The last known state of each container, by name."""
+        self._adopt(nodes, containers)
+
+    def extend(self, nodes: Sequence[AttachedNode], containers: Sequence[Container]) -> None:
+        """Add nodes, and take the current state of the project's containers."""
+        self.roster.extend(nodes)
+        self._adopt(nodes, containers)
+
+    def _adopt(self, nodes: Sequence[AttachedNode], containers: Sequence[Container]) -> None:
         for node in nodes:
             node.execute = partial(engine.execute, node.container)
             node.datacenter = node.configured_datacenter
@@ -363,7 +371,12 @@ class ContainerPlace(ControlledPlace):
         return ""
 
     async def limits(self) -> FaultLimits:
-        limits = FaultLimits(flood="junk packets cannot be sent into the containers' network")
+        limits = FaultLimits(
+            flood="junk packets cannot be sent into the containers' network",
+            growth="would create or change a container of your project; it works on sim, live, "
+            "hosts, compose and `cluster up`. A run follows the members that you add yourself, "
+            "as with `docker compose up --scale`",
+        )
         members = running(self.roster.members)
         for node in members:
             limits.links = self._why_no_firewall(node) or limits.links

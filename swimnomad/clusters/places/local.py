@@ -10,22 +10,23 @@ from pathlib import Path
 import trio
 
 from swimnomad.base.faults import LinkFault
+from swimnomad.base.node_names import unused_names
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.clusters.places.place import (
     AttachOptions,
-    ControlledPlace,
     FaultLimits,
+    GrowingPlace,
     LinkFaults,
     Use,
     running,
 )
 from swimnomad.errors import ClusterRefusal, OperationError, UsageError
 from swimnomad.live.cluster import registry
-from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS
-from swimnomad.live.cluster.control import read_spec
+from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS, AgentAddresses
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.simulated import SimulatedCluster
+from swimnomad.live.cluster.spec import check_size
 from swimnomad.live.cluster.state import Role
 from swimnomad.nomad.config.blocks import Ports
 from swimnomad.products.catalog import product_named
@@ -35,8 +36,13 @@ from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.wire.keyring import Keyring
 
+START_TIME, START_TIME_EACH = 30.0, 1.0
+"""Seconds to wait for an agent to respond: a base value, plus an amount per node."""
 REGISTRATION_TIME = 5.0
 """Seconds to wait for the servers to mark a restarted client as ready."""
+REGISTRATION_POLL = 0.1
+CLIENTS_PER_SECOND = 200
+"""The rate at which simulated clients register on a slow machine."""
 RECOVERY_TIME = 10.0
 """Seconds to wait for a simulator to reach real time again, as after a burst of requests."""
 
@@ -62,7 +68,7 @@ async def _read_file(path: str) -> Mapping[str, str]:
     return {path: await trio.Path(path).read_text()}
 
 
-class LocalPlace(ControlledPlace):
+class LocalPlace(GrowingPlace):
     """The agents of a `LocalCluster`, which inject their own link faults.
 
     Args:
@@ -71,14 +77,54 @@ class LocalPlace(ControlledPlace):
     """
 
     def __init__(self, cluster: LocalCluster, names: Sequence[str] = ()) -> None:
-        agents = zip(names or cluster.nodes, cluster.nodes, strict=True)
-        nodes = [_node_for(cluster, name, agent_name) for name, agent_name in agents]
+        self.cluster, self._has_other_names = cluster, bool(names)
+        self._logs: dict[str, tuple[Path, int]] = {}
+        """Each node's log, with its size when the node was found."""
+        nodes = list(map(self._node_for, names or cluster.nodes, cluster.nodes))
         base = registry.base_of(cluster)
         super().__init__(f"the local cluster at {base}", f"local:{base}", nodes)
-        self.cluster = cluster
         self.ledger = Ledger(None if names else cluster.directory, [str(cluster.owner)])
-        logs = {node.name: cluster.log_path(node.agent_name) for node in nodes}
-        self._log_starts = {name: log.stat().st_size for name, log in logs.items() if log.exists()}
+
+    def _node_for(self, name: str, agent_name: str) -> AttachedNode:
+        record, log = self.cluster.nodes[agent_name], self.cluster.log_path(agent_name)
+        self._logs[name] = log, log.stat().st_size if log.exists() else 0
+        node = AttachedNode(name, record.place.host, OWN_AGENT)
+        usual, ports = Ports(), record.place.ports
+        node.ports = {usual.http: ports.http, usual.rpc: ports.rpc, usual.serf: ports.serf}
+        node.agent_name, node.member = agent_name, f"{agent_name}.global"
+        node.is_client, node.is_server = record.role is Role.CLIENT, record.role is Role.SERVER
+        node.condition = self.cluster.condition(agent_name)
+        node.public_url = node.http_url
+        return node
+
+    def add(self, names: Sequence[str], *, are_clients: bool = False) -> None:
+        agent_names = names
+        if self._has_other_names:
+            agent_names = unused_names("s", self.cluster.nodes, len(names))
+        role = Role.CLIENT if are_clients else Role.SERVER
+        self.cluster.add(agent_names, role, registry.hosts_in_use())
+        self.roster.extend(map(self._node_for, names, agent_names))
+
+    async def add_numbered(self, servers: int, clients: int) -> tuple[str, ...]:
+        """Add stopped servers and clients with the next names, and return those."""
+        nodes, members = self.roster.nodes, len(self.roster.members)
+        check_size(self.cluster.spec, members + servers, len(nodes) - members + clients)
+        self.add(server_names := unused_names("s", nodes, servers))
+        self.add(client_names := unused_names("c", nodes, clients), are_clients=True)
+        return (*server_names, *client_names)
+
+    def move(self, node: AttachedNode, host: str = "") -> None:
+        host = host or next(self.cluster.further_places(registry.hosts_in_use())).host
+        if host == node.host:
+            raise UsageError(f"{node.name} cannot get a new address; add loopback aliases")
+        self.cluster.move(node.agent_name, AgentAddresses(host, node.addresses.ports))
+        node.host = host
+        node.public_url = node.http_url
+        self.roster.index_addresses()
+
+    def remove(self, node: AttachedNode) -> None:
+        self.cluster.remove(node.agent_name)
+        self.roster.keep(self.roster.nodes.keys() - {node.name})
 
     async def refresh(self) -> None:
         self.cluster.refresh()
@@ -86,8 +132,9 @@ class LocalPlace(ControlledPlace):
             node.condition = self.cluster.condition(node.agent_name)
 
     async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
-        for name, start in self._log_starts.items():
-            source = self.cluster.log_path(self.roster.nodes[name].agent_name)
+        for name, (source, start) in self._logs.items():
+            if not source.exists():
+                continue
             with source.open("rb") as log, (directory / f"{name}.log").open("wb") as copy:
                 log.seek(0 if is_whole else start)
                 shutil.copyfileobj(log, copy)
@@ -130,13 +177,19 @@ class LocalPlace(ControlledPlace):
         self.cluster.check_free([self.roster.nodes[name].agent_name for name in names])
 
     async def start(self, node: AttachedNode) -> None:
-        await self.cluster.start(node.agent_name)
+        self.cluster.launch(node.agent_name, joins=node.joins)
+        node.joins = True
 
     async def wait_ready(self, node: AttachedNode) -> None:
-        """Wait for a client to register. `start` has already waited for a response."""
+        await self.wait_for_answer(node)
         if node.is_client:
             with suppress(OperationError):  # A client cannot register while there is no leader.
                 await self.cluster.wait_registered(REGISTRATION_TIME, [node.agent_name])
+
+    async def wait_for_answer(self, node: AttachedNode) -> None:
+        """Wait until a started node responds. All others may be starting too."""
+        timeout = START_TIME + START_TIME_EACH * len(self.roster.nodes)
+        await self.cluster.wait_for_answer(node.agent_name, timeout)
 
     def shim_part(self, fault: LinkFault) -> LinkFault | None:
         if fault.hosts and self._shares_address:
@@ -163,20 +216,39 @@ class SimulatedPlace(LocalPlace):
     def __init__(self, cluster: SimulatedCluster) -> None:
         super().__init__(cluster)
         self.title = f"the simulated cluster at {registry.base_of(cluster)}"
-        self._spec = spec = read_spec(cluster.directory)
-        keys = [decode_key(spec.key)] if spec.key else []
-        for node in self.roster.members.values():
-            node.is_server, node.label = spec.awaits_leader, cluster.nodes[node.name].label
-            node.keyring = Keyring(keys, next(iter(keys), None))
-            if spec.product:
-                node.member = node.name
+        self._statuses: dict[str, str] = {}
+        """The status of each client, as last read."""
+        self._reading = trio.Lock()
         self.roster.has_strangers = True
-        self.roster.index_addresses()
-        if spec.product:
+        if (spec := cluster.spec).product:
             title = product_named(spec.product).title
             self.notes.append(
                 f"The nodes gossip as {title} does, but have swimnomad's API and logs."
             )
+
+    def _node_for(self, name: str, agent_name: str) -> AttachedNode:
+        node, spec = super()._node_for(name, agent_name), self.cluster.spec
+        if not node.is_client:
+            keys = [decode_key(spec.key)] if spec.key else []
+            node.is_server, node.label = spec.awaits_leader, self.cluster.nodes[name].label
+            node.keyring = Keyring(keys, next(iter(keys), None))
+            node.member = name if spec.product else node.member
+        return node
+
+    async def start(self, node: AttachedNode) -> None:
+        self._statuses.pop(node.name, None)
+        await super().start(node)
+
+    async def wait_ready(self, node: AttachedNode) -> None:
+        """Wait for a client to register. All waiting clients share the requests."""
+        if not node.is_client:
+            return
+        # It cannot register while there is no leader.
+        with trio.move_on_after(REGISTRATION_TIME + len(self.roster.nodes) / CLIENTS_PER_SECOND):
+            async with self._reading:
+                while self._statuses.get(node.name) != "ready":
+                    await trio.sleep(REGISTRATION_POLL)
+                    self._statuses = await self.cluster.client_statuses()
 
     @contextmanager
     def simultaneously(self) -> Iterator[None]:
@@ -196,7 +268,7 @@ class SimulatedPlace(LocalPlace):
         await super().save_logs(directory, is_whole=is_whole)
 
     async def limits(self) -> FaultLimits:
-        why = "" if self._spec.allow_faults else "it was started with --no-allow-faults"
+        why = "" if self.cluster.spec.allow_faults else "it was started with --no-allow-faults"
         return FaultLimits(links=why)
 
     async def check_real_time(self) -> None:
@@ -225,15 +297,3 @@ class SimulatedPlace(LocalPlace):
         self, nodes: Collection[AttachedNode], faults: LinkFaults, *, is_forced: bool
     ) -> None:
         self.cluster.set_links(faults)
-
-
-def _node_for(cluster: LocalCluster, name: str, agent_name: str) -> AttachedNode:
-    record = cluster.nodes[agent_name]
-    node = AttachedNode(name, record.place.host, OWN_AGENT)
-    defaults, ports = Ports(), record.place.ports
-    node.ports = {defaults.http: ports.http, defaults.rpc: ports.rpc, defaults.serf: ports.serf}
-    node.agent_name, node.member = agent_name, f"{agent_name}.global"
-    node.is_client, node.is_server = record.role is Role.CLIENT, record.role is Role.SERVER
-    node.condition = cluster.condition(agent_name)
-    node.public_url = node.http_url
-    return node

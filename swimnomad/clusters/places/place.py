@@ -100,6 +100,10 @@ class Place(ABC):
         """Open this event loop's sockets at an address that these members can reach."""
         return
 
+    async def find_added(self) -> list[AttachedNode]:
+        """Add the nodes that the user has started since the last call, and return them."""
+        return []
+
     def follow_log(self, node: AttachedNode, since: float) -> None:
         """Start passing a node's log lines from a Unix time on to its `note_line`."""
         return
@@ -137,6 +141,7 @@ class FaultLimits:
     tcp_loss: str = ""
     flood: str = ""
     leave: str = ""
+    growth: str = ""
     client_links: str = ""
     client_delays: str = ""
 
@@ -147,7 +152,7 @@ class ControlledPlace(Place):
     ledger: Ledger
 
     def simultaneously(self) -> AbstractContextManager[None]:
-        """Return a context whose kills, pauses and resumes may take effect together, at its end."""
+        """Return a context whose changes of processes may take effect together, at its end."""
         return nullcontext()
 
     @abstractmethod
@@ -181,7 +186,7 @@ class ControlledPlace(Place):
 
     @abstractmethod
     async def start(self, node: AttachedNode) -> None:
-        """Start a stopped node with its data, at its previous address if possible."""
+        """Start a node with its data, at its previous address if possible. Do not wait."""
 
     @abstractmethod
     async def wait_ready(self, node: AttachedNode) -> None:
@@ -224,6 +229,22 @@ class ControlledPlace(Place):
     async def reconnect(self, node: AttachedNode, sidecars: Collection[str]) -> None:
         """Give a restarted node's network back to its sidecars, including these earlier ones."""
         return
+
+
+class GrowingPlace(ControlledPlace):
+    """A place whose nodes we may create. Its methods raise `UsageError` if they cannot."""
+
+    @abstractmethod
+    def add(self, names: Sequence[str], *, are_clients: bool = False) -> None:
+        """Add stopped nodes at unused addresses."""
+
+    @abstractmethod
+    def move(self, node: AttachedNode, host: str = "") -> None:
+        """Give a stopped node this IP address, or an unused one."""
+
+    @abstractmethod
+    def remove(self, node: AttachedNode) -> None:
+        """Forget a stopped node, and delete its data."""
 
 
 def running(nodes: Mapping[str, AttachedNode]) -> list[AttachedNode]:

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import errno
 import ipaddress
+import itertools
 import socket
+from collections.abc import Collection, Container, Iterator
 
 from swimnomad.base.names import PORT_MAX, Address, Value
 from swimnomad.errors import UsageError, error_text
@@ -77,6 +79,25 @@ def plan_places(base: str, count: int, ports: Ports | None = None) -> list[Agent
     if max(last.http, last.rpc, last.serf) > PORT_MAX:
         raise UsageError(f"not enough ports for {count} agents on {base}")
     return places
+
+
+def further_places(
+    places: Collection[AgentAddresses], reserved: Container[str]
+) -> Iterator[AgentAddresses]:
+    """Yield the places after a cluster's, except at the `reserved` addresses of other clusters.
+
+    Raises:
+        UsageError: When there are no more.
+    """
+    last = max(places, key=lambda place: (ipaddress.ip_address(place.host), place.ports.serf))
+    hosts, address = {place.host for place in places}, ipaddress.ip_address(last.host)
+    shifts_ports = len(hosts) < len(places) or (len(hosts) == 1 and not is_local(str(address + 1)))
+    for step in itertools.count(1):
+        if shifts_ports:
+            yield AgentAddresses(last.host, _shifted(last.ports, step * PORT_SHIFT))
+        elif (host := str(address + step)) not in reserved:
+            _check_ours(host, address + step)
+            yield AgentAddresses(host, last.ports)
 
 
 def loopback_base(wanted: str) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
-from typing import Literal, TypeVar
+from typing import Literal
 
 import msgspec
 
@@ -13,15 +13,13 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Address, Redacted, Value
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.local import Condition
-from swimnomad.live.cluster.spec import ClusterSpec
+from swimnomad.live.cluster.state import read_json
 from swimnomad.live.runtime.whole_file import write_whole
 from swimnomad.protocol.cluster_views import OutsideReport
 
 TOKEN_HEADER = "x-control-token"
 REPLY_TIME = 30.0
 _PORT_FILE = "nodes/control.json"
-_SPEC_FILE = "nodes/spec.json"
-T = TypeVar("T")
 
 
 class ReadStatus(Value, frozen=True, tag=True):
@@ -37,8 +35,12 @@ class ReadFaults(Value, frozen=True, tag=True):
 class SignalNode(Value, frozen=True):
     """Change the state of a node's process."""
 
-    action: Literal["kill", "pause", "resume", "start"]
+    action: Literal["kill", "pause", "resume", "start", "remove"]
     node: str
+    host: str = ""
+    """With `start`, its address. The node may be new, or have had another address."""
+    is_client: bool = False
+    joins: bool = True
 
 
 class SignalNodes(Value, frozen=True, tag=True):
@@ -126,28 +128,7 @@ def read_control_port(directory: Path) -> ControlPort | None:
     Raises:
         UsageError: If the file is unreadable or invalid.
     """
-    return _read(directory / _PORT_FILE, ControlPort)
-
-
-def write_spec(directory: Path, spec: ClusterSpec) -> None:
-    """Store what the process simulates. Only the owner can read it, since it has the gossip key."""
-    write_whole(directory / _SPEC_FILE, msgspec.json.encode(spec), 0o600)
-
-
-def read_spec(directory: Path) -> ClusterSpec:
-    """Return the stored specification, or raise `UsageError`."""
-    if (spec := _read(directory / _SPEC_FILE, ClusterSpec)) is None:
-        raise UsageError(f"{directory / _SPEC_FILE} is missing; run `swimnomad cluster down`")
-    return spec
-
-
-def _read(path: Path, kind: type[T]) -> T | None:
-    try:
-        return msgspec.json.decode(path.read_bytes(), type=kind)
-    except FileNotFoundError:
-        return None
-    except (OSError, msgspec.DecodeError) as error:
-        raise UsageError(f"cannot read {path}: {error}") from None
+    return read_json(directory / _PORT_FILE, ControlPort)
 
 
 def node_log_path(directory: Path, name: str) -> Path:

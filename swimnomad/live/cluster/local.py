@@ -9,8 +9,9 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-from collections.abc import Collection, Mapping
-from contextlib import suppress
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from functools import cached_property
 from pathlib import Path
 from typing import Literal
 
@@ -19,7 +20,7 @@ import trio
 
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError, UsageError, error_text
-from swimnomad.live.cluster.agent_addresses import AgentAddresses, check_free
+from swimnomad.live.cluster.agent_addresses import AgentAddresses, check_free, further_places
 from swimnomad.live.cluster.http_probe import (
     NoAnswer,
     alive_members,
@@ -28,7 +29,16 @@ from swimnomad.live.cluster.http_probe import (
     node_statuses,
     registration,
 )
-from swimnomad.live.cluster.spec import REGION_FILE, ClusterSpec, plan_nodes
+from swimnomad.live.cluster.spec import (
+    REGION_FILE,
+    ClusterSpec,
+    check_size,
+    moved,
+    plan_nodes,
+    read_spec,
+    with_command,
+    write_spec,
+)
 from swimnomad.live.cluster.starting import (
     wait_for_answer,
     wait_for_leader,
@@ -107,6 +117,11 @@ class LocalCluster:
             if record.process is not None
         }
 
+    @cached_property
+    def spec(self) -> ClusterSpec:
+        """How it was started. Raises `UsageError` if that is not stored."""
+        return read_spec(self.directory)
+
     # Creating and finding clusters.
 
     @classmethod
@@ -130,6 +145,7 @@ class LocalCluster:
         cluster = cls._plan(spec, directory)
         cluster.check_free()
         _make_empty_directory(directory / "nodes")
+        write_spec(directory, spec)
         if spec.elects:
             _write_region(directory / "nodes", spec)
         try:
@@ -231,7 +247,7 @@ class LocalCluster:
 
         await wait_until_ready(look, "client nodes were not ready", timeout)
 
-    async def _registered(self) -> dict[str, str]:
+    async def client_statuses(self) -> dict[str, str]:
         """Return client statuses by name, from the leader or else any responding server."""
         running = [name for name in self._named(Role.SERVER) if self.condition(name) == "running"]
         # Without a leader, only stale reads succeed.
@@ -285,7 +301,7 @@ class LocalCluster:
 
     async def status(self) -> list[NodeStatus]:
         """Return the current status of every node."""
-        registered = await self._registered() if self._named(Role.CLIENT) else {}
+        registered = await self.client_statuses() if self._named(Role.CLIENT) else {}
         return [await self._status(name, registered.get(name)) for name in self.nodes]
 
     async def _status(self, name: str, registered: str | None) -> NodeStatus:
@@ -298,6 +314,40 @@ class LocalCluster:
         if record.role is Role.SERVER:
             registered = None
         return NodeStatus(name, record.place, condition, pid, seen, record.role, registered)
+
+    # Changing the set of nodes. These methods raise `UsageError` if they cannot.
+
+    def add(self, names: Sequence[str], role: Role, reserved: Container[str] = ()) -> None:
+        """Add stopped nodes at further addresses, with the label of the first server."""
+        with self._editing():
+            counts = {one: len(self._named(one)) + len(names) * (one is role) for one in Role}
+            check_size(self.spec, counts[Role.SERVER], counts[Role.CLIENT])
+            label = next(iter(self.nodes.values())).label if role is Role.SERVER else ""
+            added = {}
+            for name, place in zip(names, self.further_places(reserved), strict=False):
+                if name in self.nodes:
+                    raise UsageError(f"node {name} already exists")
+                check_free(place, name)
+                record = AgentRecord(name, place, (), label=label, role=role)
+                added[name] = with_command(record, self.spec, self.directory / "nodes")
+            self.nodes |= added
+
+    def further_places(self, reserved: Container[str]) -> Iterator[AgentAddresses]:
+        """Yield the places after those of the nodes."""
+        return further_places([record.place for record in self.nodes.values()], reserved)
+
+    def move(self, name: str, place: AgentAddresses) -> None:
+        """Give a stopped node another place."""
+        with self._editing():
+            self.nodes[name] = moved(self.nodes[name], place, self.spec, self.directory / "nodes")
+
+    def remove(self, name: str) -> None:
+        """Forget a stopped node, and delete its data. Its log remains."""
+        self._check_stopped(name)
+        self._wipe(name)
+        with self._editing():
+            del self.nodes[name]
+            self._processes.pop(name, None)
 
     # Operations on one node.
 
@@ -328,11 +378,21 @@ class LocalCluster:
             UsageError: If there is no such node, it is running, or its address is in use.
             OperationError: If it does not become ready.
         """
+        self.launch(name, wipe=wipe, label=label)
+        await self.wait_for_answer(name, timeout)
+
+    def launch(
+        self, name: str, *, wipe: bool = False, label: str | None = None, joins: bool = True
+    ) -> None:
+        """Like `start`, without waiting. Unless it `joins`, a server gets no join address."""
         self._check_stopped(name)
         self.check_free([name])
         if wipe:
-            shutil.rmtree(self._node_directory(name) / "data", ignore_errors=True)
-        self._spawn(name, label)
+            self._wipe(name)
+        self._spawn(name, label, joins=joins)
+
+    async def wait_for_answer(self, name: str, timeout: float) -> None:
+        """Wait until a launched node responds, or raise `OperationError`."""
         await wait_for_answer(name, self.nodes[name].place.http, self._check_running, timeout)
 
     async def restart(self, name: str, *, timeout: float = 30.0, wipe: bool = False) -> None:
@@ -427,8 +487,19 @@ class LocalCluster:
     def _node_directory(self, name: str) -> Path:
         return self.directory / "nodes" / name
 
+    def _wipe(self, name: str) -> None:
+        shutil.rmtree(self._node_directory(name) / "data", ignore_errors=True)
+
+    @contextmanager
+    def _editing(self) -> Iterator[None]:
+        """Reload the nodes, and store the block's changes unless it raises."""
+        with state_lock(self.directory):
+            self.refresh()
+            yield
+            self._save()
+
     @trio.lowlevel.enable_ki_protection  # Ctrl-C must not leave a started process unrecorded
-    def _spawn(self, name: str, label: str | None = None) -> None:
+    def _spawn(self, name: str, label: str | None = None, *, joins: bool = True) -> None:
         with state_lock(self.directory):
             self.refresh()
             self._check_stopped(name)  # another command may have just started it
@@ -436,13 +507,13 @@ class LocalCluster:
             if label is not None:
                 record = self.nodes[name] = msgspec.structs.replace(record, label=label)
             self._node_directory(name).mkdir(parents=True, exist_ok=True)
-            command = [*record.command, *self._flags_of_others(record)]
+            command = [*record.command, *self._flags_of_others(record, joins=joins)]
             process = OwnProcess.spawn(command, self.log_path(name))
             self._processes[name] = process
             self.nodes[name] = msgspec.structs.replace(record, process=process.mark, paused=False)
             self._save()
 
-    def _flags_of_others(self, record: AgentRecord) -> list[str]:
+    def _flags_of_others(self, record: AgentRecord, *, joins: bool) -> list[str]:
         """Return a node's label and join flags, which can change between restarts."""
         label = record.label
         servers = [self.nodes[name] for name in self._named(Role.SERVER)]
@@ -450,9 +521,10 @@ class LocalCluster:
             return ["--servers", ",".join(str(server.place.rpc) for server in servers)]
         others = [one for one in servers if one.label == label and one.name != record.name]
         flags: list[str] = []
-        for other in others[:JOIN_TARGETS_MAX]:
-            flags += ["--retry-join", str(other.place.serf)]
-        if others:
+        if others and joins:
+            others.sort(key=lambda other: self.condition(other.name) != "running")
+            for other in others[:JOIN_TARGETS_MAX]:
+                flags += ["--retry-join", str(other.place.serf)]
             flags += ["--retry-interval", "1s"]
         if label:
             config = self._node_directory(record.name) / "label.json"
@@ -461,13 +533,11 @@ class LocalCluster:
         return flags
 
     def _remember(self, name: str, *, paused: bool) -> None:
-        with state_lock(self.directory):
-            self.refresh()
+        with self._editing():
             self.nodes[name] = msgspec.structs.replace(self.nodes[name], paused=paused)
-            self._save()
 
     def refresh(self) -> None:
-        """Reload the state file to pick up nodes started, paused or resumed by other commands."""
+        """Reload the state file to pick up the changes of other commands."""
         state = read_state(self.directory)
         if state is None or state.owner != self.owner:
             return
@@ -475,7 +545,7 @@ class LocalCluster:
             mark, process = record.process, self._processes.get(record.name)
             if mark is not None and (process is None or process.mark != mark):
                 self._processes[record.name] = OwnProcess(mark)
-            self.nodes[record.name] = record
+        self.nodes = {record.name: record for record in state.nodes}
 
     def _save(self) -> None:
         """Write the cluster's state file."""

@@ -87,8 +87,16 @@ def find_by_url(url: str) -> LocalCluster | None:
 
 
 def base_of(cluster: LocalCluster) -> str:
-    """Return the address of a cluster's first agent."""
+    """Return the address of a cluster's first agent, which may have moved since."""
+    with suppress(UsageError):
+        return str(_address(cluster.spec.base))
     return next(iter(cluster.nodes.values())).place.host
+
+
+def hosts_in_use() -> set[str]:
+    """Return the addresses of the nodes of all clusters that are up, even of the stopped nodes."""
+    clusters = (cluster for cluster in _remembered() if cluster.is_up())
+    return {record.place.host for cluster in clusters for record in cluster.nodes.values()}
 
 
 def size_of(cluster: LocalCluster) -> str:
@@ -120,6 +128,7 @@ def _reserve(spec: ClusterSpec) -> Path:
         directory = home / "cluster"
         if read_state(directory) is not None:
             directory = home / "clusters" / str(_address(spec.base))
+        shutil.rmtree(directory / "nodes", ignore_errors=True)  # It has an earlier cluster's base.
         owner = mark_of(os.getpid())
         records = tuple(plan_nodes(spec, directory / "nodes").values())
         write_state(directory, ClusterState(_kind_of(spec).version, spec.profile, records, owner))

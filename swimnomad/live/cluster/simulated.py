@@ -25,6 +25,8 @@ from swimnomad.live.cluster.starting import wait_until_ready
 from swimnomad.live.cluster.state import SIMULATED_VERSION, Role, state_lock
 from swimnomad.live.runtime.processes import OwnProcess
 
+SIGNALS_MAX = 1000
+"""Signals in one request, which must not time out."""
 START_TIME = 600.0
 """Seconds to wait for the simulator, enough for the largest cluster on a slow machine."""
 
@@ -49,7 +51,7 @@ class SimulatedCluster(LocalCluster):
         return self.directory / "nodes" / "simulator.out"
 
     async def _start_nodes(self, spec: ClusterSpec, timeout: float) -> None:
-        process = self._spawn_simulator(spec)
+        process = self._spawn_simulator()
 
         async def poll() -> dict[str, str]:
             if not process.is_running:
@@ -59,8 +61,7 @@ class SimulatedCluster(LocalCluster):
         await wait_until_ready(poll, "the cluster was not ready", START_TIME)
 
     @trio.lowlevel.enable_ki_protection  # Ctrl-C must not leave a started process unrecorded
-    def _spawn_simulator(self, spec: ClusterSpec) -> OwnProcess:
-        control.write_spec(self.directory, spec)
+    def _spawn_simulator(self) -> OwnProcess:
         command = [*module_command("swimnomad.tools.served"), str(self.directory.absolute())]
         name, record = next(iter(self.nodes.items()))
         with state_lock(self.directory):
@@ -105,7 +106,7 @@ class SimulatedCluster(LocalCluster):
 
     async def status(self) -> list[NodeStatus]:
         seen = self.update(counts_members=True).alive_seen
-        registered = await self._registered() if self._named(Role.CLIENT) else {}
+        registered = await self.client_statuses() if self._named(Role.CLIENT) else {}
         return [
             NodeStatus(
                 name,
@@ -121,13 +122,22 @@ class SimulatedCluster(LocalCluster):
 
     def condition(self, name: str) -> Condition:
         self._record(name)
-        return (self._conditions or self.update().conditions)[name]
+        return (self._conditions or self.update().conditions).get(name, "stopped")
 
-    async def start(
-        self, name: str, *, timeout: float = 30.0, wipe: bool = False, label: str | None = None
+    def launch(
+        self, name: str, *, wipe: bool = False, label: str | None = None, joins: bool = True
     ) -> None:
         assert (wipe, label) == (False, None), "only a scenario's own agents take these"
-        self._signal(control.SignalNode("start", name))
+        record = self._record(name)
+        is_client = record.role is Role.CLIENT
+        self._signal(control.SignalNode("start", name, record.place.host, is_client, joins))
+
+    async def wait_for_answer(self, name: str, timeout: float) -> None:
+        """Do nothing: its port is open once it has been launched."""
+
+    def remove(self, name: str) -> None:
+        self._signal(control.SignalNode("remove", name))
+        super().remove(name)
 
     async def kill(self, name: str) -> None:
         self._signal(control.SignalNode("kill", name))
@@ -140,7 +150,7 @@ class SimulatedCluster(LocalCluster):
 
     @contextmanager
     def batched(self) -> Iterator[None]:
-        """Send the block's signals in one request at its end, unless it raises."""
+        """Send the block's signals together at its end, unless it raises."""
         batch: list[control.SignalNode] = []
         self._batch = batch
         try:
@@ -154,7 +164,8 @@ class SimulatedCluster(LocalCluster):
             self._batch += signals
             return
         self._conditions = {}
-        self._send(control.SignalNodes(list(signals)))
+        for first in range(0, len(signals), SIGNALS_MAX):
+            self._send(control.SignalNodes(list(signals[first : first + SIGNALS_MAX])))
 
     async def _has_stopped(self, name: str) -> bool:
         return self.update().conditions[name] == "stopped"

@@ -7,15 +7,21 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
+import msgspec
+
 from swimnomad.base.children import module_command
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses, plan_places
-from swimnomad.live.cluster.state import AgentRecord, Role
+from swimnomad.live.cluster.state import AgentRecord, Role, read_json
+from swimnomad.live.runtime.whole_file import write_whole
 from swimnomad.nomad.config.blocks import Ports
+from swimnomad.protocol.raft.config import SERVERS_MAX
 
 NODES_MAX = 250
 SIMULATED_NODES_MAX = 10_000
+_EXPECT = "--bootstrap-expect"
+_SPEC_FILE = "nodes/spec.json"
 REGION_FILE = "region.json"
 JOURNAL = "journal"
 """Name of the journal file in a server's directory."""
@@ -64,6 +70,34 @@ class ClusterSpec(Value, frozen=True):
     key: str = ""
 
 
+def write_spec(directory: Path, spec: ClusterSpec) -> None:
+    """Store how a cluster was started. Only the owner can read it, since it has the gossip key."""
+    write_whole(directory / _SPEC_FILE, msgspec.json.encode(spec), 0o600)
+
+
+def read_spec(directory: Path) -> ClusterSpec:
+    """Return the stored specification, or raise `UsageError`."""
+    if (spec := read_json(directory / _SPEC_FILE, ClusterSpec)) is None:
+        raise UsageError(
+            "the cluster is still starting, or an earlier version has started it; "
+            "run `swimnomad cluster down`, and start it again"
+        )
+    return spec
+
+
+def check_size(spec: ClusterSpec, servers: int, clients: int) -> None:
+    """Raise `UsageError` if the cluster cannot have this many nodes."""
+    limit = NODES_MAX if spec.speed is None else SIMULATED_NODES_MAX
+    if servers < 1 or clients < 0 or servers + clients > limit:
+        others = f" and {clients} clients" if clients else ""
+        raise UsageError(f"a local cluster needs 1 to {limit} nodes, got {servers}{others}")
+    has_leader = spec.elects and spec.count <= SERVERS_MAX and not spec.product
+    if clients and not has_leader:
+        raise UsageError("client nodes require Raft leader election to be enabled")
+    if spec.awaits_leader and servers > SERVERS_MAX:
+        raise UsageError(f"at most {SERVERS_MAX} servers can elect a leader, got {servers}")
+
+
 def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:
     """Return the records of a cluster's nodes by name, without starting them.
 
@@ -74,32 +108,44 @@ def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:
     Raises:
         UsageError: If the specification is invalid.
     """
-    total = spec.count + spec.clients
-    limit = NODES_MAX if spec.speed is None else SIMULATED_NODES_MAX
-    if spec.count < 1 or spec.clients < 0 or total > limit:
-        clients = f" and {spec.clients} clients" if spec.clients else ""
-        raise UsageError(f"a local cluster needs 1 to {limit} nodes, got {spec.count}{clients}")
-    if spec.clients and not spec.elects:
-        raise UsageError("client nodes require Raft leader election to be enabled")
-    places = plan_places(spec.base, total, spec.ports)
+    check_size(spec, spec.count, spec.clients)
+    places = plan_places(spec.base, spec.count + spec.clients, spec.ports)
     if spec.speed is not None:
         _check_simulated(places)
     labels = spec.labels or ("",) * spec.count
     if len(labels) != spec.count:
         raise UsageError(f"expected {spec.count} labels (one per node) or none, got {len(labels)}")
     servers = zip(places[: spec.count], labels, strict=True)
-    nodes, sizes = {}, Counter(labels)
-    for number, (place, label) in enumerate(servers, start=1):
-        name = f"s{number}"
-        command = _server_command(spec, name, place, directory / name)
-        if spec.elects:
-            command += ("--bootstrap-expect", str(sizes[label]))
-        nodes[name] = AgentRecord(name, place, command, label=label)
-    for number, place in enumerate(places[spec.count :], start=1):
-        name = f"c{number}"
-        command = _client_command(spec, name, place, directory / name) if spec.speed is None else ()
-        nodes[name] = AgentRecord(name, place, command, role=Role.CLIENT)
-    return nodes
+    records = [
+        AgentRecord(f"s{number}", place, (), label=label)
+        for number, (place, label) in enumerate(servers, start=1)
+    ]
+    records += [
+        AgentRecord(f"c{number}", place, (), role=Role.CLIENT)
+        for number, place in enumerate(places[spec.count :], start=1)
+    ]
+    sizes = Counter(labels if spec.elects else ())
+    return {one.name: with_command(one, spec, directory, sizes[one.label]) for one in records}
+
+
+def with_command(
+    record: AgentRecord, spec: ClusterSpec, directory: Path, expect: int = 0
+) -> AgentRecord:
+    """Return a node with the command for its place. `expect` is a server's `bootstrap_expect`."""
+    arguments = spec, record.name, record.place, directory / record.name
+    if record.role is Role.CLIENT:
+        command = _client_command(*arguments) if spec.speed is None else ()
+    else:
+        command = _server_command(*arguments) + ((_EXPECT, str(expect)) if expect else ())
+    return msgspec.structs.replace(record, command=command)
+
+
+def moved(
+    record: AgentRecord, place: AgentAddresses, spec: ClusterSpec, directory: Path
+) -> AgentRecord:
+    """Return a node at another place."""
+    expect = int(record.command[-1]) if _EXPECT in record.command[-2:] else 0
+    return with_command(msgspec.structs.replace(record, place=place), spec, directory, expect)
 
 
 def _check_simulated(places: Sequence[AgentAddresses]) -> None:

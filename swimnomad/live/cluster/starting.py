@@ -109,6 +109,7 @@ async def wait_for_answer(
     Raises:
         OperationError: If the timeout expires or `check_running` finds that it has exited.
     """
+    start = trio.current_time()
     with trio.move_on_after(timeout):
         while True:
             try:
@@ -116,7 +117,8 @@ async def wait_for_answer(
                 return
             except NoAnswer:
                 await check_running(name)
-                await trio.sleep(_POLL)
+                # Back off: many agents may be starting, and need the CPU.
+                await trio.sleep(max(_POLL, (trio.current_time() - start) / 20))
     raise OperationError(
         f"node {name} did not respond within {timeout:g} s", may_have_happened=True
     )

@@ -8,6 +8,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import TypeVar
 
 import msgspec
 
@@ -22,6 +23,7 @@ SIMULATED_VERSION = 2
 """The same fields, for a simulated cluster. Older programs must not take it for real agents."""
 _FILE = "cluster.json"
 _LOCK = "lock"
+T = TypeVar("T")
 
 
 class Role(enum.Enum):
@@ -86,6 +88,16 @@ def read_state(directory: Path) -> ClusterState | None:
             "use the program that wrote it, or remove the file"
         )
     return state
+
+
+def read_json(path: Path, kind: type[T]) -> T | None:
+    """Read another file of a cluster, or raise `UsageError`. Return None if it does not exist."""
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=kind)
+    except FileNotFoundError:
+        return None
+    except (OSError, msgspec.DecodeError) as error:
+        raise UsageError(f"cannot read {path}: {error}") from None
 
 
 def write_state(directory: Path, state: ClusterState) -> None:

@@ -40,6 +40,16 @@ def first_rules(hosts: Sequence[str], router: str, device: str) -> str:
     )
 
 
+def added_rules(host: str) -> str:
+    """Return the nft commands that extend `first_rules` to another host."""
+    chain = chain_of(host)
+    return (
+        f"add chain {TABLE} {chain}\n"
+        f"add rule {TABLE} faults ip saddr {host} jump {chain}\n"
+        f"add rule {TABLE} faults ip daddr {host} jump {chain}\n"
+    )
+
+
 def host_rules(host: str, faults: Mapping[str, LinkFault]) -> str:
     """Return the nft commands that replace a host's rules with `faults`."""
     chain = f"{TABLE} {chain_of(host)}"

@@ -22,8 +22,8 @@ import msgspec
 from swimnomad.base.children import module_command
 from swimnomad.base.faults import FaultTable, LinkFault, carriers_part
 from swimnomad.base.names import HOST_NAME_MAX
-from swimnomad.errors import OperationError
-from swimnomad.live.hosts.filter import MARK, first_rules, host_rules
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.live.hosts.filter import MARK, added_rules, first_rules, host_rules
 from swimnomad.live.hosts.packet_forwarder import Change
 
 HOSTS_MAX = 250
@@ -36,6 +36,7 @@ _QUEUE = 10_000
 _ROUTES = 100
 """Number of the routing table for packets that go to the forwarder."""
 _NEW_UTS = 0x04000000
+_SYSTEM_HOSTS, _OWN_HOSTS = Path("/etc/hosts"), Path("/run/hosts")
 _SETTINGS = Path("/proc/sys/net/ipv4")
 
 
@@ -98,15 +99,33 @@ class HostNetwork:
         self._carrier: subprocess.Popen[bytes] | None = None
         # Named namespaces are files under /run; keep ours hidden from the real machine.
         _run(["mount", "-t", "tmpfs", "tmpfs", "/run"])
-        self._lay_wires()
-        if names:
-            _add_names(dict(zip(names, self.hosts, strict=True)))
+        (_SETTINGS / "ip_forward").write_text("1")
+        _run(["ip", "-batch", "-"], f"link set lo up\naddress add {ROUTER}/32 dev lo")
+        self._lay_wires(dict(enumerate(self.hosts)))
+        self._names = _HostsFile() if names and _SYSTEM_HOSTS.exists() else None
+        if self._names:
+            self._names.update(dict(zip(names, self.hosts, strict=True)))
         _run(["nft", "-f", "-"], first_rules(self.hosts, ROUTER, _DEVICE))
 
-    def _lay_wires(self) -> None:
-        (_SETTINGS / "ip_forward").write_text("1")
-        middle = ["link set lo up", f"address add {ROUTER}/32 dev lo"]
-        for number, host in enumerate(self.hosts):
+    def add_host(self, name: str) -> int:
+        """Add a host, to which the name now resolves if hosts have names. Return its number.
+
+        Raises:
+            UsageError: If no address is left.
+        """
+        if (number := len(self.hosts)) == HOSTS_MAX:
+            raise UsageError(f"a run on hosts can use at most {HOSTS_MAX} addresses")
+        self.hosts.append(host := address_of(number))
+        self._faults[host] = FaultTable()
+        self._lay_wires({number: host})
+        _run(["nft", "-f", "-"], added_rules(host))
+        if self._names:
+            self._names.update({name: host})
+        return number
+
+    def _lay_wires(self, hosts: Mapping[int, str]) -> None:
+        middle = []
+        for number, host in hosts.items():
             space, wire = namespace_of(number), f"wire{number}"
             middle += [
                 f"netns add {space}",
@@ -115,7 +134,7 @@ class HostNetwork:
                 f"route add {host}/32 dev {wire}",
             ]
         _run(["ip", "-batch", "-"], "\n".join(middle))
-        for number, host in enumerate(self.hosts):
+        for number, host in hosts.items():
             commands = [
                 "link set lo up",
                 f"address add {host}/32 dev eth0",
@@ -174,13 +193,21 @@ class HostNetwork:
             ) from None
 
 
-def _add_names(addresses: Mapping[str, str]) -> None:
-    """Put names before those in the sandbox's view of `/etc/hosts`."""
-    system, own = Path("/etc/hosts"), Path("/run/hosts")
-    if system.exists():
-        lines = "".join(f"{address} {name}\n" for name, address in addresses.items())
-        own.write_bytes(lines.encode() + system.read_bytes())
-        _run(["mount", "--bind", str(own), str(system)])
+class _HostsFile:
+    """The sandbox's view of `/etc/hosts`, with our names before those of the machine."""
+
+    def __init__(self) -> None:
+        self._system = _SYSTEM_HOSTS.read_bytes()
+        self._addresses: dict[str, str] = {}
+        _OWN_HOSTS.touch()
+        _run(["mount", "--bind", str(_OWN_HOSTS), str(_SYSTEM_HOSTS)])
+
+    def update(self, addresses: Mapping[str, str]) -> None:
+        """Set the addresses of some names. The file only grows, so it is never seen empty."""
+        self._addresses |= addresses
+        lines = "".join(f"{address} {name}\n" for name, address in self._addresses.items())
+        with _OWN_HOSTS.open("r+b") as file:
+            file.write(lines.encode() + self._system)
 
 
 def take_host_name(name: str) -> None:

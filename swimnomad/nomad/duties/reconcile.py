@@ -175,7 +175,7 @@ def must_wait(step: Step, view: Moment) -> bool:
         is_promotion = RaftPeer(step.peer.id, step.peer.address, False) in view.peers
         return is_promotion and step.peer.id in lagging
     own = view.servers.get(view.own_name)
-    leader = own and entry_of(own, view.peers)
+    leader = entry_of(own, view.peers) if own else None
     if view.is_upstream and step.peer == leader:
         return False
     return breaks_quorum(step.peer, leader, view.peers, view.raft, lagging)

@@ -20,10 +20,11 @@ TIMER_MARGIN = 1.0
 
 async def wait_until_pruned(name: str, serf: SerfNode, services: Services) -> None:
     """Wait until the member is removed, refutes, or runs out of time to refute."""
+    may_refute = serf.config.swim.compat == "safe"  # Serf removes it in any case.
     delay = serf.config.broadcast_timeout + serf.config.leave_propagate_delay
     deadline = services.now() + delay + TIMER_MARGIN
     while services.now() < deadline:
         member = serf.members.get(name)
-        if member is None or member.status is Status.ALIVE:
+        if member is None or (may_refute and member.status is Status.ALIVE):
             return
         await services.sleep(POLL_INTERVAL)

@@ -16,6 +16,8 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.products.agent_settings import HEARTBEAT_TYPES, RAFT_TYPES, RANGES
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.products.configuration.documents import ConfigDocument, read_document
+from swimnomad.products.configuration.values import values_at
+from swimnomad.products.joining import Fact
 from swimnomad.products.product import ConfigLayout, Product, Profile
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.products.syntax import bare
@@ -36,7 +38,14 @@ _GOSSIP_NAMES = {
     if product is not SWIMNOMAD  # Some of its names, such as `protocol_version`, have other uses.
     for name in (*product.settings, *product.settings.values())
 } - {"compression", "verify_incoming", "verify_outgoing"}  # These are also keys of TLS and storage.
-_SECONDARY = {*RAFT_TYPES, *HEARTBEAT_TYPES, *TCP_TYPES, "verify_incoming", "verify_outgoing"}
+_SECONDARY = {
+    *RAFT_TYPES,
+    *HEARTBEAT_TYPES,
+    *TCP_TYPES,
+    "verify_incoming",
+    "verify_outgoing",
+    "rejoin_after_leave",
+}
 """Settings that many runs do not depend on, so an unusable value gets a note, not an error."""
 _DISTINCTIVE = re.compile(
     r"(?:probe|gossip|push[_-]?pull|pull[_-]?push)[_-]?interval"
@@ -64,6 +73,7 @@ class ProductConfig(Value, frozen=True):
     """The notes that state an assumption."""
     unread: tuple[str, ...] = ()
     """The notes that name a misplaced setting or a skipped template."""
+    bootstrap_expect: str = ""
 
 
 class _Found(Value, frozen=True):
@@ -125,8 +135,15 @@ def configuration_in(
     selected = next(one for one in product.profiles if one == profile)
     shown = tuple(map(printable, dict.fromkeys(notes)))
     unread += [note for document in documents for note in _skipped_templates(document)]
+    expected = list(values_at(documents, product.joining.facts_at.get(Fact.BOOTSTRAP_EXPECT, ())))
     return ProductConfig(
-        product, selected, settings, shown, (*assumed, *from_chart), tuple(map(printable, unread))
+        product,
+        selected,
+        settings,
+        shown,
+        (*assumed, *from_chart),
+        tuple(map(printable, unread)),
+        expected[-1] if expected else "",
     )
 
 
@@ -259,7 +276,8 @@ def _find(product: Product, layout: ConfigLayout, document: ConfigDocument) -> I
         place = f"{document.path}:{entry.line}"
         *above, key = entry.path or ("",)
         if above and above[-1] in layout.blocks:
-            yield _Found(place, key, entry.value, in_blocks.get(key, ""))
+            name = in_blocks.get(key) or layout.keys.get(".".join(entry.path))
+            yield _Found(place, key, entry.value, name or "")
         elif name := layout.keys.get(".".join(entry.path)) or layout.keys.get(f"*.{key}"):
             yield _Found(place, key, entry.value, name)
     defaults = product.values()

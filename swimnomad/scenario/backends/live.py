@@ -19,7 +19,12 @@ from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
-from swimnomad.scenario.backends.agents.kept_files import journals_in, number_journal, run_folder
+from swimnomad.scenario.backends.agents.kept_files import (
+    journals_in,
+    note_added,
+    number_journal,
+    run_folder,
+)
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.agent_config import agent_settings
@@ -87,10 +92,20 @@ class ProcessFleet(Fleet):
             self._is_up = False
             await self._place.cluster.down()
 
+    async def add(self, name: str, settings: NodeSettings) -> None:
+        self._place.add([name])
+        note_added(self._directory, name)
+
+    async def move(self, name: str) -> None:
+        self._place.move(self._place.roster.nodes[name])
+
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         node = self._place.roster.nodes[name]
         number_journal(self._directory_of(name))
-        await self._place.cluster.start(node.agent_name, wipe=wipe, label=settings.label)
+        self._place.cluster.launch(
+            node.agent_name, wipe=wipe, label=settings.label, joins=settings.joins
+        )
+        await self._place.wait_for_answer(node)
         node.condition = "running"
 
     async def save_logs(self, directory: Path) -> None:

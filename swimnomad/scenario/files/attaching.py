@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping
 from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
+from swimnomad.base.node_names import common_prefix, numbered_names, real_name, unused_names
 from swimnomad.base.prose import abbreviated, listed
 from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind
 from swimnomad.scenario.runtime.links import needs_carrier, standing_rules
@@ -22,11 +23,13 @@ from swimnomad.scenario.spec.targets import (
     matching,
     random_pick,
 )
+from swimnomad.scenario.steps.boots import StartStep
+from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.requests import KeyRotateStep
 
 _SHAPE = ("nodes", "zones", "start", "raft", "program", "programs", "clients")
 """The keys of `cluster` that need no note: they are checked, or say nothing about behaviour."""
-NODE_FIELDS = (*TARGET_FIELDS, "between", "groups")
+NODE_FIELDS = (*TARGET_FIELDS, "between", "groups", "address_of")
 _AS_IT_WAS = "an attached cluster must be left as it was"
 
 
@@ -41,6 +44,8 @@ def fitted(
     clients = attached.clients if given.clients or _targets_clients(scenario, attached) else ()
     aliases = numbered_names(attached.members, clients)
     aliases |= {name: name for name in (*attached.members, *clients)}
+    if "steps" in keys:  # A script knows the cluster's size, and names its nodes accordingly.
+        aliases |= _added_names(scenario, attached)
     cluster = replace(cluster, clients=clients or 0)
     if given.start == "ready":
         cluster = replace(cluster, start="ready")
@@ -77,7 +82,7 @@ def fitted(
         notes += (
             f"Left alone, because the scenario has no clients: {abbreviated(attached.clients, 8)}.",
         )
-    if ignored := list(_ignored_keys(given, cluster, keys)):
+    if ignored := list(ignored_keys(given, cluster, keys)):
         notes += (
             f"The cluster kept its own settings, so the file's {listed(ignored)} did not apply.",
         )
@@ -86,10 +91,16 @@ def fitted(
     return replace(scenario, cluster=cluster, attached=attached), problems
 
 
-def numbered_names(members: Sequence[str], clients: Sequence[str]) -> dict[str, str]:
-    """Return the running node that each name such as `node-3` or `client-1` stands for."""
-    names = {f"node-{number}": name for number, name in enumerate(members, 1)}
-    return names | {f"client-{number}": name for number, name in enumerate(clients, 1)}
+def _added_names(scenario: Scenario, attached: AttachedCluster) -> dict[str, str]:
+    """Return an unused name for each node such as `node-4` that a file adds to its own."""
+    steps = (step.args for step in all_steps(scenario.steps))
+    started = [name for args in steps if isinstance(args, StartStep) for name in args.target]
+    own = scenario.cluster.node_places
+    prefix = common_prefix(own)
+    added = [name for name in started if name not in own and common_prefix([name]) == prefix]
+    taken = {*attached.members, *attached.left_alone, *(set(started) - set(added))}
+    unused = unused_names(common_prefix(attached.members), taken, len(added))
+    return dict(zip(added, unused, strict=True))
 
 
 def _targets_clients(scenario: Scenario, attached: AttachedCluster) -> bool:
@@ -148,9 +159,10 @@ def renamed(scenario: Scenario, aliases: Mapping[str, str]) -> Scenario:
     )
 
 
-def _ignored_keys(
+def ignored_keys(
     given: ScenarioCluster, real: ScenarioCluster, keys: Container[str]
 ) -> Iterator[str]:
+    """Yield each of the keys that does not describe the running cluster, in backticks."""
     for key, field in fields_of(ScenarioCluster).items():
         differs = getattr(given, field.name) != getattr(real, field.name)
         if differs and key not in _SHAPE and f"cluster.{key}" in keys:
@@ -175,7 +187,7 @@ def with_aliases(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401
         elif isinstance(content, tuple):
             changes[field] = _real_targets(content, aliases)
         elif "within" not in value.__struct_fields__:  # The `of` of an expectation is a step.
-            changes[field] = aliases.get(content, content)
+            changes[field] = real_name(content, aliases)
     return replace(value, **changes)
 
 
@@ -191,7 +203,7 @@ def _real_names(target: str, aliases: Mapping[str, str]) -> list[str]:
         aliases = {alias: name for alias, name in aliases.items() if not is_late(alias)}
         if matching(target, aliases.values()):
             return [target]
-    return [aliases[alias] for alias in matching(target, aliases)] or [target]
+    return [aliases[alias] for alias in matching(target, aliases)] or [real_name(target, aliases)]
 
 
 def _refusal(scenario: Scenario, attached: AttachedCluster, needs: list[str]) -> str | None:

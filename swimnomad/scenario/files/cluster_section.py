@@ -13,6 +13,7 @@ import msgspec
 import yaml
 
 from swimnomad.base.inputs import files_read
+from swimnomad.base.texts import printable
 from swimnomad.base.yaml_nodes import is_empty
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import product_named
@@ -50,6 +51,11 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
             compat=cluster.compat if "compat" in found else config.product.compat,
             overrides={**config.settings, **cluster.overrides},
         )
+        if config.bootstrap_expect not in ("", str(_server_count(cluster))):
+            _warn_once(
+                f"{printable(found['config'].value)}: ignored bootstrap_expect; with `raft` or "
+                "`servers`, all initial servers of the scenario elect the first leader."
+            )
     if cluster.app and folder is not None:
         # Absolute, so that a scenario that is saved elsewhere finds the module too.
         directory = os.path.abspath(folder / cluster.app_dir)
@@ -67,6 +73,13 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
             "cluster.clients", f"expected a single region with at most {NODES_MAX} nodes"
         )
     return cluster if cluster.definition is NOMAD else _with_gossiping_clients(cluster)
+
+
+def _server_count(cluster: ScenarioCluster) -> int | None:
+    """Return the number of servers in the first region, if that is known without their names."""
+    if isinstance(cluster.servers, int):
+        return cluster.servers
+    return next(iter(cluster.sizes.values())) if cluster.raft and not cluster.servers else None
 
 
 def _with_gossiping_clients(cluster: ScenarioCluster) -> ScenarioCluster:

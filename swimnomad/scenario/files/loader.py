@@ -11,13 +11,13 @@ import shlex
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
-from itertools import count, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 import msgspec
 import yaml
 
+from swimnomad.base.node_names import common_prefix, unused_names
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty
@@ -509,11 +509,7 @@ class _Parser:
         if len(names) + len(self._started) + number > NODES_MAX:
             return None
         self._start_counts.add(node.value)
-        prefixes = {name.rstrip("0123456789") for name in names}
-        prefix = prefixes.pop() if len(prefixes) == 1 else "node-"
-        taken = {*names, *self._started}
-        unused = (name for index in count(1) if (name := f"{prefix}{index}") not in taken)
-        return StartStep(tuple(islice(unused, number)))
+        return StartStep(unused_names(common_prefix(names), {*names, *self._started}, number))
 
     def _steps(self, node: yaml.Node, key: str) -> tuple[TimedStep, ...]:
         """Parse a list of steps, or a single step."""

@@ -3,39 +3,44 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 
+from swimnomad.base.node_names import is_numbered, short_names
 from swimnomad.scenario.files.attaching import renamed, targets_in
-from swimnomad.scenario.runtime.kinds import NodeStep, Scenario
+from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.validate_cluster import size_problems
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import all_steps
 
 _NAME_OR_GLOB = re.compile(r"[sc][\d*?\[]")
-_GENERATED = re.compile(r".+-\d+")
 
 
-def role_names(scenario: Scenario) -> dict[str, str]:
-    """Return the node that each name stands for, including its own name.
+def role_names(scenario: Scenario, used: Collection[str] = ()) -> dict[str, str]:
+    """Return the node that each name stands for, including its own name; see `short_names`.
 
-    Only numbered nodes, such as `node-3`, get a second name. If the scenario has an `s2` of its
-    own, no node becomes `s3`: a step must not hit another node because the real `s3` is missing.
+    A name keeps its node once a step or, with `used`, a script has used it. Until then, `start: s2`
+    takes the name for a new node, and the other unused names of that form stand for no node.
     """
-    cluster = scenario.cluster
-    started: list[str] = []
-    acted_on: set[str] = set()
-    for step in all_steps(scenario.steps):
-        if isinstance(step.args, StartStep):  # After `kill: s3`, `start: s3` is not a new node.
-            started += [name for name in step.args.target if name not in acted_on]
-        elif isinstance(step.args, NodeStep):
-            acted_on.update(step.args.target)
-    names = {name: name for name in (*cluster.all_places, *started)}
+    cluster, known = scenario.cluster, set(used)
+    names = {name: name for name in cluster.all_places}
     taken = [*names, *cluster.zones, *cluster.regions, *scenario.network.sites]
-    for prefix, nodes in _by_role(cluster).items():
-        is_taken = any(re.fullmatch(rf"{prefix}\d+", name) for name in taken)
-        if not is_taken and all(map(_GENERATED.fullmatch, nodes)):
-            names |= {f"{prefix}{number}": name for number, name in enumerate(nodes, 1)}
-    return names
+    short = {key: short_names(key, nodes, taken) for key, nodes in _by_role(cluster).items()}
+    for step in all_steps(scenario.steps):
+        if not isinstance(args := step.args, StartStep):
+            known.update(() if args.RUNS_STEPS else targets_in(step))
+            continue
+        for name in args.target:
+            if name in (aliases := short.get(name[:1], {})):
+                if name in known:
+                    continue
+                names |= {alias: aliases[alias] for alias in aliases if alias in known}
+                aliases.clear()
+            prefix = "s" if args.server or not cluster.raft or cluster.is_server(name) else "c"
+            if (aliases := short[prefix]) and is_numbered(name) and name not in names:
+                aliases[f"{prefix}{len(aliases) + 1}"] = name
+            names[name] = name
+    return {alias: node for one in short.values() for alias, node in one.items()} | names
 
 
 def uses_role_names(scenario: Scenario) -> bool:

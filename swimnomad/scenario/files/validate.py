@@ -42,7 +42,7 @@ from swimnomad.scenario.runtime.kinds import (
     Survey,
     TimedStep,
 )
-from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities, supports
+from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities, refusal, supports
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
 from swimnomad.scenario.spec.targets import (
     CLIENTS,
@@ -192,7 +192,7 @@ class _Validator(Survey):
         """Yield errors for what a step or check needs from the backend, product and cluster."""
         found = self.scenario.attached
         if not supports(self.on, args.NEEDS):
-            yield Problem(key, f"not supported on {'an attached cluster' if found else self.on}")
+            yield Problem(key, refusal(self.on, args.NEEDS))
         elif found and (refused := list(refusals(self.scenario, found, args, word, key))):
             yield from refused
             return

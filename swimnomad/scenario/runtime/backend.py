@@ -95,6 +95,10 @@ class Backend(Protocol):
         """Update what depends on the age of observations, and raise a program's failure."""
         return
 
+    async def prepare(self, name: str, settings: NodeSettings) -> None:
+        """Give a new node its machine and its address, before `Growth.start`."""
+        return
+
     async def restart(
         self,
         name: str,
@@ -138,6 +142,10 @@ class Backend(Protocol):
     def host_of(self, name: str) -> str:
         """Return a node's IP address."""
         ...
+
+    def api_name_of(self, name: str) -> str:
+        """Return the name that a node has in member lists or, for a Nomad client, in node lists."""
+        return name
 
     async def usage(self) -> dict[str, Usage]:
         """Return the traffic of each node so far. Stopped nodes may be missing."""

@@ -228,13 +228,22 @@ class Facts:
             name = self.successors[name]
         return name
 
-    def replace(self, name: str) -> str:
-        """Note that a node is being replaced, and return the name of the new node."""
+    def successor_name(self, name: str) -> str:
+        """Return the name for the node that replaces this one."""
         origin = self.origins.get(name, name)
-        new = next(one for turn in count(1) if (one := f"{origin}-r{turn}") not in self.lives)
+        return next(one for turn in count(1) if (one := f"{origin}-r{turn}") not in self.lives)
+
+    def replace(self, name: str, new: str) -> None:
+        """Note that a node is being replaced."""
         self.timeline.put(self.successors, name, new)
-        self.origins[new] = origin
-        return new
+        self.origins[new] = self.origins.get(name, name)
+
+    def place(self, name: str, region: str, *, is_server: bool) -> None:
+        """Record where a new node runs. A replacement has the zone of its predecessor."""
+        self.regions[name] = region
+        self.places[name] = self.places.get(self.origins.get(name, ""), region)
+        if is_server:
+            self.places.servers.add(name)
 
     def set_label(self, now: float, name: str, label: str) -> None:
         """Set the label that a stopped node will boot with."""

@@ -31,8 +31,9 @@ from swimnomad.scenario.spec.units import show_seconds, show_short
 ROUNDING = 1e-9
 STEP_TIMEOUT = 300.0
 """Default time that a step waits for its condition, in seconds."""
-Requirement = Literal["links", "delays", "tcp-loss", "cgroup", "strace", "small-disk"]
-"""What real hosts must provide for a fault. `delays` is a process that carries their packets."""
+Requirement = Literal["links", "delays", "tcp-loss", "cgroup", "strace", "small-disk", "growth"]
+"""What real hosts must provide for a step. `delays` is a process that carries their packets, and
+`growth` the ability to start a node with other addresses."""
 
 
 def _key(field: str) -> str:
@@ -469,6 +470,8 @@ class Survey:
         """Nomad's clients, which are not in `names`."""
         self.places = scenario.cluster.all_places
         """The zone of each node, or its region if it has no zone."""
+        for name in scenario.attached.followed if scenario.attached else ():
+            self.names[name] = self.places[name] = next(iter(self.cluster.groups))
         self.steps: dict[str, TimedStep] = {}
         """The steps so far by dotted name, including those inside loops."""
         self.ids: dict[str, TimedStep] = {}

@@ -126,15 +126,17 @@ class StepContext:
         *,
         joins: bool = True,
         copy_of: str = "",
+        replaces: str = "",
     ) -> None:
         """Start a new node. It takes the place of the node that it replaces, if any."""
-        facts = self.facts
+        facts, settings = self.facts, msgspec.structs.replace(settings, joins=joins)
+        await self.backend.prepare(name, settings)
+        if replaces:
+            facts.replace(replaces, name)
+            self.lasting.inherit(replaces, name)
         self.settings[name] = settings
         facts.set_label(self.backend.now, name, settings.label)
-        facts.regions[name] = region
-        facts.places[name] = facts.places.get(facts.origins.get(name, ""), region)
-        if settings.is_server:
-            facts.places.servers.add(name)
+        facts.place(name, region, is_server=settings.is_server)
         seeds = self.seeds(name) if joins else []
         facts.set_lives(self.backend.now, {name: "running"})
         await ability(self.backend, Growth).start(name, settings, region, seeds, copy_of)

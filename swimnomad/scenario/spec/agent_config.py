@@ -40,6 +40,8 @@ def agent_settings(
         settings["autopilot"] = cleanup | changed(*AUTOPILOT_SETTINGS)
         # Scenario clients write ACL tokens, and start without a token of their own.
         settings["acl"] = {"enabled": True, "enforced": False}
+    if not values["rejoin_after_leave"]:
+        server["rejoin_after_leave"] = False
     if server:
         settings["server"] = server
     if values["advertise_addr"]:

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from pkgutil import resolve_name
 
 from swimnomad.base.names import Value
+from swimnomad.base.prose import listed
 from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX, NODES_MAX
 from swimnomad.sim.model.limits import MEMBERS_MAX, MEMBERS_MIN
 
@@ -86,3 +87,11 @@ def supports(backend: str, protocol: type | None) -> bool:
     """Return whether a backend implements an optional protocol. This imports the backend."""
     path = f"swimnomad.scenario.backends.{capabilities(backend).implementation}"
     return protocol is None or issubclass(resolve_name(path), protocol)
+
+
+def refusal(backend: str, protocol: type | None) -> str:
+    """Return the error for a backend that lacks a protocol, with the backends that have it."""
+    known = (name for name, features in CAPABILITIES.items() if features.runs_protocol)
+    usable = listed([name for name in known if supports(name, protocol)])
+    where = "an attached cluster" if backend == ATTACHED else backend
+    return f"not supported on {where}; it works on {usable}"

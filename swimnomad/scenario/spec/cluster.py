@@ -60,6 +60,8 @@ class NodeSettings(Value, frozen=True, kw_only=True):
     program: Program = OWN_AGENT
     is_server: bool = False
     """Whether the node runs Raft."""
+    joins: bool = True
+    """Whether it is given the addresses of other nodes to join."""
 
     @property
     def gossip(self) -> dict[str, object]:
@@ -288,6 +290,8 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     def expected_servers(self, name: str) -> int:
         """Return `bootstrap_expect` for a node: the initial servers with its region and label."""
         regions, label = self.node_regions, self.label_of(name)
+        if name not in regions:  # It is added to a region that has been bootstrapped.
+            return 0
         others = [one for one in self.server_names if regions[one] == regions[name]]
         return sum(self.label_of(one) == label for one in others)
 
@@ -518,6 +522,7 @@ class AttachedCluster(Value, frozen=True):
     refusals: Mapping[str, str]
     """Why it cannot take a step or check, by its name. `links` stands for all link faults, `delays`
     for those that a firewall cannot inject, and `tcp-loss` for the loss of TCP segments.
+    `growth` stands for adding a node, or changing its address or its join addresses.
     `client-links` and `client-delays` apply if its clients take part."""
     notes: tuple[str, ...] = ()
     """Sentences about what was assumed, ignored or left alone."""
@@ -530,3 +535,7 @@ class AttachedCluster(Value, frozen=True):
     """The regions that have one of `clients`."""
     has_outside: bool = False
     """Whether it is simulated, and real programs can join it."""
+    left_alone: tuple[str, ...] = ()
+    """The nodes that are stopped or do not gossip. No new node can have one of these names."""
+    followed: tuple[str, ...] = ()
+    """The members that the user has added during the run."""

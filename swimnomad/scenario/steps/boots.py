@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import ClassVar, Literal, Protocol, runtime_checkable
 
 import msgspec
@@ -14,9 +14,9 @@ from swimnomad.errors import UsageError
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.protocol.gossip_settings import expand_lifeguard
 from swimnomad.scenario.runtime.backend import Growth, ability
-from swimnomad.scenario.runtime.kinds import NodeStep, Survey
+from swimnomad.scenario.runtime.kinds import NodeStep, Requirement, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
-from swimnomad.scenario.spec.capabilities import capabilities, supports
+from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
 from swimnomad.scenario.spec.cluster import NodeSettings
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Settings
@@ -69,6 +69,9 @@ class BootStep(NodeStep, frozen=True, kw_only=True):
                 yield Problem(f"{key}.{name}", str(error))
         yield from setting_problems(survey.cluster, self.changes, key, survey.on)
 
+    def requirements(self) -> Iterator[Requirement]:
+        yield "growth"
+
     def applied(self, run: StepContext, settings: NodeSettings) -> NodeSettings:
         """Return a node's settings with the step's changes."""
         changes = expand_lifeguard(self.changes)
@@ -87,12 +90,13 @@ class BootStep(NodeStep, frozen=True, kw_only=True):
 class StartStep(BootStep, frozen=True, tag="start"):
     """Boots new nodes in `region`, each of which joins up to three running nodes.
 
-    With `join: false` they stay alone. With `copy-of: node-2`, a server starts from a copy of that
-    server's disk and node ID. In a cluster with clients, a node is a client unless it has
-    `server: true` or matches `cluster.servers`. `overrides` and `encrypt` work as in `restart`.
-    Clusters of real agents have a fixed size.
+    It takes their names, or their number. With `join: false` they stay alone. On `sim`, a server
+    with `copy-of: node-2` starts from a copy of that server's disk and node ID. In a cluster with
+    clients that gossip, a node is a client unless it has `server: true` or matches
+    `cluster.servers`. `overrides` and `encrypt` work as in `restart`.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     NEEDS: ClassVar = Growth
     ENDED_BY: ClassVar[str] = "kill or leave"
     STARTS_NODES: ClassVar[bool] = True
@@ -107,6 +111,11 @@ class StartStep(BootStep, frozen=True, tag="start"):
         yield from super().problems(survey, key)
         if self.server and not survey.cluster.raft:
             yield Problem(f"{key}.server", "requires Raft; set cluster.raft: true")
+        if self.copy_of and not supports(survey.on, Rewiring):
+            yield Problem(f"{key}.copy-of", refusal(survey.on, Rewiring))
+        limit, total = capabilities(survey.on).nodes_max, len(survey.places) + len(self.target)
+        if total > limit and not capabilities(survey.on).is_simulated:
+            yield Problem(key, f"expected at most {limit} nodes on {survey.on}, got {total}")
         regions = survey.cluster.groups
         if self.region not in regions:
             text = (
@@ -129,10 +138,14 @@ class StartStep(BootStep, frozen=True, tag="start"):
         for name in self.target:
             if name in run.facts.processes:
                 raise UsageError(f"node {name} already exists; use restart for a dead node")
+
+        async def boot(name: str) -> None:
             settings = self.applied(run, run.cluster.node_settings(name))
             if self.server:
                 settings = replace(settings, is_server=True)
             await run.boot(name, settings, self.region, joins=self.join, copy_of=self.copy_of)
+
+        await run.backend.for_each(boot, self.target)
         return self.target
 
     def text(self, who: str) -> str:
@@ -150,9 +163,9 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
     """Restarts dead nodes. A running or paused node is killed first.
 
     Globs and random picks select only dead nodes, unless some target then has no match.
-    `data` is `same` or `empty`, and `address` is `same` or `new`. With `join: false` a node joins
-    no others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
-    address, and join automatically. `program` switches to another program or version.
+    `data` is `same` or `empty`, and `address` is `same` or `new`. With `join: false` a node gets no
+    join address, but may still find the members in its data. `label` moves it to another cluster
+    (`''` for no label), and `program` switches to another program or version.
 
     On `sim`, `address-of: node-2` takes the address of that stopped node, which gets this one's, or
     an unused one with `address: new`. `data: empty-log` keeps a server's node ID, and with
@@ -164,7 +177,6 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     HITS_CLIENTS: ClassVar[bool] = True
-    LIVE: ClassVar[str] = "same address only"
     LIVES: ClassVar = ("killed", "left")
     STARTS_NODES: ClassVar[bool] = True
     data: Literal["same", "empty", "empty-log", "older"] = "same"
@@ -177,11 +189,8 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
 
     def problems(self, survey: Survey, key: str) -> Problems:
         yield from super().problems(survey, key)
-        if not supports(survey.on, Growth) and self.address == "new":
-            yield Problem(key, f"address: new is not supported on {survey.on}")
-        if not supports(survey.on, Growth) and not self.join:
-            text = f"join: false is not supported on {survey.on}, where agents join automatically"
-            yield Problem(key, text)
+        if any(self.requirements()) and not supports(survey.on, Growth):
+            yield Problem(key, refusal(survey.on, Growth))
         changes_log = self.data in ("empty-log", "older")
         if changes_log or self.address_of:
             what = f"data: {self.data}" if changes_log else "address-of"
@@ -193,6 +202,10 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
             known = choices(self.address_of, survey.names)
             yield Problem(f"{key}.address-of", f"expected one of {known}, got {self.address_of!r}")
         yield from text_problems(self.label or "", f"{key}.label")
+
+    def requirements(self) -> Iterator[Requirement]:
+        if self.address == "new" or not self.join:
+            yield "growth"
 
     def select(self, run: StepContext) -> tuple[str, ...]:
         try:
@@ -218,7 +231,7 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
             run.backend.prepare_log(name, self.data)
         # A new process has no faults installed, and may have an address that the rules lack.
         run.lasting.forget(name)
-        settings = self.applied(run, run.settings[name])
+        settings = replace(self.applied(run, run.settings[name]), joins=self.join)
         if self.label is not None:
             settings = replace(settings, label=self.label)
             run.facts.set_label(run.backend.now, name, self.label)

@@ -15,7 +15,7 @@ from swimnomad.scenario.runtime.backend import ability
 from swimnomad.scenario.runtime.fault_log import Fault, FaultKind
 from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, Requirement, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
-from swimnomad.scenario.spec.capabilities import capabilities, supports
+from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
 from swimnomad.scenario.spec.cluster import DiskCrash
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share, SignedDuration
@@ -102,7 +102,7 @@ class StarveStep(MachineFault, frozen=True, tag="starve"):
         if self.cpu is None:
             return
         if not supports(survey.on, CpuLimits):
-            yield Problem(f"{key}.cpu", f"not supported on {survey.on}; use delay")
+            yield Problem(f"{key}.cpu", f"{refusal(survey.on, CpuLimits)}; or use delay")
         if self.delay != _ANY_DELAY:
             yield Problem(f"{key}.cpu", "cannot be combined with delay")
         if not SHARE_MIN <= self.cpu < 1:
@@ -267,7 +267,7 @@ class DiskStep(MachineFault, frozen=True, tag="disk"):
             yield Problem(f"{key}.frozen", "cannot be combined with slow")
         is_real = supports(survey.on, Disks) and not capabilities(survey.on).is_simulated
         if self.crash != "keep" and is_real:
-            yield Problem(f"{key}.crash", f"not supported on {survey.on}")
+            yield Problem(f"{key}.crash", f"not supported on {survey.on}; it works on sim")
         product = survey.cluster.definition
         if is_real and survey.cluster.main_program == OWN_AGENT != Program(product=product.name):
             text = f"swimnomad's agent treats its disk differently from {product.title}"

@@ -208,6 +208,7 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
     The step waits up to 10 s for each new node to join.
     """
 
+    IS_UNIVERSAL: ClassVar[bool] = True
     NEEDS: ClassVar = Growth
     TAKES_TIME: ClassVar[bool] = True
     how: Literal["leave", "kill"] = "leave"
@@ -226,21 +227,22 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
         names = run.choose([run.facts.successor(one) for one in self.target])
         if not self.overlap:
             await self._stop(run, names, place)
-        for name in names:
-            new, settings = run.facts.replace(name), run.settings[name]
-            if run.settings.key != run.cluster.key_of(True):  # The key has been rotated.
-                settings = replace(settings, key=run.settings.key)
-            run.lasting.inherit(name, new)
-            await run.boot(new, self.applied(run, settings), run.facts.regions[name])
-            limit = run.backend.now + JOIN_WAIT
-            while not run.facts.views[new] and run.backend.now < limit:
-                await run.backend.wait_until(run.backend.now + JOIN_POLL)
+        await run.backend.for_each(partial(self._boot_successor, run), names)
         if self.overlap:
             stop = partial(self._stop, run, names, place)
             run.agenda.add(
                 run.backend.now + self.overlap, f"{place} (replace)", stop, is_background=True
             )
         return names
+
+    async def _boot_successor(self, run: StepContext, name: str) -> None:
+        new, settings = run.facts.successor_name(name), run.settings[name]
+        if run.settings.key != run.cluster.key_of(True):  # The key has been rotated.
+            settings = replace(settings, key=run.settings.key)
+        await run.boot(new, self.applied(run, settings), run.facts.regions[name], replaces=name)
+        limit = run.backend.now + JOIN_WAIT
+        while not run.facts.views[new] and run.backend.now < limit:
+            await run.backend.wait_until(run.backend.now + JOIN_POLL)
 
     async def _stop(self, run: StepContext, names: tuple[str, ...], place: str) -> None:
         lives = run.facts.lives

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import ClassVar, Literal
 
-from swimnomad.scenario.runtime.backend import Growth
+from swimnomad.scenario.runtime.backend import Inspection
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Scenario, StepKind, Survey
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -30,7 +30,7 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
     every server meanwhile. `--like` sets all arguments.
     """
 
-    NEEDS: ClassVar = Growth
+    NEEDS: ClassVar = Inspection
     SHORT: ClassVar[str] = "target"
     RUNS_STEPS: ClassVar[bool] = True
     WRITES: ClassVar[bool] = True

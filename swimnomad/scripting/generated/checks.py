@@ -10,6 +10,7 @@ from typing import Generic, Literal, TypedDict, TypeVar, Unpack
 
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scripting.arguments import CheckSpec, Delay, Rate, StepOptions, StepSpec, Targets
+from swimnomad.scripting.arguments import StepResult
 
 
 class CheckBuilder:

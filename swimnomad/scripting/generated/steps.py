@@ -10,6 +10,7 @@ from typing import Generic, Literal, TypedDict, TypeVar, Unpack
 
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scripting.arguments import CheckSpec, Delay, Rate, StepOptions, StepSpec, Targets
+from swimnomad.scripting.arguments import StepResult
 
 T = TypeVar("T")
 
@@ -21,16 +22,16 @@ class StepMethods(Generic[T]):
         raise NotImplementedError
 
     def start(
-        self, target: Targets, *, region: str = "global", join: bool = True, copy_of: str = "",
-        server: bool = False, overrides: Mapping[str, object] | None = None,
+        self, target: Targets | int, *, region: str = "global", join: bool = True,
+        copy_of: str = "", server: bool = False, overrides: Mapping[str, object] | None = None,
         encrypt: bool | None = None, **options: Unpack[StepOptions]
     ) -> T:
         """Boots new nodes in `region`, each of which joins up to three running nodes.
 
-        With `join=False` they stay alone. With `copy_of="node-2"`, a server starts from a copy of
-        that server's disk and node ID. In a cluster with clients, a node is a client unless it has
-        `server=True` or matches `cluster.servers`. `overrides` and `encrypt` work as in `restart`.
-        Clusters of real agents have a fixed size.
+        It takes their names, or their number. With `join=False` they stay alone. On `sim`, a server
+        with `copy_of="node-2"` starts from a copy of that server's disk and node ID. In a cluster
+        with clients that gossip, a node is a client unless it has `server=True` or matches
+        `cluster.servers`. `overrides` and `encrypt` work as in `restart`.
         """
         return self._step(StepSpec("start", {
             "target": target, "region": region, "join": join, "copy-of": copy_of, "server": server,
@@ -46,9 +47,9 @@ class StepMethods(Generic[T]):
         """Restarts dead nodes. A running or paused node is killed first.
 
         Globs and random picks select only dead nodes, unless some target then has no match. `data`
-        is `same` or `empty`, and `address` is `same` or `new`. With `join=False` a node joins no
-        others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
-        address, and join automatically. `program` switches to another program or version.
+        is `same` or `empty`, and `address` is `same` or `new`. With `join=False` a node gets no
+        join address, but may still find the members in its data. `label` moves it to another
+        cluster (`''` for no label), and `program` switches to another program or version.
 
         On `sim`, `address_of="node-2"` takes the address of that stopped node, which gets this
         one's, or an unused one with `address="new"`. `data="empty-log"` keeps a server's node ID,
@@ -312,7 +313,10 @@ class StepMethods(Generic[T]):
             "every": timed(every), "times": times
         }, options))
 
-    def heal(self, step: str | Sequence[str] = (), **options: Unpack[StepOptions]) -> T:
+    def heal(
+        self, step: str | StepResult | Sequence[str | StepResult] = (),
+        **options: Unpack[StepOptions]
+    ) -> T:
         """Ends the faults of the steps with these IDs (`step`), or all faults.
 
         It applies to link faults, `starve`, `skew` and `disk`. A killed node needs `restart`, and a

@@ -24,13 +24,13 @@ from swimnomad.live.cluster.control import (
     ReadFaults,
     ReadStatus,
     SetLinks,
+    SignalNode,
     SignalNodes,
     SimulatedTime,
     SimulatorStatus,
-    read_spec,
     write_control_port,
 )
-from swimnomad.live.cluster.spec import ClusterSpec
+from swimnomad.live.cluster.spec import ClusterSpec, read_spec
 from swimnomad.live.http.serve import serve
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.agent import AgentConfig
@@ -77,11 +77,20 @@ class Control:
                 return {host.name: self._api_faults(host.name) for host in hosts if host.is_running}
             case SignalNodes(signals):
                 for one in signals:
-                    getattr(cluster, one.action)(one.node)
+                    self._signal(one)
                     await trio.lowlevel.checkpoint()  # Real peers are waiting for replies.
             case SetLinks():
                 self._set_links(command)
         return None
+
+    def _signal(self, sent: SignalNode) -> None:
+        cluster = self._cluster
+        if sent.action != "start":
+            getattr(cluster, sent.action)(sent.node)
+        elif sent.node in cluster.names:
+            cluster.start(sent.node, sent.host, joins=sent.joins)
+        else:
+            cluster.add(sent.node, sent.host, is_client=sent.is_client, joins=sent.joins)
 
     def _status(self, command: ReadStatus) -> SimulatorStatus:
         cluster, pacer = self._cluster, self._cluster.pacer

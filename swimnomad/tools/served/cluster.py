@@ -28,7 +28,7 @@ from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.run import DEFAULTS, RunOptions, build_run
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
-from swimnomad.scenario.steps.boots import RestartStep
+from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host
@@ -73,7 +73,7 @@ class ServedCluster:
         options: Those of the run. Without an observer, it records nothing.
 
     Attributes:
-        names: The servers, and then the clients.
+        names: The servers, the clients, and then the nodes that were added.
         on_boot: Receives the agent of each new process.
     """
 
@@ -91,7 +91,7 @@ class ServedCluster:
         ports.check(scenario.cluster)
         self._join = ports.join_addresses(scenario.cluster)
         self.speed, self.pacer = speed, RealTimePacer()
-        self.names = list(scenario.cluster.all_places)
+        self.names = dict.fromkeys(scenario.cluster.all_places)
         self.on_boot: Callable[[SimAgent], None] = lambda _: None
         self.run = build_run(
             scenario, seed, options, partial(ServedBackend, seed=seed, tags=ports.tags)
@@ -188,11 +188,35 @@ class ServedCluster:
         if self.condition(name) == "paused":
             self._submit(ResumeStep((name,)))
 
-    def start(self, name: str) -> None:
-        """Restart a stopped node with its address and data."""
+    def start(self, name: str, host: str = "", *, joins: bool = True) -> None:
+        """Restart a stopped node with its data, at its previous address unless `host` is given."""
         if (condition := self.condition(name)) != "stopped":
             raise UsageError(f"node {name} is {condition}: it must be stopped first")
-        self._submit(RestartStep((name,)))
+        if host in ("", self.backend.host_of(name)):
+            self._submit(RestartStep((name,), join=joins))
+        else:
+            self._assign(name, host)
+            self._submit(RestartStep((name,), address="new", join=joins))
+
+    def add(self, name: str, host: str, *, is_client: bool, joins: bool = True) -> None:
+        """Start a new node at an address. It may have the name of one that was removed."""
+        self._assign(name, host)
+        self.names[name] = None
+        if is_client:
+            self.run.facts.clients.lives[name] = "running"
+            self.backend.client_nodes.start(name, as_ready=True)
+        elif name in self.run.facts.lives:
+            self._submit(RestartStep((name,), data="empty", address="new", join=joins))
+        else:
+            self._submit(StartStep((name,), next(iter(self.run.scenario.cluster.groups)), joins))
+
+    def remove(self, name: str) -> None:
+        """Forget a stopped node."""
+        self.names.pop(name, None)
+
+    def _assign(self, name: str, host: str) -> None:
+        self._world.next_ip = IPv4Address(host)
+        self.api.bound.pop(name, None)
 
     def _submit(self, step: StepKind) -> None:
         """Run a step that acts before it first waits."""

@@ -8,14 +8,16 @@ import msgspec
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.clusters.docker.firewall import node_rules
-from swimnomad.scenario.backends.compose.project import Project, compose_file
+from swimnomad.scenario.backends.compose.project import Project, compose_file, initial_nodes
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
 
-def services_of(cluster: ScenarioCluster, *labels: str) -> dict[str, Any]:
-    """Return the Compose services of a cluster with these node labels."""
+def services_of(cluster: ScenarioCluster) -> dict[str, Any]:
+    """Return the Compose services of a cluster."""
     project = Project("p", "image", "owner", cluster)
-    services: dict[str, Any] = msgspec.json.decode(compose_file(project, labels))["services"]
+    services: dict[str, Any] = msgspec.json.decode(compose_file(project, initial_nodes(cluster)))[
+        "services"
+    ]
     return services
 
 
@@ -27,14 +29,14 @@ def settings_of(service: dict[str, Any]) -> dict[str, Any]:
 
 
 def test_agents_join_a_network_container_and_none_is_privileged() -> None:
-    services = services_of(ScenarioCluster(nodes=2), "", "")
+    services = services_of(ScenarioCluster(nodes=2))
     assert not [name for name, service in services.items() if "cap_add" in service]
     assert services["agent-1"]["network_mode"] == "service:network-1"
 
 
 def test_agents_join_and_expect_only_peers_with_their_label() -> None:
-    cluster = ScenarioCluster(nodes=("a", "b", "c"), raft=True)
-    services = services_of(cluster, "red$1", "blue", "red$1")
+    cluster = ScenarioCluster(nodes=("a", "b", "c"), raft=True, labels={"red$1": ("a", "c")})
+    services = services_of(cluster)
     settings = settings_of(services["agent-0"])
     assert settings["name"] == "a"
     assert settings["gossip"]["label"] == "red$1"

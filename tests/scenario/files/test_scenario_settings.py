@@ -14,7 +14,7 @@ from swimnomad.nomad.config.load import load_config
 from swimnomad.protocol.gossip_settings import SERF_TYPES, SWIM_TYPES
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import SwimConfig
-from swimnomad.scenario.backends.compose.project import Project, compose_file
+from swimnomad.scenario.backends.compose.project import Project, compose_file, initial_nodes
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.spec.agent_config import agent_settings
@@ -79,7 +79,9 @@ def test_agent_config_file_and_simulated_node_get_the_same_overrides(
 def test_containers_get_the_same_overrides(tmp_path: Path) -> None:
     cluster = load_text(TUNED, "compose").cluster
     project = Project(name="x", image="image", owner="me", cluster=cluster)
-    services = msgspec.json.decode(compose_file(project, ["", ""]))["services"]
+    services = msgspec.json.decode(compose_file(project, initial_nodes(project.cluster)))[
+        "services"
+    ]
     path = tmp_path / "agent.json"
     path.write_text(services["agent-0"]["environment"]["AGENT"])
     # A container has its own address, but the test machine may have only loopback.

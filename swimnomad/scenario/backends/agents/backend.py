@@ -15,6 +15,7 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Address
+from swimnomad.base.prose import some_names
 from swimnomad.clusters.observing.observer import total_sent
 from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
 from swimnomad.errors import OperationError, UsageError
@@ -77,6 +78,9 @@ class AgentsBackend(Backend):
         """The TCP-only probes that were already counted, by node and its last exit."""
         self._turns: defaultdict[str, trio.Lock] = defaultdict(trio.Lock)
         """Orders the changes of each node, since a fault may end while a step acts on it."""
+        self._addressing = trio.StrictFIFOLock()
+        """Held while a node gets an address, so that concurrent ones get theirs in order."""
+        self._starting: list[str] = []
         self._has_failed = False
         """Whether a program's failure has been raised."""
 
@@ -169,6 +173,10 @@ class AgentsBackend(Backend):
     def host_of(self, name: str) -> str:
         return self._node(name).host
 
+    def api_name_of(self, name: str) -> str:
+        node = self._node(name)
+        return (node.agent_name or name) if node.is_client else node.member
+
     def short_name(self, member: str) -> str:
         """Return a member's name in the scenario, or the member name if it has none."""
         return self._watch.names.node_of(member) or member
@@ -212,6 +220,17 @@ class AgentsBackend(Backend):
 
     # --- steps ------------------------------------------------------------------------------------
 
+    async def prepare(self, name: str, settings: NodeSettings) -> None:
+        async with self._addressing:
+            await self.fleet.add(name, settings)
+        self._watch.add(name)
+
+    async def start(
+        self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
+    ) -> None:
+        """Start a node that `prepare` has added."""
+        await self.restart(name, settings, same_data=True, new_address=False, join=join)
+
     async def restart(
         self,
         name: str,
@@ -221,15 +240,27 @@ class AgentsBackend(Backend):
         new_address: bool,
         join: Sequence[str],
     ) -> None:
-        """Restart a dead agent, which joins the nodes listed in its configuration."""
-        assert not new_address, "the loader must reject a new address"
+        """Restart a dead agent. The fleet picks its join addresses."""
         async with self._turns[name]:
+            self._starting.append(name)
+            self._report_starting()
             try:
+                if new_address:
+                    async with self._addressing:
+                        await self.fleet.move(name)
+                    self._watch.add(name)
                 await self.fleet.start(name, settings, wipe=not same_data)
             except ProgramFailed:
                 self._has_failed = True  # The step reports it.
                 raise
+            finally:
+                self._starting.remove(name)
+                self._report_starting()
             await self._watch.follow(name)
+
+    def _report_starting(self) -> None:
+        if self._starting:
+            self._facts.on_progress(f"waiting for {some_names(self._starting)} to start")
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         addresses = [str(self._node(peer).addresses.serf) for peer in to]

@@ -69,12 +69,20 @@ class Fleet(ABC):
         """Stop all nodes, including paused ones, and clean up. Safe to call before `up`."""
 
     @abstractmethod
+    async def add(self, name: str, settings: NodeSettings) -> None:
+        """Add a stopped node with an unused address to the roster."""
+
+    @abstractmethod
+    async def move(self, name: str) -> None:
+        """Give a stopped node an unused address."""
+
+    @abstractmethod
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
-        """Restart a dead node at its address, and wait until it responds. It joins automatically.
+        """Start a stopped node, and wait until it responds.
 
         Args:
-            name: The node to restart.
-            settings: Its settings. The label also determines the nodes that it joins.
+            name: The node to start.
+            settings: Its settings. The label also determines the nodes that it joins, if any.
             wipe: Whether to delete its data first, making it a new node with the same name.
         """
 

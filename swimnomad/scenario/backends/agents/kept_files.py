@@ -13,11 +13,18 @@ from swimnomad.live.cluster.spec import JOURNAL
 from swimnomad.live.runtime.interrupts import interrupts_deferred
 
 logger = logging.getLogger(__name__)
+_ADDED = "added"
 
 
 def node_folder(directory: Path, number: int) -> Path:
     """Return the directory of a run's node, numbered from 0."""
     return directory / "nodes" / f"s{number + 1}"
+
+
+def note_added(directory: Path, name: str) -> None:
+    """Record the name of a run's next node, for the process that keeps the files."""
+    with (directory / _ADDED).open("a", encoding="utf-8") as names:
+        names.write(f"{name}\n")
 
 
 def number_journal(folder: Path) -> None:
@@ -54,6 +61,8 @@ def run_folder(names: Sequence[str], keep_in: Path | None) -> Iterator[Path]:
 def _keep(directory: Path, names: Sequence[str], keep_in: Path) -> None:
     try:
         keep_in.mkdir(parents=True, exist_ok=True)
+        if (added := directory / _ADDED).exists():
+            names = [*names, *added.read_text(encoding="utf-8").splitlines()]
         for number, name in enumerate(names):
             node = node_folder(directory, number)
             for path in (*node.glob("log"), *journals_in(node)):

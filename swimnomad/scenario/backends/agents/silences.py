@@ -29,6 +29,10 @@ class Silences:
         """Expect no samples from a process that has exited."""
         self._sampled_at = {key: at for key, at in self._sampled_at.items() if key[0] != node}
 
+    def is_silent(self, node: str) -> bool:
+        """Return whether one of a node's samples was too old at the last review."""
+        return any(key[0] == node and key in self._sampled_at for key in self._open)
+
     def review(self, now: float) -> None:
         """Record or extend a period for each running node whose latest sample is too old."""
         for node, state in self._sampled_at:

@@ -16,6 +16,7 @@ from pathlib import Path
 import trio  # noqa: TID251 - real agents run in real time
 from msgspec.structs import replace
 
+from swimnomad.base.names import Address
 from swimnomad.base.prose import some_names
 from swimnomad.clusters.observing.http_sources import AgentSource
 from swimnomad.clusters.observing.observer import ClusterObserver
@@ -31,7 +32,7 @@ from swimnomad.clusters.roster import Roster
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import run_for_each
-from swimnomad.products.logs.messages import LogMessage, MessageKind
+from swimnomad.products.logs.messages import LogMessage, MessageKind, host_of
 from swimnomad.protocol.cluster_events import ignore
 from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo, Seen
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
@@ -71,6 +72,7 @@ class AgentsWatch:
             facts.observer, lambda name: facts.regions.get(name, ""), facts.suspicion_ended
         )
         self._by_member_name: dict[str, str] = {}
+        self._by_address: dict[Address, str] = {}
         self.names = NodeNames(self._by_member_name.get, self._node_or_address)
         self._suspicion_max = 0.0
         self._silences = Silences(facts)
@@ -93,7 +95,6 @@ class AgentsWatch:
         """Set the clock to zero, and follow the running nodes."""
         facts, self._roster, self._zero = self._facts, roster, time.time()
         nodes = [roster.members[name] for name in cluster.node_regions]
-        self._by_member_name.update({node.member: node.name for node in nodes})
         self._suspicion_max = cluster.bound(len(nodes)).suspicion_max
         facts.close_calls.is_followed = True
         facts.has_membership = any(node.has_member_list for node in nodes)
@@ -101,8 +102,8 @@ class AgentsWatch:
         if self._is_publishing:
             self._tasks.append(self._start_task(self._sample_traffic))
         for node in nodes:
-            if node.public_url:
-                facts.observer(ApiListening(node.name, node.public_url))
+            self.add(node.name)
+        self._tasks.append(self._start_task(self._poll_addresses))
         for name in facts.running:
             await self.follow(name)
         if facts.clients.lives:
@@ -113,6 +114,13 @@ class AgentsWatch:
                 raise OperationError(text, may_have_happened=False)
             await trio.sleep(POLL_INTERVAL)
 
+    def add(self, name: str) -> None:
+        """Note a member that is new in the roster, or that has a new address."""
+        node = self._roster.members[name]
+        self._by_member_name[node.member] = self._by_address[node.addresses.serf] = name
+        if node.public_url:
+            self._facts.observer(ApiListening(name, node.public_url))
+
     async def follow(self, name: str) -> None:
         """Record the state of a node's new process and follow it, or raise `OperationError`."""
         if name in self._facts.clients.lives or name in self._facts.tests:
@@ -121,6 +129,8 @@ class AgentsWatch:
         product = node.program.definition
         self._facts.lists_keep_dead &= bool(product and product.serf)
         self._silences.forget(name)
+        for moved in self._facts.wrong_addresses:  # It may learn the old address from a peer.
+            self._facts.saw_address(self.now, name, moved, is_right=False)
         await (self._subscribe(node) if node.is_own else self._start_polling(node))
 
     def stopped(self, name: str, *, is_paused: bool = False) -> None:
@@ -132,6 +142,11 @@ class AgentsWatch:
             self._facts.leadership.stepped_down(self.now, name)
             self._stop_polling(name)
         self._observer.stopped(self.now, name)
+
+    def is_silent(self, name: str) -> bool:
+        """Return whether a running node has stopped responding, or is no longer seen as alive."""
+        views = self._facts.peer_views(name)
+        return self._silences.is_silent(name) or "left" in views or "failed" in views
 
     def expire(self) -> None:
         """Discard old samples, and end the logged suspicions that would have timed out by now."""
@@ -154,8 +169,7 @@ class AgentsWatch:
         if self._is_publishing:
             names = self._by_member_name.values()
             journals = {name: journals_of(name) for name in names}
-            hosts = {self._roster.members[name].addresses.serf: name for name in names}
-            kept = KeptJournals(journals, self._clocks, hosts, self._by_member_name)
+            kept = KeptJournals(journals, self._clocks, self._by_address, self._by_member_name)
             publish_packets(kept, self._facts.observer, self._finished_at)
 
     async def raft_view(self, name: str) -> RaftInfo:
@@ -196,6 +210,38 @@ class AgentsWatch:
 
         self._nursery.start_soon(run)
         return scope
+
+    async def read_entry(self, observer: str, subject: str) -> None:
+        """Record a node's status in a peer's list, since its earlier events were not understood."""
+        with suppress(NoAnswer, OperationError):
+            entries = await self._roster.members[observer].members()
+            status = self._roster.statuses(entries).get(subject, "gone")
+            if status != "gone" and subject not in self._facts.views[observer]:
+                self._facts.saw(self.now, observer, subject, status)
+                self._observer.saw_status(self.now, observer, subject, status)
+
+    async def _poll_addresses(self) -> None:
+        """Read the lists that may have a moved node's old address, which no event shows."""
+        facts = self._facts
+        while True:
+            await trio.sleep(PEERS_INTERVAL)
+            observers = {
+                observer
+                for subject, peers in facts.wrong_addresses.items()
+                for observer in peers
+                if facts.lives[observer] == facts.lives[subject] == "running"
+                and facts.views[observer].get(subject) == "alive"
+            }
+            await run_for_each(self._read_addresses, observers)
+
+    async def _read_addresses(self, observer: str) -> None:
+        facts = self._facts
+        with trio.move_on_after(ANSWER_TIME), suppress(NoAnswer, OperationError):
+            for entry in await self._roster.members[observer].members():
+                subject = self._roster.node_of(entry)
+                is_former = host_of(entry.address) in facts.former_hosts
+                if subject in facts.wrong_addresses and not is_former:
+                    facts.saw_address(self.now, observer, subject, is_right=True)
 
     # --- swimnomad's agents -----------------------------------------------------------------------
 
@@ -367,7 +413,7 @@ class AgentsWatch:
         facts, now, statuses = self._facts, self.now, self._roster.statuses(entries)
         facts.has_membership |= bool(statuses)
         views = facts.views.get(name, {})
-        for subject in self._roster.members:
+        for subject in facts.lives:
             before, status = views.get(subject, "none"), statuses.get(subject, "gone")
             seen: Seen = before
             if status != "gone":

@@ -39,13 +39,14 @@ from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
+from swimnomad.scenario.backends.attach.added import AddedMembers
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import OnProgress
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.capabilities import ATTACHED
-from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.links import HealStep
 
@@ -136,8 +137,15 @@ class AttachedFleet(Fleet):
     async def save_logs(self, directory: Path) -> None:
         await self.faults.place.save_logs(directory, is_whole=False)
 
+    async def add(self, name: str, settings: NodeSettings) -> None:
+        self.faults.growth.add(name)
+
+    async def move(self, name: str) -> None:
+        self.faults.growth.move(name)
+
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         assert not wipe, "the loader must reject this"
+        self._running.roster.nodes[name].joins = settings.joins
         await self.faults.start_process(name)
 
 
@@ -164,6 +172,10 @@ class AttachedBackend(AgentsBackend):
         """The prefix of everything that this run writes."""
         self._fence = ""
         """The first token that this run has created."""
+
+    async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
+        await super().open(cluster, network)
+        self.do_at(self.now, AddedMembers(self._faults.place, self._facts, self._watch).follow)
 
     def outside(self) -> OutsideReport | None:
         return self._faults.place.outside()

@@ -115,6 +115,7 @@ async def _describe(running: RunningCluster) -> AttachedCluster:
         running.selected,
         tuple(sorted({running.roster.nodes[name].pool for name in clients})),
         has_outside=running.place.outside() is not None,
+        left_alone=tuple(sorted(running.roster.nodes.keys() - {*members, *clients})),
     )
 
 

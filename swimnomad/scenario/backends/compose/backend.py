@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -28,7 +29,16 @@ from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
 from swimnomad.scenario.backends.compose.leftovers import own_mark, remove_leftovers, remove_marked
-from swimnomad.scenario.backends.compose.project import JOURNAL, Project, agent_of, compose_file
+from swimnomad.scenario.backends.compose.project import (
+    JOURNAL,
+    ComposeNode,
+    Project,
+    agent_of,
+    compose_file,
+    initial_nodes,
+    network_of,
+    with_seeds,
+)
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 
@@ -71,8 +81,14 @@ class ComposeFleet(Fleet):
         self._project = Project(name, docker.image, own_mark(name), ScenarioCluster())
         self._place: ContainerPlace | None = None
         self._nodes: dict[str, AttachedNode] = {}
-        self._labels: dict[str, str] = {}
+        self._plan: dict[str, ComposeNode] = {}
+        self._composing = trio.Lock()
+        """Held during a Compose command, since all share one file."""
         self._journals: dict[str, list[Path]] = {}
+        self._numbered: set[str] = set()
+        """The stopped nodes whose latest journal has been copied."""
+        self._earlier_logs: defaultdict[str, bytes] = defaultdict(bytes)
+        """The output of each node's removed containers."""
 
     async def up(self, cluster: ScenarioCluster) -> None:
         """Start all containers, and wait until agents with the same label see each other."""
@@ -82,11 +98,10 @@ class ComposeFleet(Fleet):
             cluster=cluster,
             has_journals=self._keep_in is not None and can_replay(cluster),
         )
-        self._labels = {name: cluster.label_of(name) for name in cluster.node_regions}
+        self._plan = {node.name: node for node in initial_nodes(cluster)}
         await self._compose("up", "--detach")
-        for number, name in enumerate(self._labels):
-            node = self._nodes[name] = AttachedNode(name, "", OWN_AGENT)
-            node.container, node.member = f"{project.name}-{agent_of(number)}", f"{name}.global"
+        for name in self._plan:
+            self._add_node(name)
         _, containers = await find_project(project.name)
         nodes, ledger = list(self._nodes.values()), Ledger(None, [])
         place = self._place = ContainerPlace(project.name, nodes, containers, ledger, "run")
@@ -94,8 +109,18 @@ class ComposeFleet(Fleet):
         bind(place, self._client, self._nursery)
         await place.connect()
         count_alive = partial(self._count_alive, place)
-        await wait_until_complete(self._labels, count_alive, place.roster.introduce, READY_TIMEOUT)
+        labels = {name: node.label for name, node in self._plan.items()}
+        await wait_until_complete(labels, count_alive, place.roster.introduce, READY_TIMEOUT)
         self.faults.start_run(clients=())
+
+    def _add_node(self, name: str) -> AttachedNode:
+        node = self._nodes[name] = AttachedNode(name, "", OWN_AGENT)
+        node.container = f"{self._project.name}-{self._service_of(name)}"
+        node.member = f"{name}.global"
+        return node
+
+    def _service_of(self, name: str) -> str:
+        return agent_of(list(self._plan).index(name))
 
     async def _count_alive(self, place: ContainerPlace, name: str) -> int:
         node = self._nodes[name]
@@ -120,7 +145,7 @@ class ComposeFleet(Fleet):
                 await trio.Path(self._keep_in).mkdir(parents=True, exist_ok=True)
                 with suppress(OperationError):  # Some containers may not exist.
                     await engine.stop([node.container for node in self._nodes.values()], STOP_TIME)
-                await self._place.save_logs(self._keep_in, is_whole=True)
+                await self.save_logs(self._keep_in)
                 for name in self._nodes:
                     await self._keep_journal(name, f"{name}.journal")
         finally:
@@ -139,22 +164,71 @@ class ComposeFleet(Fleet):
             if kept.stat().st_size:  # It is empty if the agent was killed before the first flush.
                 self._journals.setdefault(name, []).append(kept)
 
+    async def add(self, name: str, settings: NodeSettings) -> None:
+        node = ComposeNode(name, self._next_network, settings.label)
+        await self._create(with_seeds(node, self._candidates(settings)), has_new_network=True)
+
+    async def move(self, name: str) -> None:
+        await self._remove_container(name)
+        moved = msgspec.structs.replace(self._plan[name], network=self._next_network)
+        await self._create(moved, has_new_network=True)
+
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
-        """Restart a dead agent, in a new container if its data or its label changes."""
+        """Start a dead agent, in a new container if its data, label or seeds must change."""
+        before = self._plan[name]
+        after = msgspec.structs.replace(before, label=settings.label)
+        after = with_seeds(after, self._candidates(settings))
+        has_seed = after.seeds[0] in before.seeds if after.seeds else not before.seeds
+        if wipe or after.label != before.label or not has_seed:
+            await self._remove_container(name)
+            if wipe:  # The volume has the name of its container.
+                await engine.remove_volume(self._nodes[name].container)
+            await self._create(after, has_new_network=False)
         # The new process would overwrite the journal.
-        await self._keep_journal(name, f"{name}.journal-{len(self.journals(name)) + 1}")
-        container = self._nodes[name].container
-        if wipe or settings.label != self._labels[name]:
-            self._labels[name] = settings.label
-            await engine.remove_container(container)
-            if wipe:
-                await engine.remove_volume(container)  # It has the name of its container.
-            service = agent_of(list(self._nodes).index(name))
-            await self._compose("up", "--no-start", "--no-deps", service)
+        await self._number_journal(name)
         await self.faults.start(name)
+        self._numbered.discard(name)
+
+    @property
+    def _next_network(self) -> int:
+        return max(node.network for node in self._plan.values()) + 1
+
+    def _candidates(self, settings: NodeSettings) -> list[ComposeNode]:
+        """Return the nodes that one with these settings may join, the running ones first."""
+        nodes = sorted(self._nodes.values(), key=lambda node: node.condition != "running")
+        return [self._plan[node.name] for node in nodes if settings.joins]
+
+    async def _number_journal(self, name: str) -> None:
+        if name not in self._numbered:
+            self._numbered.add(name)
+            await self._keep_journal(name, f"{name}.journal-{len(self.journals(name)) + 1}")
+
+    async def _remove_container(self, name: str) -> None:
+        """Remove an agent's container, and keep its journal and its log."""
+        container, log = self._nodes[name].container, trio.Path(self._directory, f"{name}.log")
+        await self._number_journal(name)
+        await engine.save_log(container, Path(log), since="", names={})
+        self._earlier_logs[name] += await log.read_bytes()
+        await engine.remove_container(container)
+
+    async def _create(self, node: ComposeNode, *, has_new_network: bool) -> None:
+        """Create a node's containers, without starting its agent."""
+        assert self._place is not None
+        self._plan[node.name] = node
+        network, agent = network_of(node.network), self._service_of(node.name)
+        if has_new_network:
+            await self._compose("up", "--detach", "--no-deps", network)
+        await self._compose("up", "--no-start", "--no-deps", agent)
+        names = (f"{self._project.name}-{service}" for service in (network, agent))
+        containers = await engine.inspect(*names)
+        added = [] if node.name in self._nodes else [self._add_node(node.name)]
+        self._place.extend(added, containers)
 
     async def save_logs(self, directory: Path) -> None:
         await self.faults.place.save_logs(directory, is_whole=True)
+        for name, earlier in self._earlier_logs.items():
+            log = trio.Path(directory, f"{name}.log")
+            await log.write_bytes(earlier + await log.read_bytes())
 
     def journals(self, name: str) -> Sequence[Path]:
         """Return the journals copied from the node's container, one per agent process."""
@@ -162,5 +236,6 @@ class ComposeFleet(Fleet):
 
     async def _compose(self, *words: str) -> None:
         path = self._directory / "docker-compose.json"
-        await trio.Path(path).write_bytes(compose_file(self._project, list(self._labels.values())))
-        await self._docker.run_compose(path, self._project.name, *words)
+        async with self._composing:
+            await trio.Path(path).write_bytes(compose_file(self._project, [*self._plan.values()]))
+            await self._docker.run_compose(path, self._project.name, *words)

@@ -7,7 +7,7 @@ publishes the HTTP API on a loopback port that Docker picks.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -46,30 +46,49 @@ class Project(Value, frozen=True):
     has_journals: bool = False
 
 
-def compose_file(project: Project, labels: Sequence[str]) -> bytes:
-    """Return the project's Compose file, encoded as JSON (a subset of YAML).
+class ComposeNode(Value, frozen=True):
+    """The settings of a node that can change. `network` and `seeds` are numbers of networks."""
 
-    Args:
-        project: The project to describe.
-        labels: The current memberlist label of each node.
-    """
+    name: str
+    network: int
+    label: str = ""
+    seeds: tuple[int, ...] = ()
+
+
+def initial_nodes(cluster: ScenarioCluster) -> list[ComposeNode]:
+    """Return the nodes that a cluster starts with."""
+    names = enumerate(cluster.node_regions)
+    nodes = [ComposeNode(name, number, cluster.label_of(name)) for number, name in names]
+    return [with_seeds(node, nodes) for node in nodes]
+
+
+def with_seeds(node: ComposeNode, candidates: Iterable[ComposeNode]) -> ComposeNode:
+    """Return a node that joins the first of the candidates with its label."""
+    seeds = [one.network for one in candidates if one.label == node.label and one.name != node.name]
+    return msgspec.structs.replace(node, seeds=tuple(seeds[:JOIN_TARGETS_MAX]))
+
+
+def compose_file(project: Project, nodes: Sequence[ComposeNode]) -> bytes:
+    """Return the project's Compose file, encoded as JSON (a subset of YAML)."""
     owned = {"labels": {OWNER_LABEL: project.owner}}
     services: dict[str, Any] = {}
     volumes: dict[str, Any] = {}
-    for number, name in enumerate(project.cluster.node_regions):
-        volumes[agent_of(number)] = {"name": f"{project.name}-{agent_of(number)}", **owned}
-        common = {"image": project.image, **owned, "healthcheck": {"disable": True}}
+    common = {"image": project.image, **owned, "healthcheck": {"disable": True}}
+    # The former network of a node that has moved stays, so that its address is not reused.
+    for number in range(max(node.network for node in nodes) + 1):
         services[network_of(number)] = {
             **common,
             "container_name": f"{project.name}-{network_of(number)}",
             "entrypoint": ["tini", "--", "sleep", "infinity"],
             "ports": ["127.0.0.1::4646"],
         }
-        settings = _agent(project, name, number, labels)
+    for number, node in enumerate(nodes):
+        volumes[agent_of(number)] = {"name": f"{project.name}-{agent_of(number)}", **owned}
+        settings = _agent(project, node)
         services[agent_of(number)] = {
             **common,
             "container_name": f"{project.name}-{agent_of(number)}",
-            "network_mode": f"service:{network_of(number)}",
+            "network_mode": f"service:{network_of(node.network)}",
             "entrypoint": ["tini", "--", "sh", "-c", _START],
             # Compose treats a single $ as the start of a variable.
             "environment": {"AGENT": msgspec.json.encode(settings).decode().replace("$", "$$")},
@@ -79,29 +98,28 @@ def compose_file(project: Project, labels: Sequence[str]) -> bytes:
     return msgspec.json.encode(project_file)
 
 
-def _agent(project: Project, name: str, number: int, labels: Sequence[str]) -> Mapping[str, object]:
+def _agent(project: Project, node: ComposeNode) -> Mapping[str, object]:
     """Return the configuration of one agent."""
     cluster = project.cluster
     settings: dict[str, Any] = dict(agent_settings(cluster))
-    others = [one for one, label in enumerate(labels) if label == labels[number] and one != number]
     server = {
         "enabled": True,
-        "retry_join": [network_of(other) for other in others[:JOIN_TARGETS_MAX]],
+        "retry_join": list(map(network_of, node.seeds)),
         "retry_interval": "1s",
         **settings.get("server", {}),
     }
     if cluster.raft:
-        server["bootstrap_expect"] = len(others) + 1
+        server["bootstrap_expect"] = cluster.expected_servers(node.name)
     return {
         **settings,
-        "name": name,
+        "name": node.name,
         "bind_addr": "0.0.0.0",
         "data_dir": "/var/lib/swimnomad/data",
         "server": server,
         "gossip": {
             **settings["gossip"],
             "profile": cluster.profile,
-            "label": labels[number],
+            "label": node.label,
             "allow_faults": True,
             "journal": JOURNAL if project.has_journals else "",
         },

@@ -57,10 +57,19 @@ class HostsBackend(AgentsBackend):
         """The nodes that have a CPU limit."""
         self._disks: dict[str, tuple[bool, float]] = {}
         """The latest `full` and `slow` of each node's disk."""
-        for name, node in fleet.nodes.items():
-            node.on_finished = partial(self._on_finished, name)
-            node.on_output = facts.last_output[name].append
-            node.on_error = partial(self._on_error, name)
+        for name in fleet.nodes:
+            self._follow_program(name)
+
+    def _follow_program(self, name: str) -> None:
+        node = self.fleet.nodes[name]
+        node.on_finished = partial(self._on_finished, name)
+        node.on_output = self._facts.last_output[name].append
+        node.on_error = partial(self._on_error, name)
+
+    async def prepare(self, name: str, settings: NodeSettings) -> None:
+        await super().prepare(name, settings)
+        self._follow_program(name)
+        self.fleet.nodes[name].on_restartable_exit = partial(self._on_restartable_exit, name)
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Start all nodes. Test programs start last, when the scenario's time does."""

@@ -26,7 +26,12 @@ from swimnomad.products.program import SEEDS_MAX
 from swimnomad.protocol.cluster_views import MemberEntry
 from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
-from swimnomad.scenario.backends.agents.kept_files import journals_in, node_folder, number_journal
+from swimnomad.scenario.backends.agents.kept_files import (
+    journals_in,
+    node_folder,
+    note_added,
+    number_journal,
+)
 from swimnomad.scenario.backends.hosts.node import HostNode
 from swimnomad.scenario.programs import may_leave, programs_of, requirements_of
 from swimnomad.scenario.runtime.kinds import Condition, Scenario
@@ -70,27 +75,30 @@ class HostsFleet(Fleet):
         has_journals: bool = False,
         groups: Path | None = None,
     ) -> None:
-        self._nursery = nursery
+        self._directory, self._client, self._nursery = directory, client, nursery
         self._cluster = cluster = scenario.cluster
         self._has_journals = has_journals and can_replay(cluster)
         self._groups = groups
         self._network: HostNetwork | None = None
-        self.nodes = {
-            name: HostNode(name, number, program, node_folder(directory, number), client)
-            for number, (name, program) in enumerate(cluster.node_programs.items())
-        }
-        self._settings = {name: cluster.node_settings(name) for name in self.nodes}
+        self._settings: dict[str, NodeSettings] = {}
         self._may_leave = may_leave(scenario)
         self._needs_lists = _needs_default_lists(scenario)
         self._has_commands = any(program.command for program in programs_of(scenario))
         self._may_fill = "small-disk" in requirements_of(scenario)
         products = [one.definition.name for one in programs_of(scenario) if one.definition]
         self._region = "global" if {"nomad", "swimnomad"} & set(products) else ""
-        for name, node in self.nodes.items():
-            node.member = f"{name}.{self._region}" if self._region else name
-            node.aliases = (name,)
-        self.roster = Roster(self.nodes.values(), has_known_names=True)
-        self.faults = self
+        self._roster: Roster[HostNode] = Roster(has_known_names=True)
+        self.roster, self.nodes, self.faults = self._roster, self._roster.nodes, self
+        for number, name in enumerate(cluster.node_programs):
+            self._add_node(name, number, cluster.node_settings(name))
+        self.roster.index_addresses()
+
+    def _add_node(self, name: str, number: int, settings: NodeSettings) -> None:
+        directory = node_folder(self._directory, len(self.nodes))
+        node = HostNode(name, number, settings.program, directory, self._client)
+        node.member, node.aliases = f"{name}.{self._region}" if self._region else name, (name,)
+        self._settings[name] = settings
+        self._roster.add(node)
 
     async def up(self, cluster: ScenarioCluster) -> None:
         """Create the network, start all nodes but the tests, and wait until they see each other."""
@@ -166,6 +174,8 @@ class HostsFleet(Fleet):
 
     async def _spawn(self, node: HostNode) -> None:
         cluster, peers, settings = self._cluster, self._peers(node), self._settings[node.name]
+        if not settings.joins:
+            peers = []
         seeds = [one for one in peers if one.is_running]
         if node.program.launcher:  # The products keep retrying, so a seed may start later.
             seeds += [one for one in peers if not one.is_running]
@@ -180,6 +190,7 @@ class HostsFleet(Fleet):
             profile=cluster.profile,
             key=encode_key(settings.key),
             servers=cluster.expected_servers(node.name) if settings.is_server else 0,
+            is_added_server=settings.is_server and node.name not in cluster.node_regions,
             may_leave=self._may_leave,
             region=self._region,
             journal=node.directory / JOURNAL if self._has_journals and not settings.key else None,
@@ -209,6 +220,17 @@ class HostsFleet(Fleet):
             async with plain_nursery() as nursery:
                 for node in self.nodes.values():
                     nursery.start_soon(node.stop)
+
+    async def add(self, name: str, settings: NodeSettings) -> None:
+        self._add_node(name, await trio.to_thread.run_sync(self._net.add_host, name), settings)
+        self.roster.index_addresses()
+        note_added(self._directory, name)
+        if self._may_fill:
+            await self.nodes[name].disk.mount()
+
+    async def move(self, name: str) -> None:
+        self.nodes[name].move(await trio.to_thread.run_sync(self._net.add_host, name))
+        self.roster.index_addresses()
 
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         node = self.nodes[name]

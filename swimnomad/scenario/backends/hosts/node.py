@@ -97,7 +97,7 @@ class HostNode(ProgramNode):
 
     Args:
         name: The node's name in the scenario.
-        number: The number of its host.
+        number: The number of its first host.
         program: The program for the first start.
         directory: The directory for its log, configuration and data.
         client: The HTTP client.
@@ -107,7 +107,7 @@ class HostNode(ProgramNode):
         self, name: str, number: int, program: Program, directory: Path, client: httpx.AsyncClient
     ) -> None:
         super().__init__(name, address_of(number), program)
-        self.number = number
+        self.number = self._first_number = number
         self.directory = directory
         self.client = client
         self.disk = HostDisk(directory / "data")
@@ -138,6 +138,10 @@ class HostNode(ProgramNode):
         """Whether the process has exited, and that has been reported."""
         return self._ended.is_set()
 
+    def move(self, number: int) -> None:
+        """Start the next process on another host."""
+        self.number, self.host = number, address_of(number)
+
     async def start(self, setup: NodeSetup, peers: Sequence[str], nursery: trio.Nursery) -> None:
         """Start the program, and follow its log in the nursery.
 
@@ -151,7 +155,7 @@ class HostNode(ProgramNode):
         """
         program, start = self.program, _executable(self.program)
         values = node_values(
-            self.name, self.number, self.host, self.port, setup.data, setup.seeds, peers
+            self.name, self._first_number, self.host, self.port, setup.data, setup.seeds, peers
         )
         self._values = {**values, "binary": start[0]}
         self._secrets.append(KnownSecrets(program.environment(self._values)))

@@ -105,8 +105,6 @@ class SimBackend(Backend):
             self._core_factory = self.invariants.watch(self._core_factory)
         self.cluster: SimCluster
         """The simulated cluster, set by `open`."""
-        self.client_nodes: ClientNodes
-        """Nomad's clients, set by `open` if the cluster has any."""
         self.client_hosts: dict[str, Host] = {}
         self._spec = ScenarioCluster()
         self._tcp_packets = TcpPackets(self.world.network)
@@ -120,6 +118,13 @@ class SimBackend(Backend):
     def now(self) -> float:
         """Seconds since the cluster was ready."""
         return self.world.now
+
+    @cached_property
+    def client_nodes(self) -> ClientNodes:
+        """Nomad's clients."""
+        from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
+
+        return ClientNodes(self.cluster, self._facts, self.client_hosts)
 
     def complete(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Return the result of a coroutine, and advance the simulated time while it waits."""
@@ -137,10 +142,6 @@ class SimBackend(Backend):
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self.cluster.join_retry = cluster.definition.join_retry
-        if self._facts.clients.lives:
-            from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
-
-            self.client_nodes = ClientNodes(self.cluster, self._facts, self.client_hosts)
         self._events = events = SimEvents(self._facts, self._names, self.host_of)
         self.world.observers.append(events.on_event)
         self.world.remark_observers.append(events.on_remark)
@@ -301,7 +302,7 @@ class SimBackend(Backend):
     ) -> None:
         """Restart a dead node. Its link faults ended with its previous process."""
         if self._wake_client(name):
-            self.client_nodes.start(name)
+            self.client_nodes.start(name, as_ready=self.world.is_served)
             return
         self.world.clear_faults(name)
         if not same_data:
@@ -494,6 +495,10 @@ class SimBackend(Backend):
 
     def host_of(self, name: str) -> str:
         return self.host(name).address.host
+
+    def api_name_of(self, name: str) -> str:
+        is_plain = name in self.client_hosts or self._spec.has_own_protocol
+        return name if is_plain else self.cluster.specs[name].member_name
 
     async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
         """Return the Raft status of those nodes that are running servers."""

@@ -6,6 +6,7 @@ import random
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
+from typing import Literal
 
 from msgspec.structs import replace
 
@@ -84,7 +85,13 @@ class NodeCores:
             raft=raft,
             is_client=cluster.raft and not settings.is_server,
             advertise=settings.values["advertise_addr"],
+            rejoins=self._rejoins(settings),
         )
+
+    def _rejoins(self, settings: NodeSettings) -> Literal["always", "unless-left", "never"]:
+        if not self._cluster.definition.serf:  # It has no snapshot, only its join addresses.
+            return "always" if settings.joins else "never"
+        return "always" if settings.values["rejoin_after_leave"] else "unless-left"
 
     def forget_keys(self, name: str) -> None:
         """Delete a node's stored keyring."""

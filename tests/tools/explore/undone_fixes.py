@@ -4,7 +4,7 @@ import math
 
 from swimnomad.nomad.duties import reconcile
 from swimnomad.nomad.duties.peer_changes import PeerChanges
-from swimnomad.nomad.server_core import consensus, identity
+from swimnomad.nomad.server_core import consensus, identity, quorum
 from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.elections import Elections
 from swimnomad.protocol.raft.log import EntryKind
@@ -48,6 +48,8 @@ def address_conflict_removes_a_voter(patch):
 
     patch.setattr(reconcile, "_moved", remove_first)
     patch.setattr(PeerChanges, "_evicts", lambda *_: False)
+    # This later fix also prevents that removal.
+    patch.setattr(reconcile, "breaks_quorum", lambda *known: quorum.breaks_quorum(*known[:-1], ()))
 
 
 def uncommitted_cluster_id_counts(patch):

@@ -39,6 +39,7 @@ install_nomad() { install_from_conda nomad 1.11.3; }
 install_products() {
   install_from_conda consul 1.7.3
   install_nomad
+  install_from_conda prometheus 2.34.0
   install_alertmanager
   install_dskit_node
 }

@@ -32,6 +32,7 @@ BY_NAME_ONLY = (
     "joins",
     "outside",
     "protocols",
+    "scrapes",
 )
 """These take too long to run with the others."""
 

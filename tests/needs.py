@@ -34,6 +34,7 @@ PROGRAMS = {
     "nomad": "the conda-forge package nomad, version 1.11.3",
     "openssl": "the Debian package openssl",
     "ping": "the Debian package iputils-ping",
+    "prometheus": "the conda-forge package prometheus, version 2.34.0",
     "prometheus-alertmanager": "the Debian package prometheus-alertmanager",
     "serf": "the Debian package serf",
     "strace": "the Debian package strace",

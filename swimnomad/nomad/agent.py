@@ -91,9 +91,13 @@ class Agent:
         monitors: The open log monitors and event streams.
         on_answer: Called when a server replies to a request that the client node did not send.
         has_process: Whether this process's statistics describe the agent.
+        transfers: Whether it transfers leadership when it leaves.
+        guards_quorum: Whether it then stays a voter if the others need it.
     """
 
     has_process = True
+    transfers = True
+    guards_quorum = True
 
     def __init__(
         self,
@@ -535,6 +539,8 @@ class Agent:
             self._services,
             self._consensus,
             removal_timeout=self.config.server.graceful_timeout,
+            transfers=self.transfers,
+            guards_quorum=self.guards_quorum,
         )
         self._services.request_stop(leave=False)
         return heard

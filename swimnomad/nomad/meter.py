@@ -16,7 +16,6 @@ from typing import Any, Final
 
 from swimnomad.base.durations import parse_duration
 from swimnomad.nomad.api.agents import HostStats
-from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.client.node import ClientNode
 from swimnomad.nomad.config.agent import AgentConfig
@@ -62,6 +61,9 @@ _NO_JOBS: Final = (
 """Scheduler gauges that Nomad dashboards expect. They are always zero here."""
 
 
+NOMAD_EXPIRY: Final = 60.0
+"""Seconds without an update after which Nomad no longer exports a metric to Prometheus."""
+
 FOLLOWER, CANDIDATE, LEADER = "follower", "candidate", "leader"
 
 
@@ -98,7 +100,11 @@ class RaftTransitions:
 
 
 class Meter:
-    """The metrics collector of one agent."""
+    """The metrics collector of one agent.
+
+    Attributes:
+        resources: The resources of its client node, as in `Node.details`.
+    """
 
     def __init__(
         self,
@@ -113,6 +119,8 @@ class Meter:
         self._core = core
         self._replicated = replicated
         self._node = node
+        self.resources: Mapping[str, Any] = {} if node is None else node.node.details
+        self._peers: tuple[object, ...] = ()
         self._datacenter = config.datacenter
         self._interval = parse_duration(str(settings.get("telemetry.collection_interval") or "1s"))
         self._counted: dict[str, float] = {}
@@ -131,10 +139,14 @@ class Meter:
         if node is not None and settings.get("telemetry.publish_node_metrics", config.dev_mode):
             self._host = HostMeter(services, config.data_dir or "/")
 
-    def sample_gossip(self) -> None:
-        """Start recording the samples of the gossip core, which costs time for each message."""
+    def imitate_nomad(self) -> None:
+        """Let metrics expire, and update the number of peers only when they change."""
+        self.metrics.expiry = NOMAD_EXPIRY
+
+    def sample_gossip(self, *, is_on: bool = True) -> None:
+        """Start or stop recording the samples of the gossip core, which costs time per message."""
         if self._core is not None:
-            self._core.serf.set_sample_listener(self._note_sample)
+            self._core.serf.set_sample_listener(self._note_sample if is_on else None)
 
     async def keep_reading(self) -> None:
         """Poll all metrics at the collection interval. Never returns."""
@@ -156,6 +168,7 @@ class Meter:
         """Count a gossip or Raft event."""
         if isinstance(event, WriteCommitted):
             self._note_sample("raft.commitTime", event.seconds * 1000)
+            self.metrics.count(self._services.wall_time(), "raft.apply")
         elif name := _EVENTS.get(type(event)):
             self.metrics.count(self._services.wall_time(), name)
         else:
@@ -196,32 +209,46 @@ class Meter:
         if self._core is not None:
             self._read_gossip(self._core.serf, gauges, counters)
         if self._replicated is not None:
-            status = self._replicated.consensus.status
-            gauges["raft.appliedIndex"] = status.applied_index
-            gauges["raft.lastIndex"] = status.last_log_index
-            gauges["state.snapshotIndex"] = self._replicated.state.last_index
-            counters["raft.apply"] = status.commit_index
-            # Skip entries from before startup.
-            self._counted.setdefault("raft.apply", status.commit_index)
-            for seconds in status.voter_contacts:
-                metrics.add_sample(now, "raft.leader.lastContact", seconds * 1000)
-            counters["nomad.rpc.query"] = self._replicated.reads.count
-            gauges["nomad.heartbeat.active"] = self._replicated.heartbeats.active
-            gauges |= dict.fromkeys(_NO_JOBS, 0.0)
-        for name, value in gauges.items():
-            metrics.set_gauge(now, name, value)
+            self._read_raft(self._replicated, gauges, counters)
+        metrics.set_gauges(now, gauges)
         for name, value in counters.items():
             if grown := value - self._counted.get(name, 0.0):
                 metrics.count(now, name, grown)
         self._counted = counters
         if self._node is not None:
-            for name in _NO_ALLOCATIONS:  # No allocations ever run here.
-                metrics.set_gauge(now, name, 0.0, **self._labels)
-            for name, value in unallocated(self._node.node).items():
-                metrics.set_gauge(now, f"client.unallocated.{name}", value, **self._labels)
-            for device, megabits in bandwidth(self._node.node).items():
-                name = "client.unallocated.network"
-                metrics.set_gauge(now, name, megabits, **self._labels, device=device)
+            self._read_client(readings.uptime)
+
+    def _read_client(self, uptime: int | None) -> None:
+        now, labels = self._services.wall_time(), self._labels
+        gauges = dict.fromkeys(_NO_ALLOCATIONS, 0.0)  # No allocations ever run here.
+        for name, value in unallocated(self.resources).items():
+            gauges[f"client.unallocated.{name}"] = value
+        if uptime is not None:
+            gauges["client.uptime"] = uptime
+        self.metrics.set_gauges(now, gauges, **labels)
+        for device, megabits in bandwidth(self.resources).items():
+            name = "client.unallocated.network"
+            self.metrics.set_gauge(now, name, megabits, **labels, device=device)
+
+    def _read_raft(
+        self, replicated: Replicated, gauges: dict[str, float], counters: dict[str, float]
+    ) -> None:
+        now, status = self._services.wall_time(), replicated.consensus.status
+        gauges["raft.appliedIndex"] = status.applied_index
+        gauges["raft.lastIndex"] = status.last_log_index
+        gauges["state.snapshotIndex"] = replicated.state.last_index
+        gauges["nomad.heartbeat.active"] = replicated.heartbeats.active
+        gauges |= dict.fromkeys(_NO_JOBS, 0.0)
+        counters["nomad.rpc.query"] = replicated.reads.count
+        peers = tuple(replicated.consensus.configuration) if status.role == "Leader" else ()
+        if peers and (peers != self._peers or self.metrics.expiry is None):
+            gauges["raft.peers"] = len(peers)
+        self._peers = peers
+        for seconds in status.voter_contacts:
+            self.metrics.add_sample(now, "raft.leader.lastContact", seconds * 1000)
+        if (health := replicated.health()).servers:
+            gauges["nomad.autopilot.healthy"] = health.healthy
+            gauges["nomad.autopilot.failure_tolerance"] = health.failure_tolerance
 
     def _read_gossip(
         self, serf: SerfNode, gauges: dict[str, float], counters: dict[str, float]
@@ -273,10 +300,10 @@ class Meter:
             gauge("host.disk.inodes_percent", disk.inodes_used_percent, disk=disk.device)
 
 
-def unallocated(node: Node) -> dict[str, float]:
+def unallocated(resources: Mapping[str, Any]) -> dict[str, float]:
     """Return a node's unallocated CPU in MHz, and its disk and memory in MB."""
-    there: Any = node.details.get("NodeResources") or {}
-    reserved: Any = node.details.get("ReservedResources") or {}
+    there = resources.get("NodeResources") or {}
+    reserved = resources.get("ReservedResources") or {}
     return {
         name: there[part][unit] - reserved[part][unit]
         for name, part, unit in (
@@ -288,9 +315,9 @@ def unallocated(node: Node) -> dict[str, float]:
     }
 
 
-def bandwidth(node: Node) -> dict[str, float]:
+def bandwidth(resources: Mapping[str, Any]) -> dict[str, float]:
     """Return the bandwidth of each of a node's network devices in Mbit/s."""
-    there: Any = node.details.get("NodeResources") or {}
+    there = resources.get("NodeResources") or {}
     return {network["Device"]: network["MBits"] for network in there.get("Networks") or ()}
 
 

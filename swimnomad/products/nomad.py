@@ -175,9 +175,11 @@ NOMAD = Product(
     transfers_leadership=False,
     has_raft=True,
     follows_addresses=False,
+    keeps_raft_stats=True,
     earlier=(
         Earlier(before="1.9", agent_defaults={"raft_prevote_disabled": True}),
         Earlier(before="1.5", agent_defaults={"rejoin_after_leave": True}),  # hashicorp/nomad#15552
+        Earlier(before="1.4", keeps_raft_stats=False),  # hashicorp/nomad#14441
         Earlier(before="1.3", agent_defaults={"raft_protocol": 2}),
     ),
     oldest_version="1.0",
@@ -192,7 +194,7 @@ NOMAD = Product(
         zero_is_default=ZERO_IS_DEFAULT,
     ),
     joining=_JOINING,
-    needs_more="its leader would add them as voters and lose its quorum",
+    member_tags={},  # Its configuration provides them.
     serf=True,
     launcher=NOMAD_LAUNCHER,
     logs=_LOGS,

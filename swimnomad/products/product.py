@@ -47,6 +47,8 @@ class Earlier(Value, frozen=True, kw_only=True):
     agent_defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
     transfers_leadership: bool = True
     """False if these versions never transfer leadership on a graceful leave."""
+    keeps_raft_stats: bool = True
+    """False if their Autopilot calls a server unhealthy as soon as it does not respond."""
 
 
 def version_in(text: str) -> str:
@@ -212,6 +214,9 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Whether agents that are not servers are members of the pool."""
     transfers_leadership: bool = True
     """Whether a leader that leaves transfers leadership, instead of causing an election."""
+    keeps_raft_stats: bool = False
+    """Whether Autopilot judges a silent server by its last response, until gossip marks it failed.
+    Source: hashicorp/raft-autopilot, state.go, buildServerState."""
     join_retry: float = 2.0
     """Seconds before an agent retries a failed initial join."""
     has_raft: bool = False
@@ -288,6 +293,11 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         """Return whether a leader of this version transfers leadership when it leaves."""
         earlier = self._differences(version)
         return self.transfers_leadership and all(one.transfers_leadership for one in earlier)
+
+    def keeps_stats(self, version: str = "") -> bool:
+        """Return `keeps_raft_stats` for a version."""
+        earlier = self._differences(version)
+        return self.keeps_raft_stats and all(one.keeps_raft_stats for one in earlier)
 
     def _differences(self, version: str) -> list[Earlier]:
         return [one for one in self.earlier if is_before(version, one.before)]

@@ -121,6 +121,7 @@ class Host:
         "is_paused",
         "jump",
         "name",
+        "on_error",
         "region",
         "streams",
         "traffic",
@@ -156,6 +157,8 @@ class Host:
         """Components that run alongside the core for the lifetime of the process."""
         self.clock_changed: Callable[[], None] | None = None
         """Reschedules the timers of an application, which may run without a core."""
+        self.on_error: Callable[[Exception], None] | None = None
+        """Receives what the code of the process raises. Without it, that ends the run."""
         self.traffic = Traffic()
         self._schedule = schedule
         self._network = network
@@ -399,7 +402,8 @@ class Host:
             effects: list[Any] = core.handle(incoming, own)  # dispatched by type below
         except Exception as error:
             error.add_note(f"node {self.name} at {now!r} s, handling {incoming!r}"[:2000])
-            raise
+            self.fail(error)
+            return
         if journal is not None:
             journal.effects(now, self.name, effects)
         for effect in effects:
@@ -415,10 +419,19 @@ class Host:
                 traffic.datagram_bytes_sent += len(effect.data)
                 self._network.send_datagram(self, effect.to, effect.data)
             elif kind is Emit:
-                for observer in self._observers:
-                    observer(now, self.name, effect.event)
+                try:
+                    for observer in self._observers:
+                        observer(now, self.name, effect.event)
+                except Exception as error:
+                    self.fail(error)
             else:
                 self._carry_out_stream(effect)
+
+    def fail(self, error: Exception) -> None:
+        """Pass an exception of the process to `on_error`, or else raise it."""
+        if self.on_error is None:
+            raise error
+        self.on_error(error)
 
     def send_aside(self, to: Address, data: bytes, timeout: float) -> None:
         """Send a request on a connection that the core does not know, so it ignores the reply."""

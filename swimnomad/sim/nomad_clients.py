@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from swimnomad.base.names import Address
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.nomad.api.nodes import NodeUpdate
+from swimnomad.nomad.api.status import StatusPeers
 from swimnomad.nomad.client import node as client
 from swimnomad.nomad.client.node import CallServers, NodeCall
 from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
@@ -89,7 +90,9 @@ class SimClient:
         return []
 
     def _answer_ping(self, request: object, visitor: Visitor) -> None:
-        self.port.answer(visitor, ())
+        """Answer a server's keepalive. For any other call, a real client has no open port."""
+        refusal = Failed(Failure.UNREACHABLE, "connection refused")
+        self.port.answer(visitor, () if isinstance(request, StatusPeers) else refusal)
 
     def _close(self) -> None:
         self.port.close()

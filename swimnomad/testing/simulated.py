@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
-from typing import TypeVar
+from typing import TypeVar, cast
 
 import outcome
 from msgspec.structs import replace
@@ -16,9 +16,12 @@ from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.nomad.agent import Agent
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, Ports
+from swimnomad.products.product import Profile
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.testing.base import ClusterBase, is_ready
 from swimnomad.tools.served.api.agent import SimAgent
-from swimnomad.tools.served.cluster import ServedCluster, scenario_of
+from swimnomad.tools.served.cluster import ServedCluster
+from swimnomad.tools.served.description import bare_scenario, check_description, with_short_names
 from swimnomad.tools.served.gossip.options import PortOptions
 
 T = TypeVar("T")
@@ -132,7 +135,16 @@ async def simulated_cluster(
     def configure(config: AgentConfig) -> AgentConfig:
         return replace(config, acl=AclConfig(enabled=acl is not None))
 
-    served = ServedCluster(scenario_of(spec, scale), PortOptions(spec.base), configure=configure)
+    nodes = ScenarioCluster(
+        nodes=spec.count,
+        clients=spec.clients,
+        profile=cast(Profile, spec.profile),
+        scale=scale,
+        raft=spec.awaits_leader,
+        raft_protocol="3" if spec.awaits_leader and spec.raft_protocol == 3 else None,
+    )
+    check_description(scenario := bare_scenario(with_short_names(nodes)), "sim")
+    served = ServedCluster(scenario, PortOptions(spec.base, has_rpc=False), configure=configure)
     places = plan_places(spec.base, len(served.names), Ports(0, 0, 0))
     served.api.bound = {name: place.http for name, place in zip(served.names, places, strict=True)}
     cluster = InProcessSimulation(served)

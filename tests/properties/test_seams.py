@@ -8,6 +8,7 @@ import random
 import re
 import sys
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
@@ -19,6 +20,7 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
 from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
 from swimnomad.scenario.runtime.result import Result
+from swimnomad.scripting.arguments import StepSpec
 from swimnomad.scripting.session import ExpectationFailed
 from tests.cli.cli_support import CommandLine
 from tests.properties.schema_scenarios import random_scenario
@@ -124,6 +126,17 @@ def check_diagnosis(swimnomad):
         assert outcome.status in (0, 1), outcome
 
 
+@dataclass(frozen=True)
+class WrittenStep(StepSpec):
+    """A step in any form that a file allows."""
+
+    written: dict
+
+    @property
+    def entry(self):
+        return self.written
+
+
 def check_saved_simulation(document):
     given = {key: value for key, value in document["cluster"].items() if value not in (None, {})}
     cluster = {key.replace("-", "_"): value for key, value in given.items()}
@@ -132,7 +145,8 @@ def check_saved_simulation(document):
     )
     for step in document["steps"]:
         with suppress(UsageError, ExpectationFailed):
-            sim._step(step)  # The public methods take the same mapping as keyword arguments.
+            # The public methods take the same mapping as keyword arguments.
+            sim._step(WrittenStep("", {}, {}, step))
         with suppress(ExpectationFailed):
             sim.run("3s")
     sim.save("simulation.yaml")

@@ -76,7 +76,7 @@ def test_loss_affects_tcp_if_the_attached_product_sends_no_udp(load):
         ("steps: [kill: node-4]", {}, "unknown target 'node-4'"),
         ("steps: [kill: leader]", {}, "requires Raft, which was not found in the project"),
         ("steps: [churn: {data: empty}]", {}, "must be left as it was"),
-        ("steps: [replace: node-1]", {}, "not supported on an attached cluster"),
+        ("steps: [replace: node-1]", {"growth": "no new containers"}, "no new containers"),
         ("steps: [block: node-1]", {"links": "no firewall"}, "no firewall"),
         ("steps: [latency: 5ms]", {"delays": "no delays"}, "no delays"),
         ("network: {latency: 5ms}", {"delays": "no delays"}, "no delays"),

@@ -91,7 +91,7 @@ def test_restarted_own_agent_asks_its_seeds_for_their_members(cluster, data, loo
 
 def test_copy_of_something_that_is_no_server_fails_the_step():
     result = run("cluster: {raft: true}\nsteps: {start: {target: new, copy-of: leader}}")
-    assert result.checks[0].measured == "copy-of: expected the name of a server, got 'leader'"
+    assert result.checks[0].measured == "leader: there is no leader at this point of the run"
 
 
 def test_healing_one_step_twice_is_harmless():

@@ -77,11 +77,11 @@ async def test_cluster_starts_converged_with_overridden_configuration() -> None:
 async def test_misuse_raises_descriptive_errors() -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(1, elects=False) as cluster:
-            with pytest.raises(UsageError, match=r"agent 's7' is not running \(running: s1"):
+            with pytest.raises(UsageError, match="unknown node 's7'; nodes: s1"):
                 cluster["s7"]
             with pytest.raises(UsageError, match="agent s1 is already running"):
                 await cluster.start("s1")
-            with pytest.raises(UsageError, match="unknown node 's7'; expected one of s1"):
+            with pytest.raises(UsageError, match="unknown node 's7'; nodes: s1"):
                 await cluster.start("s7")
         with pytest.raises(UsageError, match="between 1 and 250, got 0"):
             async with local_cluster(0):

@@ -58,7 +58,7 @@ def test_errors_are_descriptive() -> None:
         assert cluster.statuses("s1") == {"s1": "alive"}
         host, port = cluster.http("s1")
         assert cluster.http_url("s1") == f"http://{host}:{port}"
-        with pytest.raises(UsageError, match=r"agent 's7' is not running \(running: s1"):
+        with pytest.raises(UsageError, match="unknown node 's7'; nodes: s1"):
             cluster.http_url("s7")
         with pytest.raises(OperationError, match="was not met"):
             cluster.wait_until(lambda: False, 0.1)

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
+from click.core import ParameterSource
 
 from swimnomad.base.platforms import require_unix
 from swimnomad.cli.agents import cluster_nodes
@@ -70,6 +71,7 @@ def _check_profile(name: str) -> str:
 
 
 @command.command("up")
+@click.argument("file", required=False, type=click.Path(path_type=Path, readable=False))
 @option(
     "--on",
     type=click.Choice(list(NODES_MAX)),
@@ -111,7 +113,7 @@ def _check_profile(name: str) -> str:
 @option(
     "--product",
     metavar="NAME",
-    help="With --on sim, simulate members of serf or memberlist, or clients of consul.",
+    help="Use the defaults of nomad. With --on sim, also serf, memberlist or consul (clients).",
 )
 @option(
     "--join",
@@ -158,63 +160,32 @@ def _check_profile(name: str) -> str:
     help="Turn ACLs off, as --serf-rpc does. [default: on but not enforced, for `write` steps]",
 )
 @option("--serf-rpc", is_flag=True, help="Serve RPC for the `serf` CLI on each server (port 7373).")
+@option("--fake-jobs", is_flag=True, help="With --on live, accept jobs without running tasks.")
 @option("--detach", is_flag=True, help="Exit once the cluster is ready and leave it running.")
-def up(
-    *,
-    on: str,
-    profile: str | None,
-    nodes: int,
-    clients: int,
-    base: str,
-    detach: bool,
-    no_acl: bool,
-    **given: Any,  # noqa: ANN401
-) -> int:
+def up(*, detach: bool, **given: Any) -> int:  # noqa: ANN401
     """Start a cluster and wait until it elects a leader.
 
     Servers are named s1, s2, ... and client nodes c1, c2, ... The command also waits for every
     client node to be ready. Failed servers remain Raft peers until you remove them with
     `force-leave`.
 
-    With --on sim, the nodes serve the HTTP API on port 4646, and real programs on this machine can
-    join them on port 4648. With --product, they only gossip, without a leader.
+    FILE is a scenario file. Its `cluster` and `network` describe and name the nodes, and flags
+    replace its values. Its steps do not run.
+
+    With --on sim, the nodes serve the HTTP API on port 4646 and the servers RPC on port 4647. Real
+    programs on this machine can join them on port 4648. Products other than Nomad only gossip.
 
     Without --detach, the cluster runs until you press Ctrl-C. To start a second cluster, choose a
     free address range with --base, such as 127.0.1.1.
     """
     import trio
 
-    from swimnomad.cli.agents.cluster_simulated import SimulatorFlags
-    from swimnomad.live.cluster.agent_addresses import plan_places
-    from swimnomad.live.cluster.spec import ClusterSpec
-    from swimnomad.protocol.raft.config import SERVERS_MAX
+    from swimnomad.cli.agents.cluster_flags import SHORTHANDS_WITH_DEFAULT, UpFlags
 
-    if (total := nodes + clients) > NODES_MAX[on]:
-        text = f"--nodes and --clients must add up to at most {NODES_MAX[on]}, got {total}"
-        raise click.UsageError(text + "; for more, add --on sim" * (total <= NODES_MAX["sim"]))
-    flags = SimulatorFlags(**{name: given.pop(name) for name in SimulatorFlags.__struct_fields__})
-    if on == "live":
-        flags.check_unused()
-    if nodes > SERVERS_MAX and not flags.other_product:
-        text = f"at most {SERVERS_MAX} servers can elect a leader, got {nodes}"
-        if clients:
-            raise click.UsageError(f"--clients needs a leader, but {text}")
-        click.echo(f"warning: {text}; this cluster will only gossip", err=True)
-    plan_places(base, nodes + clients)  # Report an invalid --base as a usage error.
-    open_acls = not (no_acl or given["serf_rpc"])  # With ACLs, Serf's RPC would need an auth token.
-    spec = ClusterSpec(
-        nodes,
-        base=base,
-        clients=clients,
-        elects=True,
-        open_acls=open_acls,
-        awaits_leader=nodes <= SERVERS_MAX,
-        profile=profile or "local",
-        **given,
-    )
-    if on == "sim":
-        spec = flags.apply(spec, profile)
-    return trio.run(_up, spec, detach)
+    for name in SHORTHANDS_WITH_DEFAULT:
+        if click.get_current_context().get_parameter_source(name) is ParameterSource.DEFAULT:
+            given[name] = None
+    return trio.run(_up, UpFlags(**given).spec(), detach)
 
 
 @command.command("status")
@@ -286,6 +257,7 @@ def _process_status(cluster: RunningCluster) -> Answers:
         if isinstance(local, SimulatedCluster):
             simulator = local.update()
             common |= {"simulated_time": simulator.time, "outside": simulator.outside}
+            common |= {"crashes": simulator.crashes, "shed_requests": simulator.shed_requests}
         yield {**location, "nodes": [_node_json(node) for node in nodes], **common}
         if simulator is not None:
             echo_lag(simulator)

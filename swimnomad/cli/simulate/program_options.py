@@ -130,10 +130,11 @@ class ProgramChoice:
         """Check that the file's commands are allowed. Then apply `--app` or `--binary`."""
         from msgspec.structs import replace
 
-        from swimnomad.scenario.files.with_app import with_app
         from swimnomad.scenario.programs import check_commands_allowed
 
         if self.app:  # It replaces all code that a file can name.
+            from swimnomad.scenario.files.with_app import with_app
+
             return with_app(scenario, self.app, self.app_members)
         if not self.allow_commands:
             check_commands_allowed(scenario, "add --allow-commands")

@@ -10,7 +10,7 @@ from pathlib import Path
 import trio
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.base.node_names import unused_names
+from swimnomad.base.node_names import numbered_names, unused_names
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.clusters.places.place import (
@@ -91,7 +91,8 @@ class LocalPlace(GrowingPlace):
         node = AttachedNode(name, record.place.host, OWN_AGENT)
         usual, ports = Ports(), record.place.ports
         node.ports = {usual.http: ports.http, usual.rpc: ports.rpc, usual.serf: ports.serf}
-        node.agent_name, node.member = agent_name, f"{agent_name}.global"
+        node.agent_name = agent_name
+        node.member = f"{agent_name}.{self.cluster.region_of(agent_name)}"
         node.is_client, node.is_server = record.role is Role.CLIENT, record.role is Role.SERVER
         node.condition = self.cluster.condition(agent_name)
         node.public_url = node.http_url
@@ -109,8 +110,11 @@ class LocalPlace(GrowingPlace):
         """Add stopped servers and clients with the next names, and return those."""
         nodes, members = self.roster.nodes, len(self.roster.members)
         check_size(self.cluster.spec, members + servers, len(nodes) - members + clients)
-        self.add(server_names := unused_names("s", nodes, servers))
-        self.add(client_names := unused_names("c", nodes, clients), are_clients=True)
+        # A new `s1` would take over the alias of a file's first node.
+        server, client = ("node-", "client-") if self.cluster.spec.names else ("s", "c")
+        taken = {*nodes, *numbered_names(self.roster.members, nodes.keys() - self.roster.members)}
+        self.add(server_names := unused_names(server, taken, servers))
+        self.add(client_names := unused_names(client, taken, clients), are_clients=True)
         return (*server_names, *client_names)
 
     def move(self, node: AttachedNode, host: str = "") -> None:

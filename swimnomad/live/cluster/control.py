@@ -88,6 +88,10 @@ class SimulatorStatus(Value, frozen=True):
     time: SimulatedTime
     outside: OutsideReport | None = None
     """None if the gossip ports are closed."""
+    crashes: dict[str, str] = msgspec.field(default_factory=dict)
+    """The exception of each node that is stopped because its code has raised one."""
+    shed_requests: int = 0
+    """The HTTP requests that were rejected because of overload, since the start."""
 
 
 class ControlPort(Redacted, frozen=True):

@@ -30,7 +30,6 @@ from swimnomad.live.cluster.http_probe import (
     registration,
 )
 from swimnomad.live.cluster.spec import (
-    REGION_FILE,
     ClusterSpec,
     check_size,
     moved,
@@ -122,6 +121,13 @@ class LocalCluster:
         """How it was started. Raises `UsageError` if that is not stored."""
         return read_spec(self.directory)
 
+    def region_of(self, name: str) -> str:
+        """Return the region of a node."""
+        try:
+            return self.spec.region_of(name)
+        except UsageError:  # An earlier version has started it.
+            return "global"
+
     # Creating and finding clusters.
 
     @classmethod
@@ -146,8 +152,6 @@ class LocalCluster:
         cluster.check_free()
         _make_empty_directory(directory / "nodes")
         write_spec(directory, spec)
-        if spec.elects:
-            _write_region(directory / "nodes", spec)
         try:
             await cluster._start_nodes(spec, timeout)
         except BaseException:
@@ -586,11 +590,3 @@ def _make_empty_directory(directory: Path) -> None:
     except OSError as error:
         text = f"cannot create {directory} for the cluster's logs and data: {error_text(error)}"
         raise OperationError(text, may_have_happened=False) from None
-
-
-def _write_region(directory: Path, spec: ClusterSpec) -> None:
-    """Write the autopilot and ACL settings to a configuration file shared by all nodes."""
-    # Otherwise the leader would remove a deliberately killed server within seconds.
-    settings = {"autopilot": {"cleanup_dead_servers": False}}
-    settings |= {"acl": {"enabled": True, "enforced": False}} if spec.open_acls else {}
-    (directory / REGION_FILE).write_bytes(msgspec.json.encode(settings))

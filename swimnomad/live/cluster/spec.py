@@ -6,11 +6,13 @@ import ipaddress
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
 from swimnomad.base.children import module_command
 from swimnomad.base.names import Value
+from swimnomad.base.node_names import unused_names
 from swimnomad.errors import UsageError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses, plan_places
 from swimnomad.live.cluster.state import AgentRecord, Role, read_json
@@ -21,8 +23,8 @@ from swimnomad.protocol.raft.config import SERVERS_MAX
 NODES_MAX = 250
 SIMULATED_NODES_MAX = 10_000
 _EXPECT = "--bootstrap-expect"
-_SPEC_FILE = "nodes/spec.json"
-REGION_FILE = "region.json"
+_SPEC_FILE = "spec.json"
+_SERVER_FILE, _CLIENT_FILE = "region.json", "client.json"
 JOURNAL = "journal"
 """Name of the journal file in a server's directory."""
 
@@ -42,10 +44,15 @@ class ClusterSpec(Value, frozen=True):
         open_acls: With `elects`, enable ACLs without enforcing them, so that `write` steps work.
         awaits_leader: With `elects`, the cluster is ready only once every server has a leader.
         speed: Simulated seconds per real second, or None for real agents.
-        product: The product whose members simulated nodes imitate; empty for swimnomad's servers.
+        product: The product whose members simulated nodes imitate, unless they are Nomad's servers.
         join: The real members that simulated nodes join, as `IP` or `IP:PORT`.
         tags: Further tags of simulated nodes.
-        key: The gossip key of simulated nodes in Base64, if any.
+        key: The gossip key in Base64, if any. Real agents get it from `settings`.
+        names: Other names for the servers and then the clients, or empty.
+        regions: The region of each initial server, or empty. Other nodes are in the first one.
+        settings: The configuration of all servers, as in a JSON file.
+        has_node_metrics: Whether real clients publish the metrics of their host.
+        scenario: The cluster and the network to simulate, as YAML.
     """
 
     count: int = 5
@@ -68,16 +75,33 @@ class ClusterSpec(Value, frozen=True):
     join: tuple[str, ...] = ()
     tags: tuple[tuple[str, str], ...] = ()
     key: str = ""
+    names: tuple[str, ...] = ()
+    regions: dict[str, str] = msgspec.field(default_factory=dict)
+    settings: dict[str, Any] = msgspec.field(default_factory=dict)
+    has_node_metrics: bool = False
+    scenario: str = ""
+
+    def region_of(self, name: str) -> str:
+        """Return the region of a node, which may have been added later."""
+        return self.regions.get(name) or next(iter(self.regions.values()), "global")
 
 
 def write_spec(directory: Path, spec: ClusterSpec) -> None:
-    """Store how a cluster was started. Only the owner can read it, since it has the gossip key."""
-    write_whole(directory / _SPEC_FILE, msgspec.json.encode(spec), 0o600)
+    """Store how a cluster was started, and the configuration files of its agents.
+
+    Only the owner can read them, since they have the gossip key.
+    """
+    # By default, the leader must not remove a deliberately killed server within seconds.
+    servers = {"autopilot": {"cleanup_dead_servers": False}, **spec.settings}
+    servers["acl"] = {"enabled": True, "enforced": False} if spec.open_acls and spec.elects else {}
+    clients = {"telemetry": {"publish_node_metrics": True}}
+    for name, value in ((_SPEC_FILE, spec), (_SERVER_FILE, servers), (_CLIENT_FILE, clients)):
+        write_whole(directory / "nodes" / name, msgspec.json.encode(value), 0o600)
 
 
 def read_spec(directory: Path) -> ClusterSpec:
     """Return the stored specification, or raise `UsageError`."""
-    if (spec := read_json(directory / _SPEC_FILE, ClusterSpec)) is None:
+    if (spec := read_json(directory / "nodes" / _SPEC_FILE, ClusterSpec)) is None:
         raise UsageError(
             "the cluster is still starting, or an earlier version has started it; "
             "run `swimnomad cluster down`, and start it again"
@@ -94,6 +118,7 @@ def check_size(spec: ClusterSpec, servers: int, clients: int) -> None:
     has_leader = spec.elects and spec.count <= SERVERS_MAX and not spec.product
     if clients and not has_leader:
         raise UsageError("client nodes require Raft leader election to be enabled")
+    servers -= sum(region != spec.region_of("") for region in spec.regions.values())
     if spec.awaits_leader and servers > SERVERS_MAX:
         raise UsageError(f"at most {SERVERS_MAX} servers can elect a leader, got {servers}")
 
@@ -115,17 +140,20 @@ def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:
     labels = spec.labels or ("",) * spec.count
     if len(labels) != spec.count:
         raise UsageError(f"expected {spec.count} labels (one per node) or none, got {len(labels)}")
-    servers = zip(places[: spec.count], labels, strict=True)
+    names = spec.names or (*unused_names("s", (), spec.count), *unused_names("c", (), spec.clients))
     records = [
-        AgentRecord(f"s{number}", place, (), label=label)
-        for number, (place, label) in enumerate(servers, start=1)
+        AgentRecord(name, place, (), label=label)
+        for name, place, label in zip(names, places, labels, strict=False)
     ]
+    sizes = Counter((one.label, spec.region_of(one.name)) for one in records if spec.elects)
     records += [
-        AgentRecord(f"c{number}", place, (), role=Role.CLIENT)
-        for number, place in enumerate(places[spec.count :], start=1)
+        AgentRecord(name, place, (), role=Role.CLIENT)
+        for name, place in zip(names[spec.count :], places[spec.count :], strict=True)
     ]
-    sizes = Counter(labels if spec.elects else ())
-    return {one.name: with_command(one, spec, directory, sizes[one.label]) for one in records}
+    return {
+        one.name: with_command(one, spec, directory, sizes[one.label, spec.region_of(one.name)])
+        for one in records
+    }
 
 
 def with_command(
@@ -173,7 +201,8 @@ def _server_command(
         command += ["--journal", str((directory / JOURNAL).absolute())]
     if spec.elects:
         command += ["--raft-protocol", str(spec.raft_protocol)]
-        command += ["--config", str(directory.parent.absolute() / REGION_FILE)]
+    if spec.elects or spec.settings:
+        command += ["--config", str(directory.parent.absolute() / _SERVER_FILE)]
     return (*command, *spec.flags)
 
 
@@ -182,6 +211,8 @@ def _client_command(
 ) -> tuple[str, ...]:
     """Return a client's command, without its server list."""
     flags = ["--allow-faults"] if spec.allow_faults else []
+    if spec.has_node_metrics:
+        flags += ["--config", str(directory.parent.absolute() / _CLIENT_FILE)]
     return (*_agent("--client", spec, name, place, directory), *flags)
 
 
@@ -190,6 +221,8 @@ def _agent(
 ) -> list[str]:
     command = [*module_command("swimnomad"), "agent", role, "--node", name]
     command += ["--bind", place.host]
+    if spec.regions:
+        command += ["--region", spec.region_of(name)]
     command += ["--http-port", str(place.ports.http), "--rpc-port", str(place.ports.rpc)]
     command += ["--data-dir", str((directory / "data").absolute())]
     return [*command, "--log-level", spec.log_level]

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 import sys
+from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING
@@ -106,9 +107,14 @@ def _hypercorn_config() -> Config:
 
 
 class Connections:
-    """The open connections of one or more listeners. The per-client limit applies to each."""
+    """The open connections of one or more listeners. The per-client limit applies to each.
+
+    Attributes:
+        extra: Connections that are allowed beyond `CONNECTIONS_MAX`.
+    """
 
     def __init__(self, app: ASGIApp, per_client_max: int, handshake: TlsHandshake) -> None:
+        self.extra = 0
         self._app = app
         self._per_client_max = per_client_max
         self._handshake = handshake
@@ -116,6 +122,8 @@ class Connections:
         self._context = WorkerContext(None)
         self._clients: dict[trio.SocketStream, tuple[str, Address | None]] = {}
         """The client address and the listener of each open connection."""
+        self._held: Counter[tuple[str, Address | None]] = Counter()
+        """The number of open connections with each such pair."""
         self._served: dict[HypercornConnection, trio.SocketStream] = {}  # the oldest first
         self._emptied = trio.Event()
 
@@ -126,11 +134,12 @@ class Connections:
         except OSError:  # already disconnected
             await trio.aclose_forcefully(stream)
             return
-        held = list(self._clients.values()).count((client, listener))
+        held = self._held[client, listener]
         if 0 < self._per_client_max <= held or not self._has_room():
             await trio.aclose_forcefully(stream)
             return
         self._clients[stream] = client, listener
+        self._held[client, listener] += 1
         try:
             entered = await self._handshake.enter(stream)
             if entered is not None:
@@ -145,19 +154,25 @@ class Connections:
             logger.exception("unexpected error on the connection from %s", client)
         finally:
             stream.socket.close()
-            self._clients.pop(stream, None)
+            self._release(stream)
             if not self._clients:
                 self._emptied.set()
 
+    def _release(self, stream: trio.SocketStream) -> None:
+        if pair := self._clients.pop(stream, None):
+            self._held[pair] -= 1
+            if not self._held[pair]:
+                del self._held[pair]
+
     def _has_room(self) -> bool:
         """Return whether a new connection fits, evicting an idle one if necessary."""
-        if len(self._clients) < CONNECTIONS_MAX:
+        if len(self._clients) < CONNECTIONS_MAX + self.extra:
             return True
         idle = next((one for one in self._served if one.is_idle), None)
         if idle is None:
             return False
         # Release the slot now, or the next connection would evict another before this one closes.
-        del self._clients[self._served.pop(idle)]
+        self._release(self._served.pop(idle))
         idle.close()
         return True
 

@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+from typing import Protocol
+
 import trio
 
 from swimnomad.base.names import Address
 from swimnomad.live.gossip.shim import FaultShim
 from swimnomad.live.rpc.dialling import Dial, dial_tcp
+
+
+class StreamFaults(Protocol):
+    """What decides when the data of a connection may pass; see `FaultShim`."""
+
+    async def hold_stream(self, inbound: bool, remote: str, data: bytes) -> None: ...
 
 
 class FaultyStream(trio.abc.HalfCloseableStream):
@@ -19,7 +27,7 @@ class FaultyStream(trio.abc.HalfCloseableStream):
     """
 
     def __init__(
-        self, connection: trio.abc.HalfCloseableStream, remote: str, faults: FaultShim
+        self, connection: trio.abc.HalfCloseableStream, remote: str, faults: StreamFaults
     ) -> None:
         self._connection = connection
         self._remote = remote

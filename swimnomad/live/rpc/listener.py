@@ -21,8 +21,7 @@ import trio
 
 from swimnomad.base.names import Address, address_of
 from swimnomad.errors import UsageError, error_text
-from swimnomad.live.gossip.shim import FaultShim
-from swimnomad.live.rpc.faulty_stream import FaultyStream
+from swimnomad.live.rpc.faulty_stream import FaultyStream, StreamFaults
 from swimnomad.live.rpc.limits import RpcLimits
 from swimnomad.live.rpc.plain import PlainLine, close_gently
 from swimnomad.live.rpc.secure import secure
@@ -66,7 +65,7 @@ async def serve_rpc(
     *,
     raft: RaftHandler | None = None,
     log: RpcLog = no_log,
-    faults: FaultShim | None = None,
+    faults: StreamFaults | None = None,
     task_status: trio.TaskStatus[Address] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Serve RPC until cancelled, then close all connections.
@@ -168,7 +167,7 @@ class Acceptor:
         server: RpcServer,
         tls: TlsServer | None = None,
         raft: RaftHandler | None = None,
-        faults: FaultShim | None = None,
+        faults: StreamFaults | None = None,
     ) -> None:
         self._server = server
         self._limits = server.limits

@@ -77,7 +77,7 @@ def make_node(identity: NodeIdentity, facts: NodeFacts) -> Node:
         status=INITIALIZING,
         eligibility=ELIGIBLE,
         tls_enabled=identity.tls_enabled,
-        details=_details(facts),
+        details=resources_of(facts),
     )
 
 
@@ -110,7 +110,7 @@ def _number(number: int) -> str:
     return str(number) if number else ""
 
 
-def _details(facts: NodeFacts) -> dict[str, object]:
+def resources_of(facts: NodeFacts) -> dict[str, object]:
     """Return the node's resources in both of Nomad's formats, current and legacy."""
     megahertz = facts.cpu_mhz * facts.cpu_count
     memory_mb, disk_mb = facts.memory_bytes >> 20, facts.disk_free_bytes >> 20

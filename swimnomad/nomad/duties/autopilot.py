@@ -69,6 +69,7 @@ class _Seen(Value, frozen=True):
 
     health: ServerHealth
     since: float
+    stats: RaftStats | None
 
 
 class HealthTable:
@@ -96,13 +97,15 @@ class HealthTable:
             # Skip non-peers that do not respond: they may not exist.
             if peer is None and (server.status is not Status.ALIVE or answers.get(name) is None):
                 continue
-            health = _health(server, peer, view, config, answers.get(name))
-            known = self._seen.get(name)
+            known, stats = self._seen.get(name), answers.get(name)
+            if stats is None and known is not None and view.keeps_stats:
+                stats = known.stats
+            health = _health(server, peer, view, config, stats)
             since, wall_since = now, wall_time
             if known is not None and known.health.healthy == health.healthy:
                 since, wall_since = known.since, known.health.stable_since
             health = msgspec.structs.replace(health, stable_since=wall_since)
-            seen[name] = _Seen(health, since)
+            seen[name] = _Seen(health, since, stats)
         self._seen = seen
 
     def region(self) -> RegionHealth:

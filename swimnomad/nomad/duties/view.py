@@ -30,6 +30,8 @@ class ServerView:
     is_upstream = False
     """Whether to reconcile as Consul and Nomad do. They resolve a conflict of addresses or a change
     of protocol by removing a voter, and leave a moved server's old address to Autopilot."""
+    keeps_stats = False
+    """Whether a server that does not respond keeps the Raft statistics that it last reported."""
     updates_addresses = True
     """Whether a moved server keeps its vote under Raft protocol 3. Nomad adds it again."""
 

@@ -10,6 +10,7 @@ Source: github.com/armon/go-metrics v0.3.4, inmem.go, metrics.go, prometheus/pro
 from __future__ import annotations
 
 import math
+import sys
 from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -38,6 +39,8 @@ class Readings(Value, frozen=True):
     host: str
     gauges: Mapping[str, float]
     counters: Mapping[str, float]
+    uptime: int | None = None
+    """Seconds since a simulated host has booted. A real one's come with its other statistics."""
 
 
 class Metric(NamedTuple):
@@ -108,7 +111,12 @@ class Recent:
 
 
 class Metrics:
-    """The metrics of one agent."""
+    """The metrics of one agent.
+
+    Attributes:
+        expiry: Seconds without an update after which `expire` drops a metric. With None, totals
+            are kept for ever, and gauges for two intervals.
+    """
 
     def __init__(
         self,
@@ -124,28 +132,38 @@ class Metrics:
             rules: Name prefixes marked `+` (allow) or `-` (block). The longest match wins.
             is_allowed: Whether to allow names that match no rule.
         """
-        self._total = Gathered()  # no gauges
+        self._total = Gathered()  # It has gauges only with `expiry`.
+        self.expiry: float | None = None
+        self._updated: dict[Metric, float] = {}
         self._common = tuple(common.items())
         self._rules = {rule[1:]: rule[0] == "+" for rule in rules if rule[:1] in ("+", "-")}
         self._is_allowed = is_allowed
         self._spans: deque[Gathered] = deque(maxlen=2)
-        self._keys: dict[Metric, Metric | None] = {}
+        self._keys: dict[tuple[str, Labels], Metric | None] = {}
         self._recent: dict[Metric, Recent] = {}
 
     def set_gauge(self, now: float, name: str, value: float, **labels: str) -> None:
         """Set a gauge. In all methods, `now` is the Unix time in seconds."""
-        if key := self._key(name, labels):
-            self._span(now).gauges[key] = float(value)
+        self.set_gauges(now, {name: value}, **labels)
+
+    def set_gauges(self, now: float, values: Mapping[str, float], **labels: str) -> None:
+        """Set gauges that have the same labels."""
+        gauges, pairs = self._span(now).gauges, (*labels.items(), *self._common)
+        for name, value in values.items():
+            if key := self._key(now, name, pairs):
+                gauges[key] = float(value)
+                if self.expiry is not None:
+                    self._total.gauges[key] = float(value)
 
     def count(self, now: float, name: str, value: float = 1.0) -> None:
         """Increment a counter by `value`."""
-        if key := self._key(name, {}):
+        if key := self._key(now, name, self._common):
             for gathered in (self._total, self._span(now)):
                 gathered.counters.setdefault(key, Aggregate()).add(value)
 
     def add_sample(self, now: float, name: str, value: float) -> None:
         """Record a sample, such as a duration in milliseconds."""
-        if key := self._key(name, {}):
+        if key := self._key(now, name, self._common):
             self._recent.setdefault(key, Recent()).add(now, float(value))
             for gathered in (self._total, self._span(now)):
                 gathered.samples.setdefault(key, Aggregate()).add(value)
@@ -154,8 +172,23 @@ class Metrics:
         """Forget the recent intervals, but not the totals."""
         self._spans.clear()
 
+    def drop_interval_counters(self) -> None:
+        """Forget what was counted in the recent intervals, but not the totals."""
+        for span in self._spans:
+            span.counters.clear()
+
+    def expire(self, now: float) -> None:
+        """Drop the metrics that are older than `expiry`, as Nomad does for each scrape."""
+        oldest = now - (self.expiry or math.inf)
+        for key in [key for key, time in self._updated.items() if time < oldest]:
+            total = self._total
+            for table in (total.gauges, total.counters, total.samples, self._recent, self._updated):
+                table.pop(key, None)
+
     def since_start(self) -> Gathered:
-        """Return the totals since startup, and the gauges set in the last two intervals."""
+        """Return the totals since startup, and the recent gauges."""
+        if self.expiry is not None:
+            return self._total
         gauges: dict[Metric, float] = {}
         for span in self._spans:
             gauges |= span.gauges
@@ -187,17 +220,20 @@ class Metrics:
             self._spans.append(Gathered(begin))
         return self._spans[-1]
 
-    def _key(self, name: str, labels: Mapping[str, str]) -> Metric | None:
-        """Return the metric with its full name and labels, or None if it is filtered out."""
-        asked = Metric(name, tuple(labels.items()))
-        if asked not in self._keys:
+    def _key(self, now: float, name: str, labels: Labels) -> Metric | None:
+        """Return the metric to update, with its full name, or None if it is filtered out."""
+        try:
+            key = self._keys[name, labels]
+        except KeyError:
             if len(self._keys) >= NAMES_MAX:
                 return None
-            full = f"nomad.{printable(name)}"
+            full = sys.intern(f"nomad.{printable(name)}")
             known = [prefix for prefix in self._rules if full.startswith(prefix)]
             is_wanted = self._rules[max(known, key=len)] if known else self._is_allowed
-            self._keys[asked] = Metric(full, asked.labels + self._common) if is_wanted else None
-        return self._keys[asked]
+            key = self._keys[name, labels] = Metric(full, labels) if is_wanted else None
+        if key and self.expiry is not None:
+            self._updated[key] = now
+        return key
 
 
 def _described(found: Mapping[Metric, Aggregate]) -> list[Json]:

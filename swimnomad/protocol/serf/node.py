@@ -299,7 +299,7 @@ class SerfNode:
         """Counters for events, queries and replies, in total and per name."""
         return MappingProxyType(self._context.counters)
 
-    def set_sample_listener(self, note_sample: NoteSample) -> None:
+    def set_sample_listener(self, note_sample: NoteSample | None) -> None:
         """Register a callback for metric samples from the Serf and gossip layers."""
         self._context.note_sample = self._context.queues.note_sample = note_sample
         self.swim.set_sample_listener(note_sample)

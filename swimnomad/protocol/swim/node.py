@@ -273,7 +273,7 @@ class SwimNode:
             counters |= counters_of(context.sent)
         return MappingProxyType(counters)
 
-    def set_sample_listener(self, note_sample: NoteSample) -> None:
+    def set_sample_listener(self, note_sample: NoteSample | None) -> None:
         """Register a callback for metric samples, which are in milliseconds or bytes.
 
         The callback runs while an input is being handled. It must not raise or call the node.

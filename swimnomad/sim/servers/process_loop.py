@@ -83,7 +83,7 @@ class ProcessLoop:
         elif self._host.is_starved:
             self._host.do_in_time(partial(self._do, action))
         else:
-            action()
+            self._do(action)
 
     def set_timer(self, key: Hashable, at: float, fire: Action) -> None:
         """Call `fire` at local time `at`, replacing any timer with the same key."""
@@ -140,8 +140,11 @@ class ProcessLoop:
         if self._timers.get(key) is setting:
             del self._timers[key]
             self._shown = max(self._shown, setting.at)
-            setting.fire()
+            self._do(setting.fire)
 
     def _do(self, action: Action) -> None:
         if not self.has_ended:
-            action()
+            try:
+                action()
+            except Exception as error:
+                self._host.fail(error)

@@ -104,6 +104,7 @@ class SimServer(ConsensusView):
         heartbeats: The deadlines of the clients.
         on_event: Receives the events of `core`.
         on_log: Receives the level and the text of each log line of `duties`.
+        on_call: Receives each call of a client, and returns what to call with the reply.
         on_view: Called when its leader or its peers change. The events may wait for its disk.
     """
 
@@ -126,6 +127,7 @@ class SimServer(ConsensusView):
         self.changes = 0
         self.on_event: Callable[[Value], None] | None = None
         self.on_log: Callable[[str, str], None] | None = None
+        self.on_call: Callable[[NodeRequest], Callable[[], None]] | None = None
         self.on_view: Callable[[], None] | None = None
         self._place = place
         self._core = core
@@ -163,6 +165,7 @@ class SimServer(ConsensusView):
         cluster_id = cluster_id_of(self.state, node)
         self._view = ServerView(core, self, self.state, cluster_id)
         self._view.is_upstream = place.settings.is_upstream
+        self._view.keeps_stats = place.settings.keeps_stats
         self._view.updates_addresses = place.settings.follows_addresses
         rng = random.Random(f"{seed}/duties")
         autopilot = place.settings.autopilot
@@ -340,7 +343,8 @@ class SimServer(ConsensusView):
             self.core.give(raft.RequestReceived(ticket, request, str(visitor.remote)))
             return
         if isinstance(request, NodeRequest):
-            self._clients.serve(request, partial(self.port.answer, visitor))
+            note_end = self.on_call and self.on_call(request)
+            self._clients.serve(request, partial(self._answer_client, visitor, note_end))
         elif isinstance(request, StatusPeers):
             self.port.answer(visitor, tuple(map(str, voters_of(self.configuration))))
         elif isinstance(request, SwimnomadIdentity):
@@ -349,6 +353,13 @@ class SimServer(ConsensusView):
             self.port.answer(visitor, identity)
         else:
             self.port.answer(visitor, raft_stats_of(self.status))
+
+    def _answer_client(
+        self, visitor: Visitor, note_end: Callable[[], None] | None, reply: object
+    ) -> None:
+        if note_end is not None:
+            note_end()
+        self.port.answer(visitor, reply)
 
     def receive(self, effect: ReceiveSnapshot) -> None:
         found = self._visitors.get(effect.ticket)

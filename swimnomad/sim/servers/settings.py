@@ -37,6 +37,7 @@ class RaftSettings(Value, frozen=True):
     graceful_timeout: float = GRACEFUL_TIMEOUT
     migrates_ids: bool = False
     removes_unknown: bool = False
+    keeps_stats: bool = False
 
     def config(self, address: Address, server_id: str = "") -> RaftConfig:
         """Return the Raft configuration for a server; its ID defaults to its address.

@@ -350,8 +350,7 @@ class RequestPort:
                 self._unaccepted -= 1
                 self._visits[stream] = deque()
                 self._remotes[stream] = remote
-            case StreamReceived(_, data):
-                assert isinstance(data, Frame)
+            case StreamReceived(_, Frame() as data):
                 if stream in self._visits:
                     self._take_request(stream, data)
                 elif line := self._lines.get(stream):
@@ -360,7 +359,7 @@ class RequestPort:
                 self._on_end(incoming)
 
     def _on_end(self, incoming: StreamInput) -> None:
-        """Handle a connection that was closed by the peer or has failed."""
+        """Handle a connection that was closed, has failed, or carries another protocol."""
         stream = incoming.stream
         end = self.streams.get(stream)
         if end is not None:

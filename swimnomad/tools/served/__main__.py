@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import secrets
 import signal
 import sys
@@ -35,11 +36,23 @@ from swimnomad.live.http.serve import serve
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, GossipConfig
+from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.sim.collector import collect_in_short_pauses
+from swimnomad.tools.served.api.agent import SimAgent
 from swimnomad.tools.served.api.log_files import LogFiles
 from swimnomad.tools.served.api.services import HostFaults
-from swimnomad.tools.served.cluster import ServedCluster, scenario_of
+from swimnomad.tools.served.cluster import ServedCluster
+from swimnomad.tools.served.crashes import Crashes
+from swimnomad.tools.served.description import (
+    check_description,
+    parse_description,
+    with_short_names,
+)
 from swimnomad.tools.served.gossip.options import PortOptions
+
+COLLECTION_INTERVAL = 10.0
+COLLECTION_GROWTH = 1.03
+"""The factor by which memory must have grown for a full garbage collection."""
 
 
 class Control:
@@ -48,9 +61,9 @@ class Control:
     Any local user can reach its port, so a request needs the token, which only the owner can read.
     """
 
-    def __init__(self, cluster: ServedCluster, logs: LogFiles) -> None:
+    def __init__(self, cluster: ServedCluster, logs: LogFiles, crashes: Crashes) -> None:
         self.token = secrets.token_urlsafe(16)
-        self._cluster, self._logs = cluster, logs
+        self._cluster, self._logs, self._crashes = cluster, logs, crashes
         self._links: set[tuple[str, str]] = set()
         """The node and the name of each fault from the latest `SetLinks`."""
 
@@ -107,7 +120,14 @@ class Control:
             is_behind=pacer.is_behind,
             behind_seconds=round(pacer.dropped * cluster.speed, 3),
         )
-        return SimulatorStatus(conditions, alive_seen, clock, cluster.backend.outside())
+        return SimulatorStatus(
+            conditions,
+            alive_seen,
+            clock,
+            cluster.backend.outside(),
+            crashes=self._crashes.reasons,
+            shed_requests=cluster.listeners.shed,
+        )
 
     def _faults_of(self, name: str) -> HostFaults:
         backend = self._cluster.backend
@@ -134,18 +154,51 @@ def _configure(spec: ClusterSpec, config: AgentConfig) -> AgentConfig:
     return msgspec.structs.replace(config, acl=acl, gossip=gossip)
 
 
+async def _collect_garbage(cluster: ServedCluster) -> None:
+    """Free ended connections and processes. They are cycles that only a full collection finds."""
+    gc.freeze()  # Scanning the nodes as they started would make each pause much longer.
+    blocks = sys.getallocatedblocks()
+    while True:
+        await trio.sleep(COLLECTION_INTERVAL)
+        has_grown = sys.getallocatedblocks() > blocks * COLLECTION_GROWTH
+        if has_grown and not cluster.backend.admission.admitted:  # A real peer would notice.
+            gc.collect()
+            blocks = sys.getallocatedblocks()
+
+
+def _scenario_of(spec: ClusterSpec) -> Scenario:
+    scenario = parse_description(spec.scenario)
+    cluster = scenario.cluster if spec.names else with_short_names(scenario.cluster)
+    scenario = msgspec.structs.replace(scenario, cluster=cluster, has_outside=spec.speed == 1)
+    check_description(scenario, "sim")
+    return scenario
+
+
 async def _serve(directory: Path) -> None:
     spec = read_spec(directory)
     assert spec.speed is not None
     ports = PortOptions(spec.base, spec.join, dict(spec.tags))
-    cluster = ServedCluster(scenario_of(spec), ports, spec.speed, partial(_configure, spec))
-    logs = LogFiles(directory)
-    cluster.on_boot = logs.follow
-    control = Control(cluster, logs)
+    cluster = ServedCluster(_scenario_of(spec), ports, spec.speed, partial(_configure, spec))
+    logs, crashes = LogFiles(directory), Crashes(cluster)
+
+    def on_boot(agent: SimAgent) -> None:
+        logs.follow(agent)
+        crashes.follow(agent)
+
+    cluster.on_boot = on_boot
+    control = Control(cluster, logs, crashes)
     async with cluster.running(), plain_nursery() as nursery:
         nursery.start_soon(logs.keep_flushing)
+        nursery.start_soon(_collect_garbage, cluster)
         await cluster.join()
-        listen = partial(serve, control, Address(spec.base, 0), shutdown_trigger=trio.sleep_forever)
+        # All local users have the same address, so a limit per client could lock out the owner.
+        listen = partial(
+            serve,
+            control,
+            Address(spec.base, 0),
+            shutdown_trigger=trio.sleep_forever,
+            connections_max=0,
+        )
         address: Address = await nursery.start(listen)
         with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
             write_control_port(directory, ControlPort(address, control.token))

@@ -2,32 +2,26 @@
 
 from __future__ import annotations
 
-import math
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from functools import partial
 from ipaddress import IPv4Address
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar
 
 import outcome
 import trio
 
 from swimnomad.errors import UsageError
 from swimnomad.live.cluster.local import Condition
-from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.live.runtime.loop import TRIO
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.live.runtime.open_files import allow_open_files
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.products.product import Profile
 from swimnomad.protocol.cluster_events import ignore
 from swimnomad.scenario.actions import Action
-from swimnomad.scenario.files.capacity import RESERVE_BYTES, estimate, free_bytes
-from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.run import DEFAULTS, RunOptions, build_run
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind, TimedStep
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep
 from swimnomad.sim.collector import collected_rarely
@@ -43,6 +37,7 @@ from swimnomad.tools.pacing import (
 from swimnomad.tools.served.api.agent import SimAgent
 from swimnomad.tools.served.api.api import SimApi
 from swimnomad.tools.served.api.listeners import Listeners
+from swimnomad.tools.served.api.rpc_ports import RpcPort
 from swimnomad.tools.served.gossip.backend import ServedBackend
 from swimnomad.tools.served.gossip.connections import CONNECTIONS_MAX
 from swimnomad.tools.served.gossip.gateway import GossipGateway
@@ -56,8 +51,6 @@ SETTLE_SECONDS = 0.25
 """Simulated time for the followers to apply the last write of the start-up."""
 CLOCK_SLACK = 0.5
 """Seconds by which those clocks may lag before they are set forward."""
-CLIENT_BYTES = 60_000
-"""The memory of a client, with its records on five servers."""
 T = TypeVar("T")
 
 
@@ -75,6 +68,7 @@ class ServedCluster:
     Attributes:
         names: The servers, the clients, and then the nodes that were added.
         on_boot: Receives the agent of each new process.
+        listeners: The HTTP ports, while it is running.
     """
 
     def __init__(
@@ -101,8 +95,9 @@ class ServedCluster:
         world.first_address, world.epoch = IPv4Address(ports.base), time.time() - START_SECONDS
         self.api = SimApi(self.run, configure)
         world.boot_observers.append(self._on_boot)
-        self._listeners: Listeners
-        self._is_serving = False
+        self.listeners: Listeners
+        self._has_rpc = ports.has_rpc
+        self._nursery: trio.Nursery | None = None
         self._advanced = trio.lowlevel.ParkingLot()
         self._requested = TRIO.signal()
         self._advanced_at = self._requested_at = 0.0
@@ -118,9 +113,10 @@ class ServedCluster:
         """
         backend, scenario = self.backend, self.run.scenario
         gossip_files = 2 * sum(scenario.cluster.sizes.values()) + CONNECTIONS_MAX
-        allow_open_files(len(self.names), gossip_files if scenario.has_outside else 0)
+        rpc_files = len(scenario.cluster.server_names) if self._has_rpc else 0
+        allow_open_files(len(self.names), rpc_files + (gossip_files if scenario.has_outside else 0))
         async with AsyncExitStack() as stack:
-            self._listeners = stack.enter_context(closing(Listeners(self.api, self._on_request)))
+            self.listeners = stack.enter_context(closing(Listeners(self.api, self._on_request)))
             backend.complete(self.run.open())
             if self.run.facts.observer is ignore:
                 backend.stop_recording()
@@ -131,12 +127,12 @@ class ServedCluster:
                     self._world, backend.admission, backend.outside_faults
                 )
                 stack.push_async_callback(backend.gateway.leave_and_close)
-            for name in self.names:
-                self._listen(name)
-            self._advanced_at = trio.current_time()
             async with plain_nursery() as nursery:
-                self._is_serving = True
-                nursery.start_soon(self._listeners.serve)
+                self._nursery = nursery
+                for name in self.names:
+                    self._listen(name, nursery)
+                self._advanced_at = trio.current_time()
+                nursery.start_soon(self.listeners.serve)
                 nursery.start_soon(self._keep_pace)
                 if backend.gateway:
                     nursery.start_soon(self._wake_on_gossip, backend.gateway)
@@ -234,22 +230,24 @@ class ServedCluster:
         if agent.server and agent.core:  # Doing that for thousands of other nodes would be slow.
             agent.core.serf.swim.count_kinds()
         self.on_boot(agent)
-        if not self._is_serving:  # The ports open together, once the cluster is ready.
+        if self._nursery is None:  # The ports open together, once the cluster is ready.
             return
         try:
-            self._listen(host.name)
+            self._listen(host.name, self._nursery)
         except UsageError:
             self.kill(host.name)
             raise
 
-    def _listen(self, name: str) -> None:
+    def _listen(self, name: str, nursery: trio.Nursery) -> None:
         agent = self.api[name]
         if self.backend.gateway and agent.core:
             self.api.bound.pop(name, None)  # It may have restarted at a new address.
             self.backend.gateway.bridge.open(self.backend.host(name))
-        self._listeners.open(name)
+        self.listeners.open(name)
         if agent.server:
-            agent.poll_metrics(math.inf)
+            agent.count_events()
+            if self._has_rpc:
+                RpcPort(self.api, agent, nursery, self._on_request).open()
 
     # --- time -------------------------------------------------------------------------------------
 
@@ -301,36 +299,3 @@ class ServedCluster:
         with collected_rarely():
             self.backend.tasks.advance(end, is_spent)
         return world.now - start
-
-
-def scenario_of(spec: ClusterSpec, scale: float = 1.0) -> Scenario:
-    """Return the scenario for the servers s1, s2, … and the clients c1, c2, ….
-
-    Raises:
-        UsageError: If a setting is invalid, or the machine has too little memory.
-    """
-    cluster = ScenarioCluster(
-        nodes=tuple(f"s{number + 1}" for number in range(spec.count)),
-        clients=tuple(f"c{number + 1}" for number in range(spec.clients)) or 0,
-        profile=cast(Profile, spec.profile),
-        scale=scale,
-        product=spec.product,
-        overrides={"encrypt": spec.key} if spec.key else {},
-        labels={spec.labels[0]: ("*",)} if spec.labels else {},
-        raft=spec.awaits_leader,
-        raft_protocol="3" if spec.awaits_leader and spec.raft_protocol == 3 else None,
-        start="ready",
-    )
-    scenario = Scenario(
-        "cluster", "", cluster, NetworkSpec(), steps=(), expect=(), has_outside=spec.speed == 1
-    )
-    needed = estimate(scenario).memory_bytes + spec.clients * CLIENT_BYTES
-    if needed > (free := free_bytes() - RESERVE_BYTES):
-        raise UsageError(
-            f"{spec.count + spec.clients:,} nodes need about {needed / 1e6:,.0f} MB of memory, "
-            f"but only {max(free, 0) / 1e6:,.0f} MB are free; use fewer nodes"
-        )
-    for problem in problems(scenario, "sim"):
-        if problem.key.startswith("cluster"):
-            raise UsageError(f"{problem.key.removeprefix('cluster.')}: {problem.text}")
-    return scenario

@@ -394,11 +394,6 @@ def test_error_includes_file_line_and_expected_value(
     ("text", "message"),
     [
         ("steps:\n  - tags: {target: node-1, set: {a: b}}\n" + EXPECT, "not supported on live"),
-        ("steps:\n  - start: node-6\n" + EXPECT, "not supported on live"),
-        (
-            "steps:\n  - kill: node-1\n  - restart: {target: node-1, address: new}\n" + EXPECT,
-            "address: new is not supported on live",
-        ),
         (
             "network: {bandwidth: 1MB}\n" + EXPECT,
             "network\\.bandwidth: not supported on live, only on sim",

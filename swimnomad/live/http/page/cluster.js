@@ -47,8 +47,8 @@ export class Cluster {
     const isServer = "serf" in self.stats;
     const [{ Members }, leaderAddress, peers, gossip] = await Promise.all([
       ask("/v1/agent/members", PATIENCE),
-      ask("/v1/status/leader?stale", PATIENCE),
-      ask("/v1/status/peers?stale", PATIENCE),
+      ask("/v1/status/leader?stale", PATIENCE).catch(withoutRaft("")),
+      ask("/v1/status/peers?stale", PATIENCE).catch(withoutRaft(null)),
       isServer ? ask("/v1/swimnomad/gossip", PATIENCE) : null,
     ]);
     const nodes = new Map((gossip?.Nodes ?? []).map((node) => [node.Name, node]));
@@ -105,4 +105,12 @@ async function loadClients() {
     dc: Datacenter,
     id: ID,
   })).sort(byName);
+}
+
+/** Return an error handler that gives `value` for a simulated node that only gossips. */
+function withoutRaft(value) {
+  return (error) => {
+    if (error.status !== 501) throw error;
+    return value;
+  };
 }

@@ -84,8 +84,8 @@ function showAll({ members, leader, peers, gossip }) {
   for (const { status } of members) counts[status] = (counts[status] ?? 0) + 1;
   put($("overview"), facts({
     Members: Object.entries(counts).map(([status, number]) => `${number} ${status}`).join(", "),
-    Leader: leader || "none elected",
-    "Raft peers": peers.length || "none",
+    Leader: leader || (peers ? "none elected" : "none: this node only gossips"),
+    "Raft peers": peers?.length || "none",
     "Health score": gossip?.HealthScore,
     "Membership checksum": gossip?.Checksum.slice(0, 8),
   }));
@@ -104,7 +104,7 @@ function showClients(isHidden) {
         : pool.value.leader
           ? ""
           : "The region has no leader. Showing the last known state.";
-  $("clients").hidden = isHidden || (!words && !clients.value.length);
+  $("clients").hidden = isHidden || !pool.value.peers || (!words && !clients.value.length);
   $("stale").textContent = visible(words);
   $("nodes").hidden = !clients.value.length;
   clientsList.show(clients.value);

@@ -16,6 +16,7 @@ from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.host import Host
 from swimnomad.sim.nomad_clients import SimClient
 from swimnomad.sim.servers.transport import RPC_PORT
+from swimnomad.sim.world import GOSSIP_PORT
 
 BATCH = 1000
 """Clients that register at once, well below the writes that a leader lets wait."""
@@ -67,17 +68,25 @@ class ClientNodes:
         """Boot a client, which is configured with the current addresses of all servers."""
         cluster, world = self._cluster, self._cluster.world
         if name not in self._hosts:
-            self._hosts[name] = world.make_host(name, is_observed=False)
+            region = next(iter(cluster.specs.values())).region if world.is_served else "global"
+            self._hosts[name] = world.make_host(name, region, is_observed=False)
         self._hosts[name].faults.clear_faults()
         servers = [Address(cluster.host(one).address.host, RPC_PORT) for one in cluster.specs]
         SimClient(world, self._hosts[name], servers, as_ready=as_ready)
+
+    def is_simulated(self, node: Node) -> bool:
+        """Return whether a stored record is that of one of these clients."""
+        return node.name in self._hosts and node.http_addr.endswith(f":{GOSSIP_PORT}")
 
     def _on_raft(self, now: float, node: str, event: Event) -> None:
         server = self._cluster.server(node)
         if not isinstance(event, ProposalDone) or server is None:
             return
         if (index := server.state.index_of(Table.NODES)) > self._index:
-            changed = _changed_nodes(server.state, self._index)
+            # Real clients can register with a served cluster, too.
+            changed = [
+                one for one in _changed_nodes(server.state, self._index) if self.is_simulated(one)
+            ]
             self._index = index
             for record in changed:
                 self.registered_at.setdefault(record.name, self._cluster.world.epoch + now)

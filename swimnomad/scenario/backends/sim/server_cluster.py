@@ -50,6 +50,7 @@ def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSe
         values["graceful_timeout"],
         values["migrate_raft_ids"],
         values["remove_unknown_peers"],
+        cluster.definition.keeps_stats(cluster.version),
     )
 
 

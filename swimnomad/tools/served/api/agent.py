@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable
 from functools import cached_property, partial
 from typing import Protocol
@@ -25,6 +24,7 @@ from swimnomad.nomad.gossip.gossip_view import CHANGES, LeaderHeard, SuspicionOv
 from swimnomad.nomad.interfaces.identifiers import uuid_of
 from swimnomad.nomad.jobs.scheduler import JobScheduler
 from swimnomad.nomad.routing.replicated import Replicated
+from swimnomad.products.nomad import NOMAD
 from swimnomad.protocol.raft.effects import Event as RaftEvent
 from swimnomad.protocol.raft.events import LeaderChanged
 from swimnomad.protocol.serf.node import SerfNode
@@ -39,13 +39,11 @@ from swimnomad.sim.servers.process_loop import ProcessLoop
 from swimnomad.sim.servers.sessions import Sessions
 from swimnomad.sim.servers.waits import SimConsensus
 from swimnomad.tools.served.api import facades
+from swimnomad.tools.served.api.machine import RESOURCES
+from swimnomad.tools.served.api.metering import Metering
 from swimnomad.tools.served.api.rpc import ClientLink, ClientLinks, SimRemote
 from swimnomad.tools.served.api.services import ApiFaults, SimServices
 from swimnomad.tools.served.api.tasks import SimTasks, Task
-
-METRICS_INTERVAL = 1.0
-METRICS_LINGER = 120.0
-"""Seconds after a request for metrics during which the gauges are still polled."""
 
 
 class Agents(Protocol):
@@ -69,6 +67,7 @@ class SimAgent:
     """The agent in the current process of a host. Each part is built when it is first used.
 
     Attributes:
+        host: Its machine.
         core: Its gossip stack; None on a client.
         server: Its Raft server; None on a client, and on a node that only gossips.
         client: Its client node, or None.
@@ -77,7 +76,7 @@ class SimAgent:
 
     def __init__(self, agents: Agents, host: Host) -> None:
         assert host.core is not None
-        self._agents, self._host, self.name = agents, host, host.name
+        self._agents, self.host, self.name = agents, host, host.name
         self._backend = backend = agents.run.backend
         self.client = host.core if isinstance(host.core, SimClient) else None
         self.core = None if self.client else _nomad_core(host.core, host.region)
@@ -86,7 +85,6 @@ class SimAgent:
         self.on_exit: list[Callable[[], None]] = []
         self._is_metered = False
         self._scheduler: Task | None = None
-        self._polls_until = -math.inf
         host.companions.append(self)
         if self.server:
             self.server.on_event = self._on_raft
@@ -107,7 +105,7 @@ class SimAgent:
     @cached_property
     def config(self) -> AgentConfig:
         """The configuration that it shows."""
-        backend, host = self._backend, self._host
+        backend, host = self._backend, self.host
         if self.client:
             config = facades.client_config(host, self.client.configured)
         else:
@@ -121,7 +119,7 @@ class SimAgent:
     def tasks(self) -> SimTasks:
         """Its event loop."""
         schedule, role = self._backend.world.schedule, self.server or self.client
-        loop = role.loop if role else ProcessLoop(self._host, schedule, lambda: None)
+        loop = role.loop if role else ProcessLoop(self.host, schedule, lambda: None)
         tasks = SimTasks(loop, schedule, self.log)
         self.on_exit.insert(0, tasks.cancel_all)
         return tasks
@@ -131,12 +129,16 @@ class SimAgent:
         """The interface that the HTTP API calls."""
         config, services, client = self.config, self._services, self.client
         if config.gossip.allow_faults:
-            services.faults = ApiFaults(self._backend.world, self.name, self._host.faults)
+            services.faults = ApiFaults(self._backend.world, self.name, self.host.faults)
         if not (client or self.server):
             return facades.GossipFacade(config, self.core, services)
         services.remote = self._remote
-        if client is None:
-            return facades.SimFacade(config, self.core, services, self.raft)
+        if self.server:
+            server = facades.SimFacade(config, self.core, services, self.raft)
+            server.transfers = self.server.settings.transfers
+            server.guards_quorum = not self.server.settings.is_upstream
+            return server
+        assert client is not None
         facade = facades.SimFacade(config, None, services, None, client.node, client.servers)
         facade.on_answer = partial(client.feed, OtherCallSucceeded())
         return facade
@@ -166,14 +168,14 @@ class SimAgent:
 
     @cached_property
     def _services(self) -> SimServices:
-        return SimServices(self._agents.run, self._host, self.tasks, self._hub)
+        return SimServices(self._agents.run, self.host, self.tasks, self._hub)
 
     @cached_property
     def _remote(self) -> SimRemote:
         role = self.server or self.client
         assert role is not None
         sessions = Sessions(role.port, role.loop, self._services.rng)
-        return SimRemote(sessions, self._agents.__getitem__)
+        return SimRemote(self._backend.world, sessions, self._agents.__getitem__)
 
     def _link_to(self, node_id: str) -> ClientLink | None:
         """Return a link to a running client that sends its heartbeats to this server."""
@@ -189,7 +191,8 @@ class SimAgent:
         return ClientLink(self._remote, client.port.address, established)
 
     def _complete_node(self, node: Node) -> Node:
-        if node.name not in self._backend.client_hosts:  # It is from a restored snapshot.
+        # The record may be a real client's, or from a restored snapshot.
+        if not (self._backend.client_hosts and self._backend.client_nodes.is_simulated(node)):
             return node
         registered_at = self._backend.client_nodes.registered_at.get(node.name, self._wall_time())
         return facades.completed(node, self._agents.http_address(node.name), registered_at)
@@ -219,7 +222,7 @@ class SimAgent:
         self.log.write(level_of(level), module, text)
 
     def _wall_time(self) -> float:
-        return self._backend.world.epoch + self._host.clock_time
+        return self._backend.world.epoch + self.host.clock_time
 
     @cached_property
     def _hub(self) -> EventHub:
@@ -238,28 +241,34 @@ class SimAgent:
 
     # --- metrics ----------------------------------------------------------------------------------
 
-    def poll_metrics(self, seconds: float = METRICS_LINGER) -> None:
-        """Count events from now on, and poll the gauges for a while. A real agent always does."""
-        meter = self.facade.meter
+    def count_events(self) -> None:
+        """Count the events of gossip and Raft from now on, which costs nothing while idle."""
         if not self._is_metered:
             self._is_metered = True
-            meter.sample_gossip()
-            self._hub.listen(meter.note)
-        is_polling = self._polls_until > -math.inf
-        self._polls_until = max(self._polls_until, self._backend.now + seconds)
-        if not is_polling:
-            # What was counted since the last poll belongs to the totals, but not to this interval.
-            meter.read()
-            meter.metrics.drop_intervals()
-            self._poll()
+            self._hub.listen(self.facade.meter.note)
+            self._metering.read()
 
-    def _poll(self) -> None:
-        if self._backend.now > self._polls_until:
-            self._polls_until = -math.inf
-            return
-        self.facade.meter.read()
-        # Not a timer of the process: on a starved host, that would change the run.
-        self._backend.world.schedule.at(self._backend.now + METRICS_INTERVAL, self._poll)
+    def update_metrics(self, *, needs_interval: bool) -> None:
+        """Prepare for a request for the totals, or for the latest interval."""
+        self._metering.read()
+        if self.core:  # A client has only gauges.
+            self.count_events()
+            self._metering.keep_sampling()
+            if self.server or needs_interval:
+                self._metering.keep_polling()
+
+    @cached_property
+    def _metering(self) -> Metering:
+        meter = self.facade.meter
+        if self._agents.run.scenario.cluster.definition is NOMAD:
+            meter.imitate_nomad()
+        if self.client:
+            meter.resources = RESOURCES
+        metering = Metering(meter, self._backend.world.schedule)
+        if self.server:
+            self.server.on_call = metering.on_call
+        self.on_exit.append(metering.stop)
+        return metering
 
     # --- `Companion` implementation ---------------------------------------------------------------
 
@@ -270,6 +279,5 @@ class SimAgent:
         """Do nothing, as `resume`."""
 
     def end(self) -> None:
-        self._polls_until = -math.inf
         while self.on_exit:
             self.on_exit.pop(0)()

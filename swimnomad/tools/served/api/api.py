@@ -51,7 +51,7 @@ class SimApi:
         self.run, self.configure = run, configure
         self.bound: dict[str, Address] = {}
         self._agents: dict[str, SimAgent] = {}
-        self._pending: list[Exchange] = []
+        self._pending: set[Exchange] = set()
         self._has_writes = False
         self._world = world = run.backend.world
         world.has_requests = self._has_requests
@@ -76,14 +76,15 @@ class SimApi:
         """Send a request to a node; return None if it is not running. See `Exchange`."""
         if not self.run.backend.host(name).is_running:
             return None
+        self.note_request(is_write=scope["method"] != "GET")
+        return Exchange(self[name], scope, body, unread_max, self._pending)
+
+    def note_request(self, *, is_write: bool) -> None:
+        """Prepare the nodes for a request."""
         self._world.wake()
-        if scope["method"] != "GET" and not self._has_writes:
+        if is_write and not self._has_writes:
             self._has_writes = True
             self._start_schedulers()
-        exchange = Exchange(self[name], scope, body, unread_max)
-        if exchange.is_pending:
-            self._pending = [*(other for other in self._pending if other.is_pending), exchange]
-        return exchange
 
     def close(self) -> None:
         """End all requests, before the run is discarded."""

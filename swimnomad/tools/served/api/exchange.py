@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections import deque
 from collections.abc import Callable
 from functools import cache
@@ -28,6 +27,7 @@ class Exchange:
         scope: The request's ASGI scope.
         body: Its whole body.
         unread_max: The number of unread messages at which the agent waits for the client.
+        pending: The exchanges in progress, which this one is in until it ends or is closed.
 
     Attributes:
         unread: The messages that the agent has sent, until the client takes them.
@@ -36,7 +36,7 @@ class Exchange:
     """
 
     def __init__(
-        self, agent: SimAgent, scope: Scope, body: bytes, unread_max: float = math.inf
+        self, agent: SimAgent, scope: Scope, body: bytes, unread_max: float, pending: set[Exchange]
     ) -> None:
         self.unread: deque[Message] = deque()
         self.on_change: Callable[[], None] = lambda: None
@@ -45,6 +45,8 @@ class Exchange:
         self._body: bytes | None = body
         self._has_started = self._is_closed = False
         self._client_acted = agent.tasks.signal()
+        self._pending = pending
+        pending.add(self)
         self._task = agent.tasks.start(self._handle(scope))
 
     @property
@@ -65,13 +67,17 @@ class Exchange:
         self._client_acted.notify()
         if not self._has_started:  # Otherwise a paused node would collect requests without end.
             self._agent.tasks.cancel(self._task)
+            self._pending.discard(self)
 
     async def _handle(self, scope: Scope) -> None:
         agent, self._has_started = self._agent, True
         start = agent.tasks.now()
         if scope["path"] == "/v1/metrics":
-            agent.poll_metrics()
-        await _application()({**scope, AGENT: agent.facade}, self._receive, self._send)
+            agent.update_metrics(needs_interval=b"format=prometheus" not in scope["query_string"])
+        try:
+            await _application()({**scope, AGENT: agent.facade}, self._receive, self._send)
+        finally:
+            self._pending.discard(self)
         # The application logs this only if Python's global logger has the level DEBUG.
         agent.log.write(
             *(Level.DEBUG, "http", "request complete"),

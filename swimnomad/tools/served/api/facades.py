@@ -19,7 +19,7 @@ from swimnomad.nomad.api.fields import NANOSECONDS
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.api.status import RegionList, StatusMembers
-from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
+from swimnomad.nomad.client.node_map import NodeIdentity, make_node
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import ClientConfig, GossipConfig
 from swimnomad.nomad.config.load import build_config
@@ -36,6 +36,7 @@ from swimnomad.protocol.swim.inputs import Leave
 from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.sim.host import Host
+from swimnomad.tools.served.api.machine import MACHINE
 
 Reply = TypeVar("Reply")
 NO_RAFT: Final = "this simulated node only gossips, and the request needs Raft or RPC"
@@ -117,14 +118,14 @@ def _on_host(config: AgentConfig, host: Host) -> AgentConfig:
 
 
 def completed(node: Node, http: Address, registered_at: float) -> Node:
-    """Return a simulated client's record with its addresses, its class and its registration time.
+    """Return a simulated client's record with its addresses, resources and registration time.
 
     The client does not send them, because that would change the journals of existing seeds.
     """
     identity = NodeIdentity(
         id=node.id, secret_id="", name=node.name, datacenter=node.datacenter, http=http
     )
-    facts = NodeFacts(hostname=node.name, ip=http.host, interface="", cpu_count=0)
+    facts = replace(MACHINE, hostname=node.name, ip=http.host)
     fingerprint, seconds = make_node(identity, facts), int(registered_at)
     return replace(
         node,

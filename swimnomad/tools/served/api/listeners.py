@@ -19,7 +19,7 @@ from starlette.types import Receive, Scope, Send
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError, error_text
 from swimnomad.live.http.bodies import read_body
-from swimnomad.live.http.calls import failure_answer
+from swimnomad.live.http.calls import failure_answer, text_answer
 from swimnomad.live.http.handshake import TlsHandshake
 from swimnomad.live.http.sending import ANSWER_SECONDS_MAX, send_answer, unless_gone
 from swimnomad.live.http.serve import BACKLOG, Connections
@@ -28,11 +28,14 @@ from swimnomad.nomad.config.blocks import Limits
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.tools.served.api.api import SimApi
 from swimnomad.tools.served.api.exchange import Exchange
+from swimnomad.tools.served.api.request_queue import RequestQueue
 
 UNREAD_MAX = 16
 """Chunks of a response that are buffered for a slow client."""
 ACCEPT_PAUSE = 0.1
 """Seconds to wait for a connection to close when there is no file descriptor left."""
+ACCEPTS_PER_TURN = 32
+OVERLOADED = "the simulator is overloaded; send fewer requests, or simulate fewer nodes"
 _REQUEST_KEYS = ("type", "method", "path", "query_string", "headers")
 
 
@@ -50,8 +53,15 @@ class Listeners:
         self._sockets: dict[Address, socket.socket] = {}
         self._names: dict[Address, str] = {}
         self._exchanges: dict[Exchange, Address] = {}
+        # Raft servers have their own queue, so that scrapes of clients do not delay an operator.
+        self._server_queue, self._other_queue = RequestQueue(), RequestQueue()
         per_client = Limits().http_max_conns_per_client
         self._connections = Connections(self._handle, per_client, TlsHandshake(None, 0.0))
+
+    @property
+    def shed(self) -> int:
+        """The number of requests that were rejected because of overload."""
+        return self._server_queue.shed + self._other_queue.shed
 
     def open(self, name: str) -> None:
         """Listen at a running node's HTTP address, unless it is open. Port 0 picks a free port.
@@ -70,6 +80,7 @@ class Listeners:
         self.api.bound[name] = bound = Address(*listener.getsockname())
         self._connections.close(bound)  # Its previous process may still have been sending.
         self._sockets[bound], self._names[bound] = listener, name
+        self._connections.extra = len(self._sockets)  # A scraper keeps one to each node.
         self._selector.register(listener, selectors.EVENT_READ, bound)
         self.api[name].on_exit.append(partial(self._close, bound))
 
@@ -79,13 +90,27 @@ class Listeners:
             while True:
                 await trio.lowlevel.wait_readable(self._selector.fileno())
                 try:
-                    for key, _ in self._selector.select(0):
-                        connection, _ = self._sockets[key.data].accept()
-                        stream = trio.SocketStream(trio.socket.from_stdlib_socket(connection))
-                        nursery.start_soon(self._connections.serve, stream, key.data)
+                    for count, (key, _) in enumerate(self._selector.select(0), 1):
+                        self._accept(key.data, nursery)
+                        if count % ACCEPTS_PER_TURN == 0:
+                            await trio.lowlevel.checkpoint()
                 except OSError as error:  # With any other error, the client has already gone.
                     if error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM):
                         await trio.sleep(ACCEPT_PAUSE)
+
+    def _accept(self, address: Address, nursery: trio.Nursery) -> None:
+        if address not in self._sockets:  # Its node has just stopped.
+            return
+        connection, _ = self._sockets[address].accept()
+        if self._queue_of(address).rejects():
+            connection.close()  # A response would cost nearly as much as the request.
+        else:
+            stream = trio.SocketStream(trio.socket.from_stdlib_socket(connection))
+            nursery.start_soon(self._connections.serve, stream, address)
+
+    def _queue_of(self, address: Address) -> RequestQueue:
+        is_server = self.api.run.backend.cluster.server(self._names[address])
+        return self._server_queue if is_server else self._other_queue
 
     def close(self) -> None:
         """End all requests, and close all ports."""
@@ -106,6 +131,11 @@ class Listeners:
             self._connections.close(address)
 
     async def _handle(self, scope: Scope, receive: Receive, send: Send) -> None:
+        address, request = Address(*scope["server"]), {key: scope[key] for key in _REQUEST_KEYS}
+        if (queue := self._queue_of(address)).rejects():
+            await send_answer(scope, send, text_answer(503, OVERLOADED), {"Connection": "close"})
+            return
+        await queue.wait()
         try:
             body = await read_body(scope, receive)
         except ClientDisconnect:
@@ -114,7 +144,6 @@ class Listeners:
             await send_answer(scope, send, failure_answer(error), {})
             return
         self._on_request()
-        address, request = Address(*scope["server"]), {key: scope[key] for key in _REQUEST_KEYS}
         exchange = self.api.request(self._names[address], request, body, UNREAD_MAX)
         if exchange is None:
             self._connections.close(address)

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress
 from functools import partial
+from ipaddress import IPv4Address
 from typing import Final, Protocol, TypeVar, cast
 
 from swimnomad.base.names import Address
@@ -22,8 +23,9 @@ from swimnomad.nomad.interfaces.node_links import NodeLink, NodeLinks
 from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.sim.servers.sessions import Sessions
-from swimnomad.sim.servers.transport import AgentCall, Failed, Report
+from swimnomad.sim.servers.transport import RPC_PORT, AgentCall, Failed, Report
 from swimnomad.sim.servers.waits import Wait
+from swimnomad.sim.world import World
 from swimnomad.tools.served.api.tasks import SimTasks
 
 logger = logging.getLogger(__name__)
@@ -45,7 +47,10 @@ class Callee(Protocol):
 class SimRemote:
     """The `Remote` of one process. `agent_named` returns the agent on which a call has arrived."""
 
-    def __init__(self, sessions: Sessions, agent_named: Callable[[str], Callee]) -> None:
+    def __init__(
+        self, world: World, sessions: Sessions, agent_named: Callable[[str], Callee]
+    ) -> None:
+        self._world = world
         self._sessions = sessions
         self._agent_named = agent_named
 
@@ -71,7 +76,7 @@ class SimRemote:
 
         async def next_piece(agent: Agent) -> object:
             if not sources:
-                sources[agent] = _monitor(agent, request)
+                sources[agent] = monitor_pieces(agent, request)
             # Otherwise the node has restarted.
             return await anext(sources[agent], _END) if agent in sources else _END
 
@@ -89,10 +94,17 @@ class SimRemote:
             for source in sources.values():
                 await source.aclose()
 
+    def _is_outside(self, server: Address) -> bool:
+        with suppress(ValueError):
+            return server.port != RPC_PORT or not self._world.has_used(IPv4Address(server.host))
+        return True
+
     async def _call(
         self, to: Address, work: Callable[[Agent], Awaitable[T]], *, is_read: bool
     ) -> T:
         """Run `work` on another agent. A read ends when its caller does; a write continues."""
+        if self._world.network.gateway and self._is_outside(to):
+            raise RpcFailed(f"simulated nodes send no RPC to real servers, such as {to}")
         is_abandoned = False
         cancellations: list[Callable[[], None]] = []
 
@@ -124,7 +136,8 @@ class SimRemote:
         return cast(T, reply[0])
 
 
-async def _monitor(agent: Agent, request: Streamed) -> AsyncGenerator[bytes | None, None]:
+async def monitor_pieces(agent: Agent, request: Streamed) -> AsyncGenerator[bytes | None, None]:
+    """Yield the pieces of a stream that another agent has asked for."""
     async with (agent.client or agent).monitor(request) as pieces:
         async for piece in pieces:
             yield piece
@@ -165,11 +178,11 @@ class ClientLink:
 
 
 class ClientLinks(NodeLinks):
-    """Links that are looked up by node ID, since simulated heartbeats do not pass the facade."""
+    """Also looks up simulated clients by node ID, since their heartbeats bypass the facade."""
 
     def __init__(self, look_up: Callable[[str], NodeLink | None]) -> None:
         super().__init__()
         self._look_up = look_up
 
     def newest(self, node_id: str) -> NodeLink | None:
-        return self._look_up(node_id)
+        return super().newest(node_id) or self._look_up(node_id)

@@ -18,6 +18,7 @@ from swimnomad.live.runtime.hub import EventHub
 from swimnomad.nomad.interfaces.failures import coded
 from swimnomad.nomad.interfaces.remote import Remote
 from swimnomad.nomad.process.leaving import LeaveStep
+from swimnomad.nomad.process.services import HostReading
 from swimnomad.nomad.telemetry.metrics import Readings
 from swimnomad.protocol.serf.inputs import SerfInput
 from swimnomad.protocol.swim.effects import Event
@@ -26,6 +27,7 @@ from swimnomad.scenario.runner import Run
 from swimnomad.sim.host import Host
 from swimnomad.sim.servers.waits import Wait
 from swimnomad.sim.world import World
+from swimnomad.tools.served.api.machine import idle_reading
 from swimnomad.tools.served.api.tasks import SimTasks
 
 T = TypeVar("T")
@@ -117,8 +119,8 @@ class SimServices:
         return self._tasks.log.subscribe(level_of(level), as_json=as_json, recent=recent)
 
     def readings(self) -> Readings:
-        """Return only the host name: there is no process or socket to measure."""
-        return Readings(self._host.name, {}, {})
+        """Return the host name and the uptime: there is no process or socket to measure."""
+        return Readings(self._host.name, {}, {}, int(self._world.now - self._host.booted_at))
 
     async def begin_leave_step(self, step: LeaveStep) -> None:
         if step is LeaveStep.RECORD:
@@ -133,8 +135,8 @@ class SimServices:
     async def host_facts(self) -> NoReturn:
         _refuse("operating system to describe")
 
-    async def host_reading(self, folder: str) -> NoReturn:
-        _refuse("CPU, memory or disk usage")
+    async def host_reading(self, folder: str) -> HostReading:
+        return idle_reading(self.wall_time(), self._world.now - self._host.booted_at)
 
     def task_count(self) -> NoReturn:
         _refuse("runtime")

@@ -124,6 +124,9 @@ class SimTasks:
             wait = self._tasks[task] = resume()
         except (StopIteration, Cancelled):
             del self._tasks[task]
+        except Exception:
+            del self._tasks[task]
+            raise
         else:
             wait.begin(partial(self._wake, task, wait))
         finally:

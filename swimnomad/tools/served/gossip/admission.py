@@ -66,7 +66,7 @@ class Admission:
             return f"{who} exceeds the limit of {MEMBERS_MAX} outside members"
         if self.regions and ServersOnly().refuse((member,)):
             return f"{who} is not a Nomad server; simulate its product instead, such as serf"
-        # Our own servers verify a new server over RPC first, which fails for a simulated one.
+        # Our own servers verify a new server over RPC first, which a simulated one refuses.
         if member.tags.get("region") in self.regions and member.tags.get("build") != NOMAD_VERSION:
             return (
                 f"{who} is a real Nomad server, which would add the simulated servers as voters"

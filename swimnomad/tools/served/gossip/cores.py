@@ -11,13 +11,13 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Address
 from swimnomad.nomad.gossip.core import NomadCore
-from swimnomad.products.program import OWN_AGENT
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.plain import PlainNode
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of
 from swimnomad.sim.world import GOSSIP_PORT
+from swimnomad.tools.served.description import is_nomad
 from swimnomad.tools.served.gossip.admission import Admission
 
 
@@ -29,7 +29,7 @@ class ServedCores(NodeCores):
     ) -> None:
         super().__init__(cluster)
         self._product, self._tags, self._admission = cluster.definition, tags, admission
-        self._is_nomad = self._product is OWN_AGENT.definition
+        self._is_nomad = is_nomad(cluster)
         # A real peer may remember that an earlier cluster with the same names has left. At a lower
         # incarnation, every node would have to refute that, which takes a large cluster minutes.
         self._incarnation = 1 if self._is_nomad else int(time.time())

@@ -13,8 +13,8 @@ from swimnomad.base.prose import listed
 from swimnomad.errors import UsageError
 from swimnomad.nomad.gossip.joining import split_address
 from swimnomad.products.catalog import PRODUCTS
-from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.tools.served.description import is_nomad
 
 
 class PortOptions(Value, frozen=True):
@@ -24,11 +24,13 @@ class PortOptions(Value, frozen=True):
         base: The IP address of the first node.
         join: The real members to join, as `IP` or `IP:PORT`.
         tags: Tags for all nodes, which replace or add to those of the product.
+        has_rpc: Whether Raft servers listen on port 4647.
     """
 
     base: str
     join: tuple[str, ...] = ()
     tags: Mapping[str, str] = msgspec.field(default_factory=dict)
+    has_rpc: bool = True
 
     def join_addresses(self, cluster: ScenarioCluster) -> list[Address]:
         """Parse `join`, with the product's port as the default, or raise `UsageError`."""
@@ -46,7 +48,7 @@ class PortOptions(Value, frozen=True):
                 f"simulated nodes cannot join {product.title}, because {product.needs_more}; "
                 f"the supported products are {usable}"
             )
-        if cluster.raft and product is not OWN_AGENT.definition:
+        if cluster.raft and not is_nomad(cluster):
             raise UsageError(f"simulated members of {product.title} only gossip, without Raft")
         if self.tags and not product.serf:
             raise UsageError(f"members of {product.title} have no tags")

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import httpx
@@ -81,6 +83,10 @@ def test_control_port_needs_the_token_and_a_dead_simulator_is_reported(cluster_a
         kill = {"type": "SignalNodes", "signals": [{"action": "kill", "node": "s1"}]}
         url = f"http://{read_control_port(directory).address}"
         assert httpx.post(url, json=kill, trust_env=False).status_code == 403
+        with ExitStack() as stack:
+            for _ in range(150):
+                stack.enter_context(socket.create_connection(read_control_port(directory).address))
+            assert cluster_status()["leaders"] == ["s1"]
         assert "already up" in run("cluster", "up", "--base", "127.63.8.1", status=1)
         os.kill(status["nodes"][0]["pid"], signal.SIGKILL)
         assert "`swimnomad cluster down`" in run("cluster", "status", status=1)
@@ -93,6 +99,6 @@ def test_soft_file_limit_is_raised_and_hard_limit_is_reported(cluster_at):
         return subprocess.run(command, capture_output=True, text=True, timeout=300)
 
     (line,) = up("-n").stderr.splitlines()
-    assert line.endswith("use fewer nodes, or raise it as root with `ulimit -Hn 643`")
+    assert line.endswith("use fewer nodes, or raise it as root with `ulimit -Hn 648`")
     assert up("-Sn").returncode == 0
     assert run("cluster", "down") == "Stopped 305 agents"

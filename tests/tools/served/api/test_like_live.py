@@ -12,8 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from swimnomad.live.http.routes import ENDPOINTS, FOR_DEBUGGING, REFUSED
-from swimnomad.testing import running_cluster
-from swimnomad.tools.served import cluster as served
+from swimnomad.testing import running_cluster, simulated
 
 pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.real_clock]
 
@@ -48,7 +47,7 @@ BODIES = {
     "/v1/swimnomad/faults/slow": {"hosts": ["127.0.0.9"], "blocked": True},
 }
 STREAMS = ("/v1/agent/monitor", "/v1/event/stream", "/v1/swimnomad/events")
-NOT_SIMULATED = re.compile(r"/pprof/|/agent/(host|profile|trace)|/client/stats")
+NOT_SIMULATED = re.compile(r"/pprof/|/agent/(host|profile|trace)")
 """The routes that must answer 501, because they describe a real process or machine."""
 LEAVE = "/v1/swimnomad/leave"
 
@@ -200,10 +199,10 @@ def patient(config):
 
 @pytest.fixture
 def sides(monkeypatch):
-    def cluster(make=served.ScenarioCluster, **keys):
+    def cluster(make=simulated.ScenarioCluster, **keys):
         return make(**keys | {"overrides": HEARTBEATS})
 
-    monkeypatch.setattr(served, "ScenarioCluster", cluster)  # The fixture has no `config` on sim.
+    monkeypatch.setattr(simulated, "ScenarioCluster", cluster)  # It takes no `config`.
     options = {"clients": 1, "raft_protocol": 3, "acl": {}, "profile": "lan"}
     with (
         running_cluster(5, config=patient, **options) as live,

@@ -12,9 +12,8 @@ import pytest
 import trio
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.cluster.spec import ClusterSpec
 from swimnomad.testing import local_cluster, running_cluster
-from swimnomad.tools.served import cluster as served
+from swimnomad.tools.served import description
 
 pytestmark = pytest.mark.live
 
@@ -129,6 +128,6 @@ def test_unsupported_options_and_sizes_are_refused(monkeypatch):
         pass
     with pytest.raises(UsageError, match="profile"), running_cluster(on="sim", profile="fast"):
         pass
-    monkeypatch.setattr(served, "free_bytes", lambda: 300e6)
+    monkeypatch.setattr(description, "free_bytes", lambda: 300e6)
     with pytest.raises(UsageError, match=r"5,005 nodes need about .* MB .*; use fewer nodes"):
-        served.scenario_of(ClusterSpec(5, clients=5000))
+        description.check_description(description.describe(None, {"clients": 5000}), "sim")

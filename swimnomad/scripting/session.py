@@ -223,7 +223,7 @@ class Session:
     def _with_names(self, spec: StepSpec) -> StepSpec:
         """Name the nodes of `start(2)`. Where all nodes are named by numbers, 2 is a name."""
         number = spec.arguments.get("target")
-        if STEPS[spec.name] is not StartStep or type(number) is not int:
+        if type(number) is not int or STEPS[spec.name] is not StartStep:
             return spec
         nodes = self._script.setup.cluster.node_regions
         if all(name.isdecimal() for name in nodes):

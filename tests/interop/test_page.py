@@ -169,3 +169,13 @@ async def test_cross_site_page_cannot_write(
                 assert await tab.evaluate(WRITE % (own, "no-cors")) == 0
     failures = [getattr(record, "pairs", {}).get("code") for record in caplog.records]
     assert failures.count(403) == 2
+
+
+async def test_ui_of_a_simulated_node_without_raft_lists_its_members(tmp_path):
+    with trio.fail_after(LIMIT):
+        async with (
+            local_cluster(3, on="sim", elects=False) as cluster,
+            open_tab(f"{cluster['s1'].http_url}/", tmp_path) as tab,
+        ):
+            await tab.until_shown("only gossips")
+            await tab.until(STATUS % ("s3", "alive"))

@@ -68,8 +68,8 @@ def no_jobs() -> RequestFailed:
 
 
 NO_JOBS = (
-    "swimnomad does not run jobs; servers started with --fake-jobs only simulate registration, "
-    "placement and deployment"
+    "swimnomad does not run jobs; real agents started with --fake-jobs only simulate "
+    "registration, placement and deployment"
 )
 
 

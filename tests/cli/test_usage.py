@@ -90,7 +90,7 @@ def test_hidden_options_are_not_listed(swimnomad: CommandLine) -> None:
         (["join", ""], "ADDR is empty"),
         (["force-leave"], "NAME is missing"),
         (["force-leave", "a.global", "b.global"], ": unexpected argument: b.global\n"),
-        (["cluster", "up", "3", "4"], "swimnomad cluster up: unexpected arguments: 3 4\n"),
+        (["cluster", "down", "3", "4"], "swimnomad cluster down: unexpected arguments: 3 4\n"),
         (["servers", "--set"], "--set requires at least one server address"),
         (["servers", "127.0.0.1"], "unexpected argument 127.0.0.1; use --set"),
         (["members", "--address"], "--address"),

@@ -100,12 +100,12 @@ class AgentClient:
         Raises:
             UsageError: If a file named in `trust` cannot be used.
         """
-        self.address = address
+        self.address, self.token, self.region = address, token, region
         url = httpx.URL(address)
-        self._name = trust.server_name or url.host
+        self.tls_name = trust.server_name or url.host
         # This extension is the only way to make httpx verify a name other than the URL's host.
         self._extensions = {"sni_hostname": trust.server_name} if trust.server_name else {}
-        self._verify = make_context(trust) if url.scheme == "https" else False
+        self.tls = make_context(trust) if url.scheme == "https" else False
         # Ignore proxy settings in the environment: agents, often on loopback, are reached directly.
         self._http = httpx.Client(
             base_url=address,
@@ -113,7 +113,7 @@ class AgentClient:
             headers={"X-Nomad-Token": token} if token else {},
             timeout=httpx.Timeout(ANSWER_TIMEOUT, connect=CONNECT_TIMEOUT),
             trust_env=False,
-            verify=self._verify,
+            verify=self.tls,
         )
 
     def close(self) -> None:
@@ -135,7 +135,7 @@ class AgentClient:
             timeout=httpx.Timeout(timeout, connect=min(timeout, CONNECT_TIMEOUT)),
             limits=httpx.Limits(max_connections=None),
             trust_env=False,
-            verify=self._verify,
+            verify=self.tls,
             event_hooks={"request": [name_host]},
         )
 
@@ -264,7 +264,7 @@ class AgentClient:
     def _unreachable(self, error: httpx.HTTPError) -> str:
         """Return the error message for a request that got no response."""
         if tls_error_in(error):
-            return f"agent at {self.address}: TLS failed: {explain(error, self._name)}"
+            return f"agent at {self.address}: TLS failed: {explain(error, self.tls_name)}"
         match error:
             case httpx.ConnectTimeout():
                 why = f"connection timed out after {CONNECT_TIMEOUT:g} s"

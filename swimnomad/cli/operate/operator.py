@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from swimnomad.cli.operate import operator_autopilot, operator_raft, operator_snapshot
+from swimnomad.cli.operate import operator_autopilot, operator_raft, operator_rpc, operator_snapshot
 
 
 @click.group("operator")
@@ -18,3 +18,4 @@ def command() -> None:
 command.add_command(operator_raft.group)
 command.add_command(operator_autopilot.group)
 command.add_command(operator_snapshot.group)
+command.add_command(operator_rpc.command)

@@ -363,6 +363,11 @@ def first_field(kind: type[ApiRecord]) -> tuple[str, Any, Callable[[Any], object
     return name, how.shown, how.json or (lambda value: value)
 
 
+def wire_names(kind: type[ApiRecord]) -> list[str]:
+    """Return the keys that a record has in MessagePack."""
+    return [key for _, key, *_ in _fields(kind)]
+
+
 def fields_of_json(kind: type[ApiRecord], given: Mapping[str, object]) -> Json:
     """Read a record's own (not inherited) attributes from JSON with lower-case keys.
 

@@ -82,8 +82,8 @@ def _refuse_unknown(tree: Object, keys: Mapping[str, Key | Block], prefix: str, 
         found = dict.fromkeys(entry.key for entry in unknown)
         close = next(filter(None, (did_you_mean(name, keys) for name in found)), "")
         raise ConfigError(
-            f"{file}:{unknown[0].line}: {block}unexpected keys {', '.join(found)}; "
-            f"expected one of {', '.join(keys)}{close}"
+            f"{file}:{unknown[0].line}: {block}unexpected keys {', '.join(found)}"
+            + (close or f"; expected one of {', '.join(keys)}")
         )
 
 

@@ -325,7 +325,7 @@ def test_nomad_1_11_keys_are_listed_as_ignored(tmp_path: Path, text: str, idle: 
         ),
         ("ui = true", "ui is true; expected a block"),
         ("consul { ssl = 5 }", "consul.ssl is 5; expected true or false"),
-        ("limits { rpc_max_conns = 1 }", "limits unexpected keys rpc_max_conns; expected one of "),
+        ("limits { rpc_max_conns = 1 }", "limits unexpected keys rpc_max_conns; did you mean "),
     ],
 )
 def test_types_are_checked_in_ignored_blocks(text: str, problem: str) -> None:

@@ -78,7 +78,7 @@ def addition(number: int) -> list[tuple[str, RaftPeer]]:
 class FakeView:
     """A `ServerView` filled by the test; members may belong to any region."""
 
-    is_upstream, updates_addresses = False, True
+    is_upstream, updates_addresses, keeps_stats = False, True, False
     members: dict[str, Member] = field(default_factory=dict)
     peers: tuple[RaftPeer, ...] = ()
     raft: RaftStatus = field(default_factory=RaftStatus)

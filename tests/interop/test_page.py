@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
+import httpx
 import msgspec
 import pytest
 import trio
@@ -179,3 +180,29 @@ async def test_ui_of_a_simulated_node_without_raft_lists_its_members(tmp_path):
         ):
             await tab.until_shown("only gossips")
             await tab.until(STATUS % ("s3", "alive"))
+
+
+async def test_page_of_another_site_reads_no_secrets_and_starts_no_trace(tmp_path):
+    def like_compose(config):
+        return msgspec.structs.replace(
+            config, enable_debug=True, acl=AclConfig(True, enforced=False)
+        )
+
+    status = "fetch('/v1/%s', {referrerPolicy: '%s'}).then((response) => response.status)"
+    with trio.fail_after(LIMIT):
+        async with local_cluster(1, config=like_compose) as cluster:
+            own, (host, port) = cluster["s1"].http_url, cluster["s1"].http
+            rebinding = f"--host-resolver-rules=MAP site.example {host}", "--no-proxy-server"
+            async with open_tab(
+                f"http://site.example:{port}/v1/regions", tmp_path, *rebinding
+            ) as tab:
+                await tab.until_shown("global")
+                for path in ("acl/tokens", "agent/host", "event/stream", "operator/snapshot"):
+                    for policy in ("origin", "no-referrer"):
+                        assert await tab.evaluate(status % (path, policy)) == 403
+                trace = f"fetch('{own}/v1/agent/trace?seconds=3600', {{mode: 'no-cors'}})"
+                assert await tab.evaluate(f"{trace}.then((response) => response.type)") == "opaque"
+                await tab.open(f"{own}/v1/agent/host")
+                await tab.until_shown("Environment")
+            async with httpx.AsyncClient(trust_env=False, headers={"Host": "s1.example"}) as client:
+                assert (await client.get(f"{own}/v1/agent/host")).status_code == 200

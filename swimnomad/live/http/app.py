@@ -36,7 +36,12 @@ from swimnomad.live.http.calls import (
 )
 from swimnomad.live.http.dialect import encode_json
 from swimnomad.live.http.endpoint import GET, HttpEndpoint
-from swimnomad.live.http.foreign_pages import check_origin_of, cors_headers, preflight
+from swimnomad.live.http.foreign_pages import (
+    check_origin_of,
+    check_sensitive_read,
+    cors_headers,
+    preflight,
+)
 from swimnomad.live.http.page import page_answer
 from swimnomad.live.http.routes import ENDPOINTS, FOR_DEBUGGING, REFUSED, SUBTREES
 from swimnomad.live.http.sending import (
@@ -205,6 +210,7 @@ class EndpointApp:
     ) -> HttpAnswer | AnswerStream:
         method = scope["method"]
         check_origin_of(method, scope["headers"], agent.config.http.allowed_origins)
+        check_sensitive_read(scope["path"], scope["headers"], agent.config)
         if method not in self._endpoint.methods:
             raise RequestFailed("Invalid method", status=405)
         if self._endpoint.checks_blocking:

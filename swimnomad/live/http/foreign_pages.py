@@ -8,6 +8,8 @@ these headers is always accepted.
 * Otherwise `Origin` is compared with `Host`. They also match if a site points its own name at the
   agent's address (DNS rebinding). That is impossible for an IP address or a name without a dot;
   other names are trusted only over HTTPS, where the agent's certificate has to match.
+* Over plain HTTP, a read has neither header. Such a browser is recognized by `Accept-Language`
+  without any `Sec-Fetch-` header, since a page can neither remove the former nor add the latter.
 
 Source: Go 1.26, net/http/csrf.go, CrossOriginProtection, which does not handle DNS rebinding.
 """
@@ -19,12 +21,19 @@ from collections.abc import Collection, Iterable, Mapping
 
 from swimnomad.base.texts import printable
 from swimnomad.live.http.calls import HttpAnswer
+from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.origins import ANY_ORIGIN
 from swimnomad.nomad.interfaces.failures import RequestFailed
 
 SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
 """HTTP methods that do not change state."""
 _SHOWN_MAX = 200
+_SENSITIVE_PATHS = (
+    *("/v1/agent/host", "/v1/agent/keyring/", "/v1/operator/snapshot"),
+    *("/v1/agent/pprof/", "/v1/agent/profile", "/v1/agent/trace", "/debug/pprof/"),
+)
+"""The prefixes of the reads that return secrets, or keep the agent busy."""
+_TOKEN_PATHS = ("/v1/acl/token", "/v1/event/stream")
 
 _METHODS = ("GET", "HEAD", "OPTIONS")
 _ALLOWED = {"access-control-allow-origin": "*", "access-control-allow-credentials": "true"}
@@ -57,11 +66,42 @@ def check_origin_of(
         return
     if not site and _is_own(origin, found.get(b"host", "")):
         return
+    _require_allowed("write", origin, allowed)
+
+
+def check_sensitive_read(
+    path: str, headers: Iterable[tuple[bytes, bytes]], config: AgentConfig
+) -> None:
+    """Reject another site's read of secrets or profiles, unless it needs a token anyway.
+
+    Raises:
+        RequestFailed: With status 403, naming the setting.
+    """
+    acl = config.acl
+    is_sensitive = path.startswith(_SENSITIVE_PATHS) or (
+        acl.enabled and path.startswith(_TOKEN_PATHS)
+    )
+    # Go's own pprof endpoints never ask for a token.
+    if not is_sensitive or (acl.enabled and acl.enforced and path.startswith("/v1/")):
+        return
+    found = {name: value.decode("latin-1") for name, value in headers}
+    site, host = found.get(b"sec-fetch-site", ""), found.get(b"host", "")
+    is_browser = site or (b"accept-language" in found and b"sec-fetch-mode" not in found)
+    if not is_browser or site in ("same-origin", "none"):
+        return
+    origin = found.get(b"origin") or "/".join(found.get(b"referer", "").split("/")[:3])
+    if not (site or origin) and b"upgrade-insecure-requests" in found:
+        origin = f"http://{host}"  # The user has typed the URL.
+    if site or not _is_own(origin, host):
+        _require_allowed("read", origin, config.http.allowed_origins)
+
+
+def _require_allowed(action: str, origin: str, allowed: Collection[str]) -> None:
     if ANY_ORIGIN in allowed or origin in allowed:
         return
     shown = printable(origin)[:_SHOWN_MAX] or "another site"
     raise RequestFailed(
-        f"cross-origin write from {shown} is not allowed; to allow it, add the origin to"
+        f"cross-origin {action} from {shown} is not allowed; to allow it, add the origin to"
         " allowed_origins in the http block of the agent's configuration",
         status=403,
     )

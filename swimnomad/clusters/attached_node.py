@@ -145,6 +145,11 @@ class AttachedNode(ProgramNode):
         return self.datacenter or self.region
 
     @property
+    def has_advertise_setting(self) -> bool:
+        """Whether it is configured to announce an address, which need not be its own."""
+        return bool(self._setting(self.joining.facts_at.get(Fact.ADVERTISE, ())))
+
+    @property
     def hosts(self) -> list[str]:
         """All its IP addresses."""
         return [self.host, *self.networks.values()]

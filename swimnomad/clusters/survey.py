@@ -47,6 +47,9 @@ class Survey:
         alive_by_node: dict[str, list[str]] = {}
 
         async def examine(node: AttachedNode) -> None:
+            if node.container and not node.host:
+                node.problem = "its container has no network"
+                return
             problems = []
             for has_api in _ways_to_ask(node):
                 node.has_api = has_api

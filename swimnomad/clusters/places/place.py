@@ -86,7 +86,11 @@ class Place(ABC):
         if product is None or product.api is None:
             return None
         urls = {node.api_url(node.host): node.name for node in members}
-        return StateReader(product, urls, finds_others=False)
+        reader = StateReader(product, urls, finds_others=False)
+        for node in members:
+            if not node.has_advertise_setting:
+                reader.container_hosts[node.api_url(node.host)] = tuple(node.networks.values())
+        return reader
 
     def bind(self, nursery: trio.Nursery) -> None:
         """Route the sockets of the current event loop to the nodes, and run tasks in `nursery`."""

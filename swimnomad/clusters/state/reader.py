@@ -24,7 +24,7 @@ from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.logs.messages import host_of
 from swimnomad.products.product import Product
-from swimnomad.products.state.api import Reply
+from swimnomad.products.state.api import Forwarded, Reply
 from swimnomad.products.state.views import Gap, NodeView, Reading
 
 INTERVAL = 1.0
@@ -108,6 +108,9 @@ class StateReader:
         finds_others: Whether to ask the nodes that those name, with the same scheme and port.
         trusts_members: Whether to send secrets to all of them.
         tunnels: Port-forwards to the nodes. Their targets replace `given` at each reading.
+
+    Attributes:
+        container_hosts: The value of that field in the view from each URL.
     """
 
     def __init__(
@@ -123,6 +126,7 @@ class StateReader:
         self.product, self._api = product, product.api
         self._access = Access(product, given, trusts_members=trusts_members, tunnels=tunnels)
         self._finds_others, self._tunnels = finds_others, tunnels
+        self.container_hosts: dict[str, tuple[str, ...]] = {}
         self._leads = _given_leads(given)
         self._absent: set[str] = set()
         """The former members that were not found, and are not waited for again."""
@@ -215,6 +219,7 @@ class StateReader:
         is_shared = sum(other.host == host for other in self._leads.values()) > 1
         name = name or (httpx.URL(url).netloc.decode() if is_shared else host)
         view = replace(view, url=url, name=name, host=host, pool=view.pool or lead.pool)
+        view = replace(view, container_hosts=self.container_hosts.get(url, ()))
         return replace(view, is_discovered=lead.interest is not Interest.GIVEN)
 
     async def _read_cluster(self, view: NodeView) -> NodeView:
@@ -398,18 +403,18 @@ class _NodeRequests:
             self.note_gap(path, problem, is_denied=is_denied)
         return None
 
-    async def is_forwarded(self, path: str) -> bool | None:
+    async def forward(self, path: str) -> Forwarded:
         if self._is_stalled:
-            return None
+            return Forwarded(None)
         try:
             reply = await self._access.get(self._url, path, self._pool, may_block=True)
         except NoReply as error:
-            return False if error.contact == "hung" else None
+            return Forwarded(False if error.contact == "hung" else None)
         if reply.status == HTTPStatus.OK:
-            return True
+            return Forwarded(True, reply.body)
         # A failed RPC is status 500, but so is a rejected token in some versions.
         is_failure = reply.status == HTTPStatus.INTERNAL_SERVER_ERROR
-        return False if is_failure and not _DENIAL.search(reply.body) else None
+        return Forwarded(False if is_failure and not _DENIAL.search(reply.body) else None)
 
     def note_gap(self, path: str, problem: str, *, is_denied: bool = False) -> None:
         credentials = self._access.credentials

@@ -20,6 +20,14 @@ class Reply(NamedTuple):
     headers: Mapping[str, str]
 
 
+class Forwarded(NamedTuple):
+    """The outcome of a forwarded request."""
+
+    is_answered: bool | None
+    """None if the reply does not show that, as when the request is denied."""
+    body: bytes = b""
+
+
 class Requests(Protocol):
     """GET requests to one node. Whatever fails is recorded as a gap in the node's view."""
 
@@ -32,11 +40,8 @@ class Requests(Protocol):
     def decode(self, path: str, reply: Reply, kind: type[T]) -> T | None:
         """Return the decoded JSON in a reply of `get_reply`, or None."""
 
-    async def is_forwarded(self, path: str) -> bool | None:
-        """Return whether a request that the node must forward is answered within a short time.
-
-        None means that the reply shows neither, as when it is denied. This never leaves a gap.
-        """
+    async def forward(self, path: str) -> Forwarded:
+        """Send a request that the node must forward, and wait briefly. This never leaves a gap."""
 
     def note_gap(self, path: str, problem: str, *, is_denied: bool = False) -> None:
         """Record that a reply lacks the requested data."""

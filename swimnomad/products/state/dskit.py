@@ -67,6 +67,7 @@ class _Shard(msgspec.Struct):
     address: str
     timestamp: str = ""
     zone: str = ""
+    read_only: bool = False
 
 
 class _Ring(msgspec.Struct):
@@ -169,6 +170,7 @@ def _entry(path: str, ring: _Ring, shard: _Shard) -> RingEntry:
         age=age,
         zone=shard.zone,
         state=shard.state.upper(),
+        is_read_only=shard.read_only,
     )
 
 

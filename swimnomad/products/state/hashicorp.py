@@ -187,21 +187,24 @@ async def with_forwarding(requests: Requests, view: NodeView, path: str) -> Node
     """Add whether a follower or a client reaches the leader, with a path that it must forward."""
     if view.raft is not None and (view.raft.is_leader or not view.leader):
         return view
-    return replace(view, reaches_leader=await requests.is_forwarded(path))
+    return replace(view, reaches_leader=(await requests.forward(path)).is_answered)
 
 
 async def with_other_pools(
     requests: Requests, view: NodeView, members: Iterable[Member], path: str
 ) -> NodeView:
-    """Add whether the other pools of these members answer. Each name is appended to `path`."""
+    """Add whether the members' other pools name a leader. Each pool is appended to `path`."""
     if not view.leader or view.raft is None:
         return view
     pools = {one.pool for one in members if one.status == "alive" and one.raft_address}
-    answers = {}
+    answers, leaderless = {}, []
     for pool in sorted(pools - {view.pool, ""})[:POOLS_MAX]:
-        if (answer := await requests.is_forwarded(path + quote(pool, safe=""))) is not None:
-            answers[pool] = answer
-    return replace(view, reaches_pools=answers or None)
+        is_answered, leader = await requests.forward(path + quote(pool, safe=""))
+        if is_answered is not None:
+            answers[pool] = is_answered
+        if leader.strip() == b'""':
+            leaderless.append(pool)
+    return replace(view, reaches_pools=answers or None, leaderless_pools=tuple(leaderless))
 
 
 def is_read_replica(tags: Mapping[str, str]) -> bool:

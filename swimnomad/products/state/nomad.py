@@ -34,7 +34,8 @@ _NODES = "/v1/nodes?stale"
 _PUBLIC_KEYS = "/.well-known/jwks.json?stale"
 _METRICS = "/v1/metrics"
 _FORWARDED = "/v1/status/leader"
-_OTHER_POOL = "/v1/status/leader?region="
+_OTHER_POOL = "/v1/status/leader?stale&region="
+"""With `stale`, a server without a leader says so at once."""
 _BEFORE_KEYS = re.compile(r"0\.|1\.[0-6]\.")
 """The versions before Nomad 1.7, which added the public keys."""
 _NO_KEYS = (HTTPStatus.NOT_FOUND, HTTPStatus.NOT_IMPLEMENTED)

@@ -101,11 +101,12 @@ class RingEntry(Value, frozen=True, kw_only=True, omit_defaults=True):
     zone: str = ""
     state: str | None = None
     """As the status page has it, such as ACTIVE or LEAVING."""
+    is_read_only: bool = False
 
     @property
     def takes_writes(self) -> bool:
-        """Whether it is known to be healthy and ACTIVE."""
-        return self.state == "ACTIVE"
+        """Whether it is known to be healthy and ACTIVE, and is not read-only."""
+        return self.state == "ACTIVE" and not self.is_read_only
 
     @property
     def is_ingester(self) -> bool:
@@ -151,6 +152,8 @@ class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
     version: str = ""
     host: str = ""
     """The IP address that it advertises, or else the host of `url`."""
+    container_hosts: tuple[str, ...] = ()
+    """The IP addresses of its container, if it has chosen its advertised address among those."""
     gossip_port: int = 0
     is_encrypted: bool | None = None
     join: tuple[str, ...] = ()
@@ -182,6 +185,8 @@ class NodeView(Value, frozen=True, kw_only=True, omit_defaults=True):
     """Whether a request that this follower or client must forward was answered."""
     reaches_pools: dict[str, bool] | None = None
     """The same for each other datacenter or region that was tested."""
+    leaderless_pools: tuple[str, ...] = ()
+    """Those whose server answered that it has no leader."""
     primary_pool: str = ""
     """Consul's primary datacenter."""
     history: tuple[str, ...] | None = None

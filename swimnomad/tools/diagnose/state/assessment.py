@@ -190,7 +190,7 @@ def _finding(problem: Problem, problems: Sequence[Problem], clusters: Sequence[C
     cluster = problem.primary.cluster
     neighbours = [other for other in problems if other.primary.cluster is cluster]
     is_planned = not problem.primary.may_pass and problem in neighbours[:PLANNED_MAX]
-    plans = plans_for(problem, neighbours) if is_planned else []
+    plans = plans_for(problem, neighbours) if is_planned and problem.primary.is_modelled else []
     found = finding_of(problem, plans, Kubectl if cluster.objects else Shell)
     if len(clusters) > 1 and cluster.pool:
         found = replace(found, summary=f"{cluster.pool}: {found.summary}")

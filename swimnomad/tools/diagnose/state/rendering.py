@@ -30,7 +30,7 @@ def finding_of(
 ) -> Finding:
     """Describe a problem, with a repair for each plan that can be done where the cluster runs."""
     primary, cluster = problem.primary, problem.primary.cluster
-    repairs = []
+    repairs = list(primary.known_repairs())
     # A duplicate ID may be why there is no leader, and the repair then has steps for it.
     conflicts = [other for other in problem.consequences if other.rank is Rank.IDENTITY]
     advice = [*(f"Also: {other.summary()}" for other in conflicts), *primary.advice()]

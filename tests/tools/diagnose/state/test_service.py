@@ -52,8 +52,18 @@ def test_bootstrap_expect_counts_per_region():
 
 @pytest.mark.parametrize(
     ("leaving", "verdict"),
-    [({"n1", "n4"}, "healthy"), ({"n1", "n2"}, "unknown"), ({"n1", "n4", "n2", "n5"}, "down")],
-    ids=["one zone", "half of two zones", "two zones"],
+    [
+        ({"n1"}, "healthy"),
+        ({"n1", "n4"}, "unknown"),
+        ({"n1", "n2"}, "unknown"),
+        ({"n1", "n4", "n2", "n5"}, "down"),
+    ],
+    ids=[
+        "one ingester",
+        "one zone, which spares would make fail",
+        "half of two zones",
+        "two zones",
+    ],
 )
 def test_ring_needs_active_ingesters_in_most_zones(leaving, verdict):
     def edit(view):
@@ -63,6 +73,50 @@ def test_ring_needs_active_ingesters_in_most_zones(leaving, verdict):
         return replace(view, ring_entries=tuple(entries))
 
     assert edited("dskit-three-zones", edit).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("read_only", "verdict"), [({"n1", "n2", "n3"}, "healthy"), ({"n1", "n4", "n2", "n5"}, "down")]
+)
+def test_read_only_ingesters_are_not_part_of_the_ring_for_writes(read_only, verdict):
+    def edit(view):
+        entries = (replace(one, is_read_only=one.id in read_only) for one in view.ring_entries)
+        return replace(view, ring_entries=tuple(entries))
+
+    assert edited("dskit-three-zones", edit).verdict == verdict
+
+
+def test_failed_request_does_not_prove_its_cause():
+    assert reported("consul-wan-rpc-unreachable").findings[0].confidence == "medium"
+
+
+def test_one_region_is_offered_before_more_servers():
+    first = reported("nomad-one-server-per-region").findings[0].repairs[0]
+    assert "should form one cluster" in first.condition
+    change, forget = first.steps
+    assert (change.node, forget.node) == ("n2", "n1")
+    assert 'region = "east"' in change.content
+    assert "n2.west" in forget.content
+
+
+@pytest.mark.live
+@pytest.mark.parametrize(
+    ("status", "leader", "text"),
+    [(1, "", "no leader in dc2"), (4, "", "servers of dc2 as failed"), (1, OTHER, ""), (3, "", "")],
+    ids=["leaderless", "failed", "working", "left"],
+)
+def test_other_datacenter_needs_a_live_server_with_a_leader(status, leader, text):
+    tags = {"role": "consul", "dc": "dc2", "port": "8300"}
+    replies = consul_cluster()
+    for paths in replies.values():
+        paths[SELF]["DebugConfig"]["RetryJoinWAN"] = []
+        paths["/v1/agent/members?wan=1"] = [
+            member("b.dc2", OTHER) | {"Status": status, "Tags": tags}
+        ]
+        paths["/v1/status/leader?dc=dc2"] = leader
+    assessment = assess_replies(replies)
+    assert assessment.verdict == ("degraded" if text else "healthy")
+    assert text in " ".join(finding.summary for finding in assessment.findings)
 
 
 def assess_replies(replies):

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import listed
+from swimnomad.tools.diagnose.findings import Repair, RepairStep
 from swimnomad.tools.diagnose.state.invariants.evidence import Evidence, raft_evidence
 from swimnomad.tools.diagnose.state.invariants.invariant import (
     Invariant,
@@ -15,12 +16,14 @@ from swimnomad.tools.diagnose.state.invariants.invariant import (
 )
 from swimnomad.tools.diagnose.state.model.cluster import Cluster, by_name
 from swimnomad.tools.diagnose.state.model.node import Key, Layer, Node
-from swimnomad.tools.diagnose.state.wording import named, subject
+from swimnomad.tools.diagnose.state.wording import NOTHING_LOST, named, subject
 
 
 def _check(cluster: Cluster) -> Iterator[Result]:
     if not (cluster.observers or cluster.is_standalone):
         yield Unchecked("the member list")
+    if moved := by_name(filter(_has_lost_its_address, cluster.running)):
+        yield LostAddresses(cluster, moved)
     yield from (Clones(cluster, by_name(pair)) for pair in cluster.clones)
     for node in cluster.outsiders:
         if cluster.namesake_of(node):
@@ -30,6 +33,13 @@ def _check(cluster: Cluster) -> Iterator[Result]:
         yield SharedRingAddress(cluster, sharing)
     if cluster.leader is not None:
         yield from _check_records(cluster)
+
+
+def _has_lost_its_address(node: Node) -> bool:
+    """Return whether it announces another address of its container's network than its own."""
+    announced, own = node.view.host, node.view.container_hosts
+    is_nearby = any(host.split(".")[:2] == announced.split(".")[:2] for host in own)
+    return is_nearby and announced not in own
 
 
 def _sharing_an_address(cluster: Cluster) -> list[Node]:
@@ -62,6 +72,38 @@ def _is_misregistered(node: Node) -> bool:
     if entry is None or not node.is_up:
         return False
     return entry.host != node.host or (bool(entry.id and node.id) and entry.id != node.id)
+
+
+class LostAddresses(Violation):
+    """Containers got new addresses while their agents kept running."""
+
+    cause = "address-change"
+    rank = Rank.DATA  # Until they restart, no other view can be trusted.
+    is_modelled = False
+
+    @property
+    def scope(self) -> Sequence[Node]:
+        return list(self.cluster.nodes.values())
+
+    def summary(self) -> str:
+        return subject(
+            self.nodes,
+            "announces an address that its container no longer has.",
+            "announce addresses that their containers no longer have.",
+        )
+
+    def evidence(self) -> Evidence:
+        for node in self.nodes:
+            yield node.name, f"announces {node.view.host}; has {listed(node.view.container_hosts)}"
+
+    def known_repairs(self) -> Iterator[Repair]:
+        steps = []
+        for node in self.nodes:
+            steps += [RepairStep(node.name, "stop"), RepairStep(node.name, "start")]
+        yield Repair("the containers keep their data in a restart", NOTHING_LOST, tuple(steps))
+
+    def advice(self) -> Iterator[str]:
+        yield "Then run this command again: Raft may still have the old addresses."
 
 
 class Clones(Violation):

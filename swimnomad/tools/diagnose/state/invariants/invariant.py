@@ -9,7 +9,7 @@ from typing import ClassVar, NamedTuple
 
 from swimnomad.base.prose import abbreviated
 from swimnomad.products.product import Product
-from swimnomad.tools.diagnose.findings import Confidence
+from swimnomad.tools.diagnose.findings import Confidence, Repair
 from swimnomad.tools.diagnose.state.invariants.evidence import gossip_evidence, raft_evidence
 from swimnomad.tools.diagnose.state.model.cluster import Cluster
 from swimnomad.tools.diagnose.state.model.node import Key, Layer, Node, names_of
@@ -53,6 +53,8 @@ class Violation:
     """Whether it compares the readings itself, and so cannot be in the first alone."""
     is_divisible: ClassVar[bool] = False
     """Whether it is true of each of its nodes alone."""
+    is_modelled: ClassVar[bool] = True
+    """Whether the planner can predict what an action does while it lasts."""
 
     @property
     def vacated(self) -> Sequence[Node]:
@@ -81,8 +83,9 @@ class Violation:
 
     @property
     def confidence(self) -> Confidence:
-        """How certain it is that this is a fault."""
-        return "medium" if self.may_pass else "high"
+        """How certain it is that this is a fault, and has this cause."""
+        is_inferred = self.cause == "rpc-failure"  # No API shows why a request has failed.
+        return "medium" if self.may_pass or is_inferred else "high"
 
     def explains(self, other: Violation) -> bool:
         """Return whether a later violation about the same nodes can be a consequence of this."""
@@ -102,6 +105,10 @@ class Violation:
         if self.cluster.product.has_raft and self.layer is not Layer.GOSSIP:
             return raft_evidence(self.cluster)
         return gossip_evidence(self.cluster, self.nodes)
+
+    def known_repairs(self) -> Iterable[Repair]:
+        """Return the repairs that lie outside the planner's model. They are listed first."""
+        return ()
 
     def advice(self) -> Iterable[str]:
         """Return what to check or avoid, whichever repair applies."""

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 
 from swimnomad.base.prose import listed, plural
-from swimnomad.tools.diagnose.findings import Confidence
+from swimnomad.tools.diagnose.findings import Confidence, Repair, RepairStep
 from swimnomad.tools.diagnose.state.invariants.evidence import Evidence, raft_evidence, silence_of
 from swimnomad.tools.diagnose.state.invariants.invariant import Rank, Violation
 from swimnomad.tools.diagnose.state.model.cluster import Cluster, alive_in
 from swimnomad.tools.diagnose.state.model.node import Layer, Node, Process, names_of
-from swimnomad.tools.diagnose.state.wording import by_number, either, named, subject
+from swimnomad.tools.diagnose.state.wording import NOTHING_LOST, by_number, either, named, subject
 
 ELECTION_TIME = 30.0
 """Seconds without a leader that no election needs, even with Consul's default timeouts."""
@@ -268,6 +269,18 @@ class FailingElections(Leaderless):
         )
 
 
+def _one_region(regions: Mapping[str, str], kept: str) -> Repair:
+    """Return the repair that moves servers, given with their regions, into the region `kept`."""
+    moved = sorted(name for name in regions if regions[name] != kept)
+    change = f'Set `region = "{kept}"`, and restart it. Use `datacenter` for its site.'
+    old_names = listed([f"{name}.{regions[name]}" for name in moved])
+    steps = [RepairStep(name, "manual", content=change) for name in moved]
+    forget = f"Wait until gossip lists {old_names} as failed or left. Then use force-leave."
+    steps.append(RepairStep(min(regions.keys() - moved), "manual", content=forget))
+    condition = f"{listed(sorted(regions))} should form one cluster, and none has a leader"
+    return Repair(condition, NOTHING_LOST, tuple(steps))
+
+
 class NotBootstrapped(Leaderless):
     """No running server has a Raft configuration."""
 
@@ -302,6 +315,16 @@ class NotBootstrapped(Leaderless):
             if node.process is not Process.RUNNING:
                 yield node.name, silence_of(self.cluster, node)
 
+    def known_repairs(self) -> Iterator[Repair]:
+        """Offer one region if the servers are enough only together."""
+        cluster = self.cluster
+        regions = {node.name: cluster.pool for node in self.nodes}
+        regions |= {member.name: member.pool for member in cluster.foreign_servers}
+        sizes = Counter(sorted(regions.values()))
+        for region, size in sizes.most_common(1):
+            if size < cluster.expected_servers <= len(regions) and not self._others():
+                yield _one_region(regions, region)
+
     def advice(self) -> Iterator[str]:
         cluster, count = self.cluster, len(self.nodes)
         if cluster.foreign_servers and count < cluster.expected_servers:
@@ -324,6 +347,9 @@ class EmptyAmongUnread(NotBootstrapped):
     @property
     def may_pass(self) -> bool:
         return True  # A new server looks the same until the leader adds it.
+
+    def known_repairs(self) -> Iterator[Repair]:
+        return iter(())
 
     def _unread(self) -> list[Node]:
         return [node for node in self.cluster.live_servers if not node.is_empty]

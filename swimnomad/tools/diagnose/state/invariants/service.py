@@ -6,10 +6,8 @@ Lists that agree do not prove that. `leader.py` checks the requests through each
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import NamedTuple
 
-from swimnomad.base.prose import abbreviated, plural
-from swimnomad.products.state.views import RingEntry
+from swimnomad.base.prose import abbreviated
 from swimnomad.tools.diagnose.state.invariants.evidence import Evidence
 from swimnomad.tools.diagnose.state.invariants.invariant import (
     NO_LEADER,
@@ -20,9 +18,8 @@ from swimnomad.tools.diagnose.state.invariants.invariant import (
     Unchecked,
     Violation,
 )
-from swimnomad.tools.diagnose.state.invariants.rings import writes_to_kafka
+from swimnomad.tools.diagnose.state.invariants.ring_writes import check_writes
 from swimnomad.tools.diagnose.state.model.cluster import (
-    DEFAULT_REPLICATION_FACTOR,
     Cluster,
     by_name,
 )
@@ -32,7 +29,7 @@ from swimnomad.tools.diagnose.state.wording import named, subject
 
 def _check(cluster: Cluster) -> Iterator[Result]:
     if not cluster.product.has_raft:
-        yield from _check_writes(cluster)
+        yield from check_writes(cluster)
     elif cluster.leader is None:
         yield NO_LEADER
     elif _has_faulty_server(cluster):  # A request may fail only because it went to that server.
@@ -67,13 +64,18 @@ def _check_clients(cluster: Cluster) -> Iterator[Result]:
 def _check_other_pools(cluster: Cluster) -> Iterator[Result]:
     if _failing_pools(cluster):
         yield UnreachablePools(cluster, ())
-    # An unused join address has a finding of its own, with a repair.
-    if _unjoined_primary(cluster) and not any(node.missing_wan_joins for node in cluster.running):
+    if _leaderless_pools(cluster):
+        yield LeaderlessPools(cluster, ())
+    # The primary datacenter and an unused join address have findings of their own.
+    has_unused_join = any(node.missing_wan_joins for node in cluster.running)
+    if _failed_pools(cluster).keys() - {_unjoined_primary(cluster)} and not has_unused_join:
+        yield FailedPools(cluster, ())
+    if _unjoined_primary(cluster) and not has_unused_join:
         yield UnjoinedPrimary(cluster, ())
     tested = {pool for node in cluster.running for pool in node.view.reaches_pools or ()}
     wan = (member for node in cluster.running for member in node.view.wan_members or ())
     others = {member.pool for member in (*cluster.foreign_servers, *wan)} - {cluster.pool}
-    if untested := sorted(others - tested):
+    if untested := sorted(others - tested - _failed_pools(cluster).keys()):
         yield BlindSpot(f"requests to {abbreviated(untested)}")
 
 
@@ -87,6 +89,23 @@ def _failing_pools(cluster: Cluster) -> dict[str, Node]:
     }
 
 
+def _leaderless_pools(cluster: Cluster) -> dict[str, Node]:
+    """Return the other pools that have named no leader, each with the node that asked."""
+    return {pool: node for node in cluster.running for pool in node.view.leaderless_pools}
+
+
+def _failed_pools(cluster: Cluster) -> dict[str, Node]:
+    """Return the other pools with a failed server and no live one, each with an observer."""
+    failed, alive = {}, {"", cluster.pool}
+    for node in cluster.running:
+        for member in (*(node.view.members or ()), *(node.view.wan_members or ())):
+            if member.status == "alive":
+                alive.add(member.pool)
+            elif member.status == "failed" and member.raft_address:
+                failed[member.pool] = node
+    return {pool: node for pool, node in failed.items() if pool not in alive}
+
+
 def _unjoined_primary(cluster: Cluster) -> str:
     """Return Consul's primary datacenter if no WAN list that was read has a live server of it."""
     views = [node.view for node in cluster.running if node.view.wan_members is not None]
@@ -95,74 +114,8 @@ def _unjoined_primary(cluster: Cluster) -> str:
     return next((view.primary_pool for view in views if view.primary_pool not in joined), "")
 
 
-class _Replicas(NamedTuple):
-    """How many ingesters accept a write, which goes to one per zone if zones are in use.
-
-    Source: grafana/dskit, ring/replication_strategy.go, Filter, and ring/ring.go, Write.
-    """
-
-    needed: int
-    most: int
-    """For the luckiest key."""
-    fewest: int
-    """For the unluckiest key, if a spare replaces each ingester that is joining or leaving."""
-    fewest_without_spares: int
-
-
-def _replicas(cluster: Cluster) -> _Replicas:
-    """Count the replicas. If the zone setting is unknown, assume the better case for each count."""
-    factor, has_zones = (
-        cluster.replication_factor or DEFAULT_REPLICATION_FACTOR,
-        _has_zones(cluster),
-    )
-    targets = _grouped(cluster, by_zone=has_zones is True)
-    domains = _grouped(cluster, by_zone=has_zones is not False)
-    dead = sum(any(one.is_unhealthy and not one.is_leaving for one in group) for group in domains)
-    inactive = sum(not all(one.takes_writes for one in group) for group in domains)
-    return _Replicas(
-        needed=factor // 2 + 1,
-        most=min(factor, sum(any(one.takes_writes for one in group) for group in targets)),
-        fewest=min(factor, len(targets)) - dead,
-        fewest_without_spares=min(factor, len(targets)) - inactive,
-    )
-
-
-def _has_zones(cluster: Cluster) -> bool | None:
-    settings = {node.view.is_zone_aware for node in cluster.running} - {None}
-    return True in settings if settings else None
-
-
-def _grouped(cluster: Cluster, *, by_zone: bool) -> list[list[RingEntry]]:
-    groups: dict[str, list[RingEntry]] = {}
-    for entry in map(_entry_of, cluster.ingesters):
-        groups.setdefault((by_zone and entry.zone) or entry.id, []).append(entry)
-    return list(groups.values())
-
-
-def _entry_of(ingester: Node) -> RingEntry:
-    return next(entry for entry in ingester.entries if entry.is_ingester)
-
-
-def _check_writes(cluster: Cluster) -> Iterator[Result]:
-    has_states = any(_entry_of(node).state for node in cluster.ingesters)
-    if not has_states or cluster.replication_factor is None or writes_to_kafka(cluster):
-        yield BlindSpot("whether a write succeeds")
-        return
-    if _has_zones(cluster) is None:
-        yield BlindSpot("whether a write needs several zones")
-    replicas = _replicas(cluster)
-    unusable = [node for node in cluster.ingesters if not _entry_of(node).takes_writes]
-    if len(cluster.ingesters) < replicas.needed:
-        yield Unchecked("enough ingesters")  # `rings.py` reports that, with a repair.
-    elif min(replicas.most, replicas.fewest) < replicas.needed:
-        yield FailingWrites(cluster, unusable)
-    elif replicas.fewest_without_spares < replicas.needed:
-        remedy = "until then, some writes fail unless the distributors use spare ingesters"
-        yield Unchecked("the state ACTIVE", unusable, remedy, may_resolve=True)
-
-
 class FailedRequests(Violation):
-    """Base class of this invariant's violations. The planner cannot predict their end."""
+    """Base class of the violations of requests. The planner cannot predict their end."""
 
     cause = "rpc-failure"
     rank = Rank.SERVICE
@@ -227,6 +180,39 @@ class UnreachablePools(FailedRequests):
         )
 
 
+class LeaderlessPools(FailedRequests):
+    """A server of another datacenter or region responds, but knows no leader."""
+
+    cause = "no-leader"
+
+    def summary(self) -> str:
+        pools = abbreviated(sorted(_leaderless_pools(self.cluster)))
+        return f"There is no leader in {pools}, according to a server there."
+
+    def evidence(self) -> Evidence:
+        for pool, node in _leaderless_pools(self.cluster).items():
+            yield node.name, f"asked {pool} for its leader, and got an empty answer"
+
+    def advice(self) -> Iterator[str]:
+        yield "Run this command on a server there to find out why."
+
+
+class FailedPools(FailedRequests):
+    """Gossip lists no live server of another datacenter or region."""
+
+    def summary(self) -> str:
+        pools = abbreviated(sorted(_failed_pools(self.cluster)))
+        return f"Gossip lists the servers of {pools} as failed, so no request is forwarded there."
+
+    def evidence(self) -> Evidence:
+        for pool, node in _failed_pools(self.cluster).items():
+            yield node.name, f"lists no live server of {pool}"
+
+    def advice(self) -> Iterator[str]:
+        yield "Run this command on one of them. If they run, check the gossip port to that site."
+        yield "If they are gone for good, remove them with force-leave."
+
+
 class UnjoinedPrimary(FailedRequests):
     """Consul's primary datacenter is not in the WAN pool."""
 
@@ -242,36 +228,6 @@ class UnjoinedPrimary(FailedRequests):
 
     def advice(self) -> Iterator[str]:
         yield "Check `retry_join_wan` or `primary_gateways`, or correct `primary_datacenter`."
-
-
-class FailingWrites(FailedRequests):
-    """Too few of the ingesters to which a write goes accept it. The nodes are those that do not."""
-
-    cause = "too-few-replicas"
-
-    @property
-    def is_outage(self) -> bool:
-        return True
-
-    def summary(self) -> str:
-        needed, most, *_ = _replicas(self.cluster)
-        rule = plural(needed, "ACTIVE ingester")
-        rule += " in different zones" if _has_zones(self.cluster) else ""
-        assumed = "" if self.cluster.replication_factor else " at the default replication factor"
-        if most < needed:
-            return f"Every write fails{assumed}: it needs {rule}, and finds {most}."
-        return f"Some writes fail{assumed}: each needs {rule} among those for its key."
-
-    def evidence(self) -> Evidence:
-        for node in (*self.nodes, *self.cluster.ingesters):
-            entry = _entry_of(node)
-            yield node.name, f"is {entry.state}" + f" in the zone {entry.zone}" * bool(entry.zone)
-
-    def advice(self) -> Iterator[str]:
-        if self.nodes:
-            yield f"Start {named(self.nodes)} again, or let a start finish. Stop no other ingester."
-        else:
-            yield "Start ingesters in more zones, or turn zone awareness off on all components."
 
 
 SERVICE = Invariant(

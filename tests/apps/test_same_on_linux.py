@@ -17,6 +17,7 @@ SHOP = Path(__file__).parents[2] / "examples" / "shop"
 SOCKET_CALLS = """\
 half_close b'late'
 write_after_close EPIPE
+write_until_error EPIPE
 close_with_unread_data ECONNRESET
 shutdown_after_reset ENOTCONN
 peer_after_reset ENOTCONN

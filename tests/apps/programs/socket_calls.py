@@ -70,6 +70,14 @@ def write_after_close():
 
 
 @call
+def write_until_error():
+    one, other = connected()
+    other.close()
+    for _ in range(5000):
+        one.send(b"x")
+
+
+@call
 def close_with_unread_data():
     one, other = connected()
     one.send(b"x")

@@ -294,6 +294,8 @@ class SimulatedSocket:
             if state.remote is None:
                 raise os_error(errno.EDESTADDRREQ)
             return self._send_packet(state, data, state.remote)
+        # Otherwise a loop of small writes would never see that the peer has reset the connection.
+        self.process.scheduler.compute(DATAGRAM_OVERHEAD_BYTES * SEND_NS_PER_BYTE)
         if flags or not state.window > 0 or state.is_connecting:
             self.wait(WRITABLE, flags, deadline)
         if type(data) is bytes and len(data) <= min(state.window, WINDOW_STEP_BYTES):

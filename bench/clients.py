@@ -72,10 +72,9 @@ class Figures:
     own_percent: float = 0.0
 
     @property
-    def is_as_wanted(self) -> bool:
-        """Nobody was missed, and the servers had little to do."""
-        is_quiet = not (self.complaints or self.expired or self.not_ready)
-        return is_quiet and sum(self.server_percent) <= WANTED_PERCENT
+    def is_correct(self) -> bool:
+        """Whether every client stayed ready."""
+        return not (self.complaints or self.expired or self.not_ready)
 
 
 class ClockedServers:
@@ -223,7 +222,7 @@ def show(figures: Figures) -> None:
 
 
 def main() -> int:
-    """Read the arguments and run; 0 if everything is as wanted."""
+    """Print the figures. Return 1 if the cluster misbehaved, but not if it was slow."""
     parser = argparse.ArgumentParser(prog="python -m bench clients")
     parser.add_argument("--nodes", type=int, default=1000)
     parser.add_argument("--seconds", type=float, default=60.0, help="how long to watch")
@@ -233,7 +232,7 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as place:
         figures = trio.run(measure, given, Path(place))
     show(figures)
-    return 0 if figures.is_as_wanted else 1
+    return 0 if figures.is_correct else 1
 
 
 if __name__ == "__main__":

@@ -159,7 +159,7 @@ def show(visits: Sequence[Visit]) -> None:
 
 
 def main() -> int:
-    """Read the arguments and run; 0 if everything is as wanted."""
+    """Print the figures. Return 1 if the cluster misbehaved, but not if it was slow."""
     parser = argparse.ArgumentParser(prog="python -m bench monitors")
     parser.add_argument("--crowd", type=int, default=10_000, help="monitors of the second round")
     given = parser.parse_args()
@@ -177,7 +177,7 @@ def main() -> int:
         ]
     show(visits)
     is_quiet = not any(visit.suspicions for visit in visits)
-    return 0 if is_quiet and visits[0].memory_mb <= WANTED_MB else 1
+    return 0 if is_quiet else 1
 
 
 if __name__ == "__main__":

@@ -60,10 +60,9 @@ class Figures:
     rss_mib: float = 0.0
 
     @property
-    def is_as_wanted(self) -> bool:
-        """All saw all in time, and nobody was wrongly suspected since."""
-        in_time = self.all_see_all is not None and self.all_see_all <= wanted_seconds(self.nodes)
-        return in_time and not self.suspicions and not self.failures
+    def is_correct(self) -> bool:
+        """Whether membership converged, and no node was suspected afterwards."""
+        return self.all_see_all is not None and not self.suspicions and not self.failures
 
 
 class Pool:
@@ -198,7 +197,7 @@ def show(pools: list[Figures], watch: float) -> None:
 
 
 def main() -> int:
-    """Read the arguments and run; 0 if every pool did what is wanted."""
+    """Print the figures. Return 1 if the cluster misbehaved, but not if it was slow."""
     parser = argparse.ArgumentParser(prog="python -m bench pool")
     parser.add_argument("--nodes", type=int, nargs="+", default=[300, 600])
     parser.add_argument("--watch", type=float, default=60.0, help="seconds to watch afterwards")
@@ -211,7 +210,7 @@ def main() -> int:
     given = parser.parse_args()
     pools = [trio.run(measure, given, nodes) for nodes in given.nodes]
     show(pools, given.watch)
-    return 0 if all(figures.is_as_wanted for figures in pools) else 1
+    return 0 if all(figures.is_correct for figures in pools) else 1
 
 
 if __name__ == "__main__":

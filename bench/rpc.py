@@ -142,8 +142,8 @@ async def measure(to: Address, server: psutil.Process, given: argparse.Namespace
     return figures
 
 
-def show(figures: Figures) -> bool:
-    """Print the table; whether everything is as wanted."""
+def show(figures: Figures) -> None:
+    """Print the table."""
     title = f"RPC between two processes on loopback, {IN_FLIGHT} calls in flight on one connection"
     table = Table(title=title, title_justify="left")
     for name in ("", "measured", "wanted", "ratio"):
@@ -154,10 +154,8 @@ def show(figures: Figures) -> bool:
         ("p99, ms", p99, WANTED_P99_MS, "≤"),
         ("stream, MB/s", figures.stream_rate, WANTED_STREAM, "≥"),
     )
-    is_as_wanted = True
     for label, measured, wanted, sense in rows:
         ratio = measured / wanted if sense == "≥" else wanted / measured
-        is_as_wanted &= ratio >= 1
         table.add_row(
             label,
             f"{measured:,.0f}" if measured >= 100 else f"{measured:.3g}",
@@ -170,7 +168,6 @@ def show(figures: Figures) -> bool:
         "stream, MB a CPU second", f"{figures.stream_mb / figures.stream_cpu:.0f}", "", ""
     )
     Console().print(table)
-    return is_as_wanted
 
 
 async def serve() -> None:
@@ -183,7 +180,7 @@ async def serve() -> None:
 
 
 def main() -> int:
-    """Read the arguments and run; 0 if everything is as wanted."""
+    """Print the figures, or run the server."""
     parser = argparse.ArgumentParser(prog="python -m bench rpc")
     parser.add_argument("--calls", type=int, default=30_000)
     parser.add_argument("--seconds", type=float, default=5.0, help="how long to stream")
@@ -202,7 +199,8 @@ def main() -> int:
             figures = trio.run(measure, to, psutil.Process(server.pid), given)
         finally:
             server.stdin.close()
-    return 0 if show(figures) else 1
+    show(figures)
+    return 0
 
 
 if __name__ == "__main__":

@@ -101,16 +101,19 @@ def roles():
 
 
 def server_faults():
-    """Yield each phase: its name, its length in seconds, and its command."""
+    """Yield each phase: its name, its length in seconds, and its command.
+
+    An outage outlasts `MemberFailed`, whose end must be measured from the fault that caused it.
+    """
     follower = roles()[1]
-    yield "crash", 80, "kill", follower
+    yield "crash", 90, "kill", follower
     yield "restart", 50, "start", follower
     leader = roles()[0]
     yield "pause", 15, "pause", leader
     yield "resume", 70, "resume", leader
     majority = roles()[:2]
-    yield "lost quorum", 70, "kill", *majority
-    yield "recovery", 60, "start", *majority
+    yield "lost quorum", 110, "kill", *majority
+    yield "recovery", 40, "start", *majority
 
 
 def client_faults():

@@ -50,40 +50,40 @@ services:
     networks: *global
     command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s --bootstrap-expect 3
     hostname: s1
-    ports: ["127.0.0.1:4651:4646"]
+    ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}51:4646"]
     volumes: ["s1:/var/lib/swimnomad", *settings, *acls]
   s2:
     <<: *server
     hostname: s2
-    ports: ["127.0.0.1:4652:4646"]
+    ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}52:4646"]
     volumes: ["s2:/var/lib/swimnomad", *settings, *acls]
   s3:
     <<: *server
     hostname: s3
-    ports: ["127.0.0.1:4653:4646"]
+    ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}53:4646"]
     volumes: ["s3:/var/lib/swimnomad", *settings, *acls]
   s4:
     <<: *server
     profiles: [five]
     hostname: s4
-    ports: ["127.0.0.1:4654:4646"]
+    ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}54:4646"]
     volumes: ["s4:/var/lib/swimnomad", *settings, *acls]
   s5:
     <<: *server
     profiles: [five]
     hostname: s5
-    ports: ["127.0.0.1:4655:4646"]
+    ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}55:4646"]
     volumes: ["s5:/var/lib/swimnomad", *settings, *acls]
   c1:
     <<: *client
     hostname: c1
-    ports: ["127.0.0.1:4661:4646"]
+    ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}61:4646"]
     volumes: ["c1:/var/lib/swimnomad", *settings]
   c2:
     <<: *client
     profiles: [five]
     hostname: c2
-    ports: ["127.0.0.1:4662:4646"]
+    ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}62:4646"]
     volumes: ["c2:/var/lib/swimnomad", *settings]
 
   # The second region. Its servers share the gossip pool, and elect their own leader.
@@ -91,17 +91,17 @@ services:
     <<: *european
     command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s --region europe --bootstrap-expect 3
     hostname: e1
-    ports: ["127.0.0.1:4671:4646"]
+    ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}71:4646"]
     volumes: ["e1:/var/lib/swimnomad", *settings, *acls]
   e2:
     <<: *european
     hostname: e2
-    ports: ["127.0.0.1:4672:4646"]
+    ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}72:4646"]
     volumes: ["e2:/var/lib/swimnomad", *settings, *acls]
   e3:
     <<: *european
     hostname: e3
-    ports: ["127.0.0.1:4673:4646"]
+    ports: ["127.0.0.1:${SWIMNOMAD_PORT_PREFIX:-46}73:4646"]
     volumes: ["e3:/var/lib/swimnomad", *settings, *acls]
 
   # Replicas for --scale: server-1, server-2, … and client-1, client-2, …. Each has a directory in

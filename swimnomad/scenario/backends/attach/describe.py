@@ -105,6 +105,9 @@ async def _describe(running: RunningCluster) -> AttachedCluster:
         notes.append(f"Raft was not observed: {problem}.")
         logger.warning("note: %s", problem)
     clients = _running_clients(running.roster)
+    if closed and clients:  # Only the servers' API has their status.
+        notes.append("The clients were left alone, since their status could not be read.")
+        clients = []
     return AttachedCluster(
         running.place.title,
         cluster,

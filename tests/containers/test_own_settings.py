@@ -1,0 +1,88 @@
+"""The Compose cluster with the user's own ports, TLS, gossip key and network changes."""
+
+import json
+import re
+
+import pytest
+
+from tests.containers.containers_support import ROOT, docker, wait_for
+from tests.containers.shipped_cluster import call, shipped_cluster
+
+pytestmark = [pytest.mark.containers, pytest.mark.needs("engine", "curl")]
+
+TLS = """
+tls {
+  http                = true
+  rpc                 = true
+  verify_https_client = true
+  ca_file             = "/tls/nomad-agent-ca.pem"
+  cert_file           = "/tls/global-server-nomad.pem"
+  key_file            = "/tls/global-server-nomad-key.pem"
+}
+"""
+WITH_TLS = """
+(mkdir tls; cd tls; swimnomad tls ca create; swimnomad tls cert create --server; chmod 644 global*)
+echo '
+services: {s1: &tls {volumes: ["./tls:/tls:ro"]}, s2: *tls, s3: *tls, c1: *tls}
+' >>docker-compose.override.yml
+SWIMNOMAD_PORT_PREFIX=47 docker compose up -d --wait
+own=tls/global-server-nomad
+curl -fsS --cacert tls/nomad-agent-ca.pem --cert $own.pem --key $own-key.pem \
+  https://127.0.0.1:4751/v1/nodes
+python -c 'from swimnomad import Cluster
+with Cluster(attach=".") as cluster: print(*cluster.nodes)'
+"""
+
+
+def append_settings(project, text):
+    with (project.directory / "containers/compose.hcl").open("a") as file:
+        file.write(text)
+
+
+def test_tls_on_other_ports(tmp_path):
+    with shipped_cluster(tmp_path, "three") as project:
+        append_settings(project, TLS)
+        output = project.shell(WITH_TLS)
+    assert '"Status":"ready"' in output
+    assert output.endswith("s1 s2 s3\n")
+
+
+def test_documented_commands_add_and_remove_a_gossip_key(tmp_path):
+    page = (ROOT / "docs/how-to/containers.md").read_text().partition("## Change a setting")[2]
+    apply, forget_key = re.findall(r"(?s)```sh\n(.*?)```", page)[:2]
+    settings = tmp_path / "containers/compose.hcl"
+    with shipped_cluster(tmp_path, "three") as project:
+        project.up()
+        project.write()
+        original, key = settings.read_text(), project.shell("swimnomad keygen").strip()
+        settings.write_text(original.replace("server {", f'server {{\n  encrypt = "{key}"'))
+        project.shell(apply)
+        assert call("s2", "agent/self")["stats"]["serf"]["encrypted"] == "true"
+        settings.write_text(original)
+        project.shell(forget_key + apply)
+        assert call("s2", "agent/self")["stats"]["serf"]["encrypted"] == "false"
+        project.up(replicas=1)
+
+
+def test_diagnose_names_the_containers_that_have_swapped_addresses(tmp_path):
+    with shipped_cluster(tmp_path, "three") as project:
+        project.up()
+        project.write()
+        network = f"{project.name}_default"
+        hosts = {name: call(name, "agent/self")["member"]["Addr"] for name in ("s2", "s3")}
+        for name in hosts:
+            docker("network", "disconnect", network, f"{project.name}-{name}-1")
+        assert "s2: its container has no network" in project.shell(
+            "swimnomad cluster status --attach ."
+        )
+        for name in sorted(hosts, key=hosts.get, reverse=True):  # Each gets the lowest free one.
+            aliases = (f"--alias={alias}" for alias in (name, "seeds", "global-servers"))
+            docker("network", "connect", *aliases, network, f"{project.name}-{name}-1")
+        wait_for("the new addresses", lambda: call("s2", "agent/self") and call("s3", "agent/self"))
+        project.shell("swimnomad diagnose --attach . --json found.json")
+        finding = json.loads((tmp_path / "found.json").read_text())["findings"][0]
+        assert (finding["cause"], finding["nodes"]) == ("address-change", ["s2", "s3"])
+        (repair,) = finding["repairs"]
+        for step in repair["steps"]:
+            project.shell(f"docker compose {step['action']} {step['node']}")
+        project.up()

@@ -115,6 +115,7 @@ generate: $(DEV)  ## update all generated code, reference pages and golden files
 	$(BIN)/python scripts/commands.py
 	$(BIN)/python scripts/log_messages.py
 	$(BIN)/python scripts/missing_metrics.py
+	$(BIN)/python scripts/rpc_methods.py
 	$(BIN)/python scripts/openapi.py
 	$(BIN)/python -m tests.cli.transcripts
 	$(BIN)/python -m tests.live.http.role_table

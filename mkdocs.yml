@@ -29,7 +29,9 @@ markdown_extensions:
 
 nav:
   - Overview: index.md
-  - Tutorial: tutorial.md
+  - Tutorials:
+      - tutorial.md
+      - tutorial-flaps.md
   - How-to guides:
       - how-to/repair.md
       - how-to/diagnose.md
@@ -87,6 +89,9 @@ nav:
       - reference/settings.md
       - reference/addresses.md
       - reference/metrics.md
+      - reference/agent-api.md
+      - reference/rpc.md
+      - reference/rpc-methods.md
       - reference/nomad-api.md
       - reference/access.md
       - reference/jobs.md

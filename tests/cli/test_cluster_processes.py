@@ -90,7 +90,7 @@ def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
 
     assert "s1 is already running" in cluster.refused("start s1")
     assert "'S2'; did you mean 's2'?" in cluster.refused("kill s1 S2", 2)
-    assert "unknown agent 'x'; agents: s1, s2 and c1" in cluster.refused("logs x", 2)
+    assert "unknown node 'x'; nodes: s1, s2 and c1" in cluster.refused("logs x", 2)
     killed = cluster.done("kill s2.global c1 c1")
     pids = {name: node["pid"] for name, node in before.items()}
     assert killed == f"Killed s2 (process {pids['s2']})\nKilled c1 (process {pids['c1']})\n"

@@ -61,7 +61,7 @@ OF_THE_MACHINE = {
     *("runtime", "DataDir", "PluginDir"),
     *("Attributes", "ComputedClass", "Resources", "NodeResources"),
 }
-"""Fields that describe a real machine, and are absent or empty on a simulated node."""
+"""Fields that describe a real machine, and are absent or nominal on a simulated node."""
 DIFFERENT_SETTINGS = {"RaftMultiplier"}
 """The real agents get more time, so that a busy machine causes no fault of its own."""
 HEARTBEATS = {"min_heartbeat_ttl": 5.0, "heartbeat_grace": 900.0, "failover_heartbeat_ttl": 900.0}
@@ -124,10 +124,13 @@ class Side:
         except ValueError:
             return self.plain(content.decode())
         if path == "/v1/metrics":  # The counters and samples depend on the last 10 s.
+            # Real clients have an uptime only with `publish_node_metrics`.
             names = {gauge["Name"] for gauge in value["Gauges"]}
             return list(value), sorted(
-                name for name in names if not re.search("runtime|size", name)
+                name for name in names if not re.search("runtime|size|uptime", name)
             )
+        if path.startswith("/v1/client/stats"):  # The simulated machine is a nominal one.
+            return list(value), list(value["Memory"]), list(value["CPU"][0])
         if path == "/v1/swimnomad/gossip":  # It has timers, incarnations and traffic.
             return list(value), sorted(
                 node["Name"] for node in value["Nodes"] if node["State"] == "alive"

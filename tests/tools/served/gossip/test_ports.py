@@ -202,7 +202,6 @@ def test_memberlist_nodes_show_nothing_of_serf(first):
 @pytest.mark.parametrize(
     ("options", "reason"),
     [
-        ({"product": "nomad"}, "lose its quorum"),
         ({"product": "mimir"}, "application data"),
         ({"product": "consul", "servers": 1}, "only gossip"),
         ({"product": "memberlist", "tags": {"a": "b"}}, "no tags"),

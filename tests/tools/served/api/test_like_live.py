@@ -254,6 +254,7 @@ def test_responses_are_equal_through_faults(sides):
     wait_for_status("s2", s4="left")
     assert_same_reads(live, sim, "s2", "s4")
 
+    wait_for_status("s3", s4="left", s5="left")  # Gossip can miss a member, until a push/pull.
     on_both("partition", "s3")
     wait_for_status("s1", s3="failed")
     wait_for_status("s3", s1="failed", s2="failed")

@@ -190,9 +190,9 @@ class Cluster(StepMethods[StepResult]):
         return _States(self._driver.read(Playback.lives), self.node)
 
     @property
-    def leader(self) -> str | None:
-        """The name of the leader, of the first region that has one. None if there is none now."""
-        return next((roles.leader for roles in self._driver.roles().values()), None)
+    def leader(self) -> str:
+        """The name of the leader, of the first region that has one. Empty if there is none."""
+        return next((roles.leader for roles in self._driver.roles().values()), "")
 
     def node(self, name: str) -> NodeInfo:
         """Return a node's names, address and state.

@@ -68,7 +68,7 @@ def test_roles_work_wherever_a_node_does(cluster):
     cluster.expect(checks.status("leader", "alive", seen_by="follower"))
     cluster.start("twin", copy_of="follower", join=False)
     cluster.kill("leader")
-    assert cluster.leader is None
+    assert cluster.leader == ""
     with pytest.raises(UsageError, match="has no leader at the moment"):
         cluster.members("leader")
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 
 import trio
 
@@ -41,6 +40,8 @@ class Survey:
             asked if the place knows them.
         """
         if self._place.knows_members:
+            for node in self._roster.members.values():
+                node.raft_problem = ""  # Until `leaders` or `voters` fails again.
             return {}
         await self._place.connect()
         members = self._roster.members
@@ -107,7 +108,7 @@ class Survey:
 
     @property
     def raft_problem(self) -> str:
-        """Why `examine` could not read a server's Raft state; empty if it could read all."""
+        """Why a server's Raft state could not be read; empty if all could."""
         for node in self._running_servers():
             if node.raft_problem:
                 return printable(f"cannot read Raft on {node.name}: {node.raft_problem}")
@@ -128,10 +129,14 @@ class Survey:
         claims: dict[str, list[tuple[str, RaftInfo]]] = {}
 
         async def ask(node: AttachedNode) -> None:
-            with suppress(NoAnswer):
+            try:
                 view = await node.leader()
-                if view.leader and self._roster.node_named(view.leader) == node.name:
-                    claims.setdefault(node.pool, []).append((node.name, view))
+            except NoAnswer as error:
+                if self._place.knows_members:  # Otherwise `examine` has reported it.
+                    node.raft_problem = str(error)
+                return
+            if view.leader and self._roster.node_named(view.leader) == node.name:
+                claims.setdefault(node.pool, []).append((node.name, view))
 
         await run_for_each(ask, self._running_servers())
         # A deposed leader has a lower term.

@@ -47,4 +47,5 @@ def test_attached_script_follows_the_servers_that_the_user_adds(tmp_path):
         (tmp_path / "scaling.py").write_text(SCALING)
         output = project.shell("python scaling.py")
     assert "would create or change a container of your project" in output
-    assert "'server-1': 'running', 'server-2': 'left'" in output
+    assert "'server-1': 'running'" in output
+    assert "'server-2': 'left'" in output

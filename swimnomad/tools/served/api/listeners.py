@@ -1,6 +1,6 @@
 """Real HTTP ports for simulated nodes, with the real agent's limits.
 
-One task accepts the connections of all nodes, since a task for each would double their memory.
+Two tasks accept the connections of all nodes, since a task for each would double their memory.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ UNREAD_MAX = 16
 """Chunks of a response that are buffered for a slow client."""
 ACCEPT_PAUSE = 0.1
 """Seconds to wait for a connection to close when there is no file descriptor left."""
-ACCEPTS_PER_TURN = 32
+ACCEPTS_PER_TURN = 16
 OVERLOADED = "the simulator is overloaded; send fewer requests, or simulate fewer nodes"
 _REQUEST_KEYS = ("type", "method", "path", "query_string", "headers")
 
@@ -49,12 +49,14 @@ class Listeners:
 
     def __init__(self, api: SimApi, on_request: Callable[[], None] = lambda: None) -> None:
         self.api, self._on_request = api, on_request
-        self._selector = selectors.DefaultSelector()
         self._sockets: dict[Address, socket.socket] = {}
         self._names: dict[Address, str] = {}
         self._exchanges: dict[Exchange, Address] = {}
         # Raft servers have their own queue, so that scrapes of clients do not delay an operator.
         self._server_queue, self._other_queue = RequestQueue(), RequestQueue()
+        self._selectors = {
+            queue: selectors.DefaultSelector() for queue in (self._server_queue, self._other_queue)
+        }
         per_client = Limits().http_max_conns_per_client
         self._connections = Connections(self._handle, per_client, TlsHandshake(None, 0.0))
 
@@ -81,22 +83,29 @@ class Listeners:
         self._connections.close(bound)  # Its previous process may still have been sending.
         self._sockets[bound], self._names[bound] = listener, name
         self._connections.extra = len(self._sockets)  # A scraper keeps one to each node.
-        self._selector.register(listener, selectors.EVENT_READ, bound)
-        self.api[name].on_exit.append(partial(self._close, bound))
+        selector = self._selectors[self._queue_of(bound)]
+        selector.register(listener, selectors.EVENT_READ, bound)
+        self.api[name].on_exit.append(partial(self._close, bound, selector))
 
     async def serve(self) -> None:
         """Accept and serve connections until cancelled. Call `close` afterwards."""
         async with trio.open_nursery() as nursery:
-            while True:
-                await trio.lowlevel.wait_readable(self._selector.fileno())
-                try:
-                    for count, (key, _) in enumerate(self._selector.select(0), 1):
-                        self._accept(key.data, nursery)
-                        if count % ACCEPTS_PER_TURN == 0:
-                            await trio.lowlevel.checkpoint()
-                except OSError as error:  # With any other error, the client has already gone.
-                    if error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM):
-                        await trio.sleep(ACCEPT_PAUSE)
+            for selector in self._selectors.values():
+                nursery.start_soon(self._keep_accepting, selector, nursery)
+
+    async def _keep_accepting(
+        self, selector: selectors.DefaultSelector, nursery: trio.Nursery
+    ) -> None:
+        while True:
+            await trio.lowlevel.wait_readable(selector.fileno())
+            try:
+                for count, (key, _) in enumerate(selector.select(0), 1):
+                    self._accept(key.data, nursery)
+                    if count % ACCEPTS_PER_TURN == 0:
+                        await trio.lowlevel.checkpoint()
+            except OSError as error:  # With any other error, the client has already gone.
+                if error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM):
+                    await trio.sleep(ACCEPT_PAUSE)
 
     def _accept(self, address: Address, nursery: trio.Nursery) -> None:
         if address not in self._sockets:  # Its node has just stopped.
@@ -115,11 +124,12 @@ class Listeners:
     def close(self) -> None:
         """End all requests, and close all ports."""
         self.api.close()
-        self._selector.close()
+        for selector in self._selectors.values():
+            selector.close()
 
-    def _close(self, address: Address) -> None:
+    def _close(self, address: Address, selector: selectors.BaseSelector) -> None:
         listener = self._sockets.pop(address)
-        self._selector.unregister(listener)
+        selector.unregister(listener)
         listener.close()
         self._disconnect_if_stopped(address)
 

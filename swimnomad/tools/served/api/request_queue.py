@@ -6,7 +6,7 @@ import trio
 
 WAITING_MAX = 1000
 """Requests that can wait, which is about a second of work."""
-STARTS_PER_TURN = 8
+STARTS_PER_TURN = 4
 """Requests that start in one turn of the event loop. Every other task waits for that turn."""
 
 

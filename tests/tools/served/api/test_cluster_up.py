@@ -102,3 +102,10 @@ def test_soft_file_limit_is_raised_and_hard_limit_is_reported(cluster_at):
     assert line.endswith("use fewer nodes, or raise it as root with `ulimit -Hn 648`")
     assert up("-Sn").returncode == 0
     assert run("cluster", "down") == "Stopped 305 agents"
+
+
+def test_leader_is_unknown_if_its_server_rejects_the_request(cluster_at):
+    with cluster_at("127.63.12.1", "--on", "sim", "-n", "1"), ExitStack() as stack:
+        for _ in range(100):  # The limit for one client address.
+            stack.enter_context(socket.create_connection(("127.63.12.1", 4646)))
+        assert "Leader: unknown" in run("cluster", "status")

@@ -34,13 +34,15 @@ from tests.nomad.state.state_support import uuid
 
 RARE = {
     "nomad.memberlist.queue.dropped",
+    "nomad.nomad.autopilot.healthy",
+    "nomad.nomad.autopilot.failure_tolerance",
     "nomad.serf.coordinate.rejected",
     "nomad.serf.coordinate.zero-rtt",
     "nomad.serf.query_responses",
     "nomad.serf.query_duplicate_acks",
     "nomad.serf.query_duplicate_responses",
 }
-"""Metrics that these agents never emit; the gossip tests cover them."""
+"""Metrics that these agents never emit; the tests of gossip and of served nodes cover them."""
 PEER = Address("127.0.61.99", 4648)
 VERSIONS = bytes((1, 5, 2, 2, 5, 4))
 

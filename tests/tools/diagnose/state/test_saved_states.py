@@ -115,7 +115,7 @@ def test_trouble_that_does_not_last_is_unknown_and_gets_no_repair(order, words):
 @pytest.mark.parametrize(
     ("change", "problem"),
     [
-        ({"swimnomad_cluster_state": 5}, "expected format 4, got 5"),
+        ({"swimnomad_cluster_state": 6}, "expected format 5, got 6"),
         ({"product": "serf"}, "unknown product"),
         ({"readings": []}, "no valid readings"),
         ({"readings": [{"time": "x"}]}, "damaged"),

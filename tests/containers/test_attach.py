@@ -113,7 +113,7 @@ services:
         for step, why in {
             "latency: 50ms": "only partitions, blocks and random loss",
             "restart: {target: seed, data: empty}": "must be left as it was",
-            "replace: seed": "not supported on an attached cluster",
+            "replace: seed": "would create or change a container",
             "kill: node-9": "unknown target 'node-9'",
         }.items():
             assert why in project.run("run", project.scenario(f"steps: [{step}]"), status=2)

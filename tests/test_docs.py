@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import runpy
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -59,3 +60,8 @@ def test_broken_link_and_missing_file_are_detected(tmp_path: Path) -> None:
     assert "a-damaged-log" in anchors(page)
     assert LINK.findall("[a](b.md#c) [d](#e) [f](https://g.h)") == [("b.md", "c"), ("", "e")]
     assert NAMED.findall("`docs/gone.md`, not/docs/this.md") == ["docs/gone.md"]
+
+
+def test_list_of_rpc_methods_is_current():
+    script = runpy.run_path(str(ROOT / "scripts/rpc_methods.py"))
+    assert script["page"]() == script["PAGE"].read_text(), "run `make generate`"

@@ -1,4 +1,4 @@
-"""These tests need a Docker engine and the image: `make test-containers`, not `make test`."""
+"""Fixtures for the tests that are marked `needs("engine")`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 from swimnomad.clusters.docker.engine import ContainerEngine
 
 
-@pytest.fixture(scope="session", autouse=True)
+@pytest.fixture(scope="session")
 def engine() -> ContainerEngine:
     """The Docker engine shared by these tests."""
     return ContainerEngine.find()

@@ -6,7 +6,6 @@ must contain the text after each `# prints`, and the values of a JSON block that
 
 import json
 import re
-import runpy
 from functools import partial
 
 import pytest
@@ -65,8 +64,3 @@ def test_pages_on_compose(tmp_path):
 @pytest.mark.needs("namespaces", "ip", "curl", "jq")
 def test_pages_on_a_served_cluster(tmp_path):
     check_pages(partial(in_namespace, tmp_path), tmp_path, "# With Compose")
-
-
-def test_list_of_rpc_methods_is_current():
-    script = runpy.run_path(str(ROOT / "scripts/rpc_methods.py"))
-    assert script["page"]() == script["PAGE"].read_text(), "run `make generate`"

@@ -74,10 +74,15 @@ def check_sensitive_read(
 ) -> None:
     """Reject another site's read of secrets or profiles, unless it needs a token anyway.
 
+    This applies only to agents that are opened for tests, such as those of the Compose cluster.
+    Other agents may be behind a domain name, and answer all reads, as Nomad does.
+
     Raises:
         RequestFailed: With status 403, naming the setting.
     """
     acl = config.acl
+    if acl.enforced and not config.gossip.allow_faults:
+        return
     is_sensitive = path.startswith(_SENSITIVE_PATHS) or (
         acl.enabled and path.startswith(_TOKEN_PATHS)
     )

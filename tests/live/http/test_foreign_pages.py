@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from swimnomad.nomad.config.blocks import HttpConfig
+from swimnomad.nomad.config.blocks import AclConfig, HttpConfig
 from tests.live.http.asgi_client import call
 from tests.live.http.http_support import Served, alone, server
 
@@ -75,3 +75,27 @@ async def test_rejection_message_mentions_allowed_origins() -> None:
         "cross-origin write from https://evil.example is not allowed; to allow it, add the"
         " origin to allowed_origins in the http block of the agent's configuration"
     )
+
+
+@pytest.mark.parametrize(
+    ("acl", "allow_faults", "allowed", "status"),
+    [
+        (AclConfig(), False, (), 200),
+        (AclConfig(), True, (), 403),
+        (AclConfig(True, enforced=False), False, (), 403),
+        (AclConfig(True, enforced=False), True, ("http://nomad.example",), 200),
+    ],
+)
+async def test_only_test_agents_refuse_a_browser_behind_a_domain_name(
+    acl, allow_faults, allowed, status
+):
+    config = server(1)
+    gossip = msgspec.structs.replace(config.gossip, allow_faults=allow_faults)
+    config = msgspec.structs.replace(
+        config, enable_debug=True, acl=acl, gossip=gossip, http=HttpConfig(allowed)
+    )
+    site, path = alone(config), "/debug/pprof/cmdline"
+    curl = {"host": "nomad.example"}
+    browser = curl | {"accept-language": "en", "referer": "http://nomad.example/ui/"}
+    assert (await call(site.app, "GET", path, headers=browser)).status == status
+    assert (await call(site.app, "GET", path, headers=curl)).status == 200

@@ -17,6 +17,7 @@ import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import httpx
 import psutil
 import trio
 from rich.console import Console
@@ -27,6 +28,8 @@ from tests.live.server_processes import AgentProcess, Region, region_of
 SERVERS = 3
 IN_FLIGHT = 32
 WARM_UP = 50
+_UNUSED_TLS = httpx.create_ssl_context()
+"""Shared by all clients, which would otherwise each load the CA certificates."""
 
 
 @dataclass
@@ -59,17 +62,20 @@ def percentile(values: list[float], share: float) -> float:
 
 
 async def write_many(region: Region, to: AgentProcess, count: int, in_flight: int) -> Rate:
-    """Write tokens, so many at a time."""
+    """Write `count` tokens, with `in_flight` concurrent requests."""
     milliseconds: list[float] = []
     left = itertools.count(count, -1)
 
     async def writer() -> None:
-        while (number := next(left)) > 0:
-            begin = time.perf_counter()
-            status, text = await region.put_token(to, f"t{number}")
-            if status != 200:
-                raise RuntimeError(f"a write was answered with {status}: {text}")
-            milliseconds.append(1000 * (time.perf_counter() - begin))
+        # A shared client would be the bottleneck: httpx scans its whole pool for every request.
+        async with httpx.AsyncClient(trust_env=False, verify=_UNUSED_TLS) as client:
+            own = Region(region.servers, client)
+            while (number := next(left)) > 0:
+                begin = time.perf_counter()
+                status, text = await own.put_token(to, f"t{number}")
+                if status != 200:
+                    raise RuntimeError(f"a write was answered with {status}: {text}")
+                milliseconds.append(1000 * (time.perf_counter() - begin))
 
     start = time.perf_counter()
     async with trio.open_nursery() as nursery:

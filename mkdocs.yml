@@ -76,6 +76,7 @@ nav:
       - reference/products.md
       - reference/backends.md
       - reference/programs.md
+      - reference/simulated-python.md
       - reference/attach.md
       - reference/networks.md
       - reference/cluster-state.md

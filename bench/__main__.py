@@ -40,7 +40,7 @@ if __name__ == "__main__":
     names, status = (*BENCHMARKS, *BY_NAME_ONLY), None
     for name in sys.argv[1:2] or BENCHMARKS:
         if name not in names:
-            sys.exit(f"unknown benchmark {name!r}: allowed are {', '.join(names)}")
+            sys.exit(f"unknown benchmark {name!r}: expected one of {', '.join(names)}")
         sys.argv = [f"bench.{name}", *sys.argv[2:]]
         try:
             runpy.run_module(f"bench.{name}", run_name="__main__")

@@ -117,6 +117,9 @@ def test_other_datacenter_needs_a_live_server_with_a_leader(status, leader, text
     assessment = assess_replies(replies)
     assert assessment.verdict == ("degraded" if text else "healthy")
     assert text in " ".join(finding.summary for finding in assessment.findings)
+    # Without the flag, real Consul looks for the name only in its own datacenter.
+    advice = " ".join(line for finding in assessment.findings for line in finding.advice)
+    assert ("force-leave -wan" in advice) == ("failed" in text)
 
 
 def assess_replies(replies):

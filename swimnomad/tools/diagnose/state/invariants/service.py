@@ -210,7 +210,13 @@ class FailedPools(FailedRequests):
 
     def advice(self) -> Iterator[str]:
         yield "Run this command on one of them. If they run, check the gossip port to that site."
-        yield "If they are gone for good, remove them with force-leave."
+        if any(node.view.wan_members for node in self.cluster.running):
+            yield (
+                "If they are gone for good, run `consul force-leave -wan NAME.DATACENTER` for each."
+                " If your Consul lacks `-wan`, restart the remaining servers, one at a time."
+            )
+        else:
+            yield "If they are gone for good, remove each with force-leave, as NAME.REGION."
 
 
 class UnjoinedPrimary(FailedRequests):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import runpy
+import subprocess
 import sys
 
 BENCHMARKS = (
@@ -37,13 +37,12 @@ BY_NAME_ONLY = (
 """These take too long to run with the others."""
 
 if __name__ == "__main__":
-    names, status = (*BENCHMARKS, *BY_NAME_ONLY), None
+    names, status = (*BENCHMARKS, *BY_NAME_ONLY), 0
     for name in sys.argv[1:2] or BENCHMARKS:
         if name not in names:
             sys.exit(f"unknown benchmark {name!r}: expected one of {', '.join(names)}")
-        sys.argv = [f"bench.{name}", *sys.argv[2:]]
-        try:
-            runpy.run_module(f"bench.{name}", run_name="__main__")
-        except SystemExit as end:  # the others still run
-            status = status or end.code
+        # A new process, since one benchmark's hooks and garbage would slow down the next.
+        if subprocess.call([sys.executable, "-m", f"bench.{name}", *sys.argv[2:]]):
+            print(f"error: benchmark {name} failed", file=sys.stderr)
+            status = 1
     sys.exit(status)

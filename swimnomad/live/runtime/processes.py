@@ -33,11 +33,13 @@ def mark_of(pid: int) -> ProcessMark | None:
     except FileNotFoundError:
         return None if Path("/proc/self/stat").exists() else _portable_mark(pid)
     state, *rest = fields.rpartition(")")[2].split()
-    return None if state in "ZX" else ProcessMark(pid, rest[18])
+    threads, start = int(rest[16]), rest[18]
+    # The state is the main thread's. Sockets and locks stay open until the last thread has exited.
+    return None if state in "ZX" and threads <= 1 else ProcessMark(pid, start)
 
 
 def _portable_mark(pid: int) -> ProcessMark | None:
-    import psutil  # heavy, and Linux needs it not
+    import psutil  # Slow to import, and not needed on Linux.
 
     try:
         process = psutil.Process(pid)

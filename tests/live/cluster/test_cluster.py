@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import socket
+import sys
 from pathlib import Path
 
 import psutil
@@ -145,6 +146,25 @@ async def test_process_with_reused_pid_is_never_signalled(tmp_path: Path) -> Non
     finally:
         await sleeper.kill()
     assert mark_of(sleeper.mark.pid) is None
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")
+async def test_process_runs_until_its_last_thread_has_exited(tmp_path):
+    # After SIGKILL, this state lasts only for a moment, in which the ports are still in use.
+    code = (
+        "import ctypes, threading, time\n"
+        "threading.Thread(target=time.sleep, args=[600]).start()\n"
+        "ctypes.CDLL(None).pthread_exit(None)\n"
+    )
+    child = OwnProcess.spawn([sys.executable, "-c", code], tmp_path / "log")
+    try:
+        await until(lambda: "zombie" in Path(f"/proc/{child.mark.pid}/status").read_text())
+        found = OwnProcess(child.mark)
+        assert found.is_running
+        await found.kill()
+        assert not found.is_running
+    finally:
+        await child.kill()
 
 
 async def test_end_kills_process_that_ignores_sigterm_and_resumes_paused_process(

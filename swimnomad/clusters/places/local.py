@@ -98,6 +98,12 @@ class LocalPlace(GrowingPlace):
         node.public_url = node.http_url
         return node
 
+    @property
+    def _why_no_growth(self) -> str:
+        if self.cluster.can_grow:
+            return ""
+        return "needs a cluster of this version; run `swimnomad cluster down`, and start it again"
+
     def add(self, names: Sequence[str], *, are_clients: bool = False) -> None:
         agent_names = names
         if self._has_other_names:
@@ -108,6 +114,8 @@ class LocalPlace(GrowingPlace):
 
     async def add_numbered(self, servers: int, clients: int) -> tuple[str, ...]:
         """Add stopped servers and clients with the next names, and return those."""
+        if self._why_no_growth:
+            raise UsageError(f"adding a node {self._why_no_growth}")
         nodes, members = self.roster.nodes, len(self.roster.members)
         check_size(self.cluster.spec, members + servers, len(nodes) - members + clients)
         # A new `s1` would take over the alias of a file's first node.
@@ -148,6 +156,7 @@ class LocalPlace(GrowingPlace):
 
     async def limits(self) -> FaultLimits:
         limits = FaultLimits(tcp_loss="the agents cannot drop TCP segments; use latency")
+        limits.growth = self._why_no_growth
         if self._shares_address:
             limits.links = SHARED_ADDRESS
         for node in running(self.roster.nodes):
@@ -263,9 +272,9 @@ class SimulatedPlace(LocalPlace):
         return self.cluster.update().outside
 
     async def refresh(self) -> None:
-        for name, condition in self.cluster.update().conditions.items():
-            if node := self.roster.nodes.get(name):
-                node.condition = condition
+        conditions = self.cluster.update().conditions
+        for name, node in self.roster.nodes.items():
+            node.condition = conditions.get(name, "stopped")  # A new node may not have started.
 
     async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
         self.cluster.update()  # This writes the buffered lines.
@@ -273,7 +282,7 @@ class SimulatedPlace(LocalPlace):
 
     async def limits(self) -> FaultLimits:
         why = "" if self.cluster.spec.allow_faults else "it was started with --no-allow-faults"
-        return FaultLimits(links=why)
+        return FaultLimits(links=why, growth=self._why_no_growth)
 
     async def check_real_time(self) -> None:
         clock = self.cluster.update().time

@@ -115,6 +115,8 @@ def test_commands_add_and_restart_nodes(cluster_at, on, subnet):
             "c2": "ready",
         }
         assert "s3.global" in run("cluster", "logs", "node-3", "-n", "500")
+        run("cluster", "partition", "s3")
+        assert "neither side" in run("cluster", "add")
 
 
 @pytest.mark.parametrize(("on", "subnet"), LOCAL)

@@ -125,6 +125,8 @@ def add(*, nodes: int | None, clients: int, base: str | None) -> None:
         assert isinstance(cluster.place, LocalPlace)
         names = cluster.run(functools.partial(cluster.place.add_numbered, servers, clients))
         _start(cluster, names, "Added")
+        if any(cluster.faults.ledger.read().links.values()):
+            click.echo("note: new nodes are on neither side of an existing partition", err=True)
 
 
 @click.command("kill")

@@ -8,11 +8,10 @@ from swimnomad.base.prose import listed, natural_order, plural, some_names
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.flap_text import FAULT_NOUNS
 from swimnomad.scenario.runtime.fault_log import LEAVE, NETWORK_LOSS
-from swimnomad.scenario.runtime.outage_causes import OutageCause
+from swimnomad.scenario.runtime.outage_causes import ELECTION, OutageCause
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.steps import STEPS
 
-ELECTION = "the servers were still electing a leader"
 _SLOWING = {word: kind.NOUN for word, kind in STEPS.items() if kind.SLOWS_RAFT}
 _SLOWING[NETWORK_LOSS.word] = FAULT_NOUNS[NETWORK_LOSS.word]
 """The display names of the faults that can delay Raft without stopping it."""

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from swimnomad import Simulation
+from swimnomad import Cluster, Simulation
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
@@ -153,3 +153,14 @@ def check_saved_simulation(document):
     live, saved = sim.result(), run_file("simulation.yaml", allow_commands=True)
     for field in ("cluster_seconds", "detection", "flap_episodes", "messages", "bytes", "passed"):
         assert getattr(saved, field) == getattr(live, field), field
+
+
+def test_summary_explains_a_handover_without_any_fault():
+    with Cluster(3, raft=True) as cluster:
+        cluster.transfer_leadership("follower")
+        cluster.run("5s")
+        cluster.recover()
+        result = cluster.result()
+    assert "electing a leader" in result.facts["Outage cause"]
+    assert "transferred leadership to" in result.summary[-1]
+    assert "undid all faults" in result.summary[-1]

@@ -79,7 +79,7 @@ STEP_TEXTS = {
     "await-raft": (AwaitRaftStep("peers"), "wait for the Raft event peers"),
     "transfer-leadership": (TransferLeadershipStep(A), "transfer leadership to a"),
     "remove-peer": (RemovePeerStep(A), "remove a from Raft"),
-    "recover": (RecoverStep(), "undo all faults, and wait for the recovery"),
+    "recover": (RecoverStep(), "undo all faults to test the recovery"),
     "pause": (PauseStep(A), "pause a"),
     "resume": (ResumeStep(A), "resume a"),
     "starve": (StarveStep(A, lasting=9.0), "starve a of CPU (delays of 0 s to 1 s) for 9 s"),

@@ -14,6 +14,7 @@ from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
 from swimnomad.scenario.runtime.kinds import word_of
 from swimnomad.scenario.runtime.leadership import RegionLeadership
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
+from swimnomad.scenario.runtime.outage_causes import ELECTION, OutageCause
 from swimnomad.scenario.runtime.result import MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.machines import DiskStep
@@ -151,7 +152,11 @@ def causes(run: ObservedRun) -> Clauses:
             periods.append((run.now - region.leaderless_since, region.leaderless_since))
         if periods:
             length, start = max(periods)
-            if cause := run.facts.election_causes[name].main_cause(start, start + length):
+            cause = run.facts.election_causes[name].main_cause(start, start + length)
+            if cause is None and not _fault_before(run, start + length):
+                # Without a fault, as in a handover, an election can end before the first sample.
+                cause = OutageCause(ELECTION)
+            if cause:
                 subjects.setdefault(cause.text, f"there was no leader for {show_seconds(length)}")
     is_ambiguous = len(subjects) > 1 or any(stated)
     for reason, subject in subjects.items():

@@ -42,6 +42,8 @@ _PAST_TENSE = {
     "hold": "held",
     "make": "made",
     "freeze": "froze",
+    "transfer": "transferred",
+    "undo": "undid",
 }
 _WHO = "\0"
 """Placeholder for the nodes in the text of a step."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import NamedTuple
 
+ELECTION = "the servers were still electing a leader"
 QUORUM_FRACTION = 0.25
 """Fraction of an outage spent without a quorum, above which lost quorum is the cause."""
 

@@ -123,7 +123,7 @@ class RecoverStep(StepKind, frozen=True, tag="recover"):
     NEEDS_RAFT: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True
     SHORT: ClassVar[str] = "limit"
-    TEXT: ClassVar[str] = "undo all faults, and wait for the recovery"
+    TEXT: ClassVar[str] = "undo all faults to test the recovery"
     limit: Duration = 300.0
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:

@@ -33,6 +33,7 @@ RUN apt-get update \
  && groupadd --gid 4646 swimnomad \
  && useradd --uid 4646 --gid 4646 --home-dir /var/lib/swimnomad --create-home swimnomad
 COPY containers/agent.hcl /etc/swimnomad/
+COPY containers/agent_http.py /usr/local/lib/swimnomad/
 COPY containers/compose-entrypoint containers/compose-ready containers/healthy /usr/local/bin/
 COPY --from=build /opt/swimnomad /opt/swimnomad
 ENV PATH=/opt/swimnomad/bin:$PATH
@@ -41,6 +42,7 @@ USER 4646:4646
 WORKDIR /var/lib/swimnomad
 VOLUME /var/lib/swimnomad
 EXPOSE 4646/tcp 4647/tcp 4648/tcp 4648/udp
+# This expects the API at 127.0.0.1:4646, and any `tls` block in /etc/swimnomad.
 HEALTHCHECK --interval=3s --timeout=5s --start-period=30s CMD ["python3", "-IS", "/usr/local/bin/healthy"]
 # tini forwards signals and reaps orphaned processes.
 ENTRYPOINT ["tini", "--", "swimnomad"]

@@ -2,6 +2,8 @@
 
 import json
 import re
+import subprocess
+import sys
 
 import pytest
 
@@ -20,6 +22,12 @@ tls {
   key_file            = "/tls/global-server-nomad-key.pem"
 }
 """
+TLS_AS_JSON = """{"tls": {
+  "http": true,
+  "ca_file": "/tls/nomad-agent-ca.pem",
+  "cert_file": "/tls/global-server-nomad.pem",
+  "key_file": "/tls/global-server-nomad-key.pem"
+}}"""
 WITH_TLS = """
 (mkdir tls; cd tls; swimnomad tls ca create; swimnomad tls cert create --server; chmod 644 global*)
 echo '
@@ -45,6 +53,34 @@ def test_tls_on_other_ports(tmp_path):
         output = project.shell(WITH_TLS)
     assert '"Status":"ready"' in output
     assert output.endswith("s1 s2 s3\n")
+
+
+@pytest.mark.parametrize(
+    ("name", "content"),
+    [
+        ("tls.hcl", TLS.encode()),
+        ("tls.hcl", TLS.encode("utf-16")),
+        ("tls.json", TLS_AS_JSON.encode()),
+        ("tls.hcl", f'{TLS}consul {{ cert_file = "/missing.pem" }}'.encode()),
+        ("tls.hcl", f"/* {TLS} */".encode()),
+    ],
+    ids=["hcl", "utf-16", "json", "another-certificate", "commented-out"],
+)
+def test_health_checks_read_tls_settings_as_the_agent_does(tmp_path, name, content):
+    for arguments in (["ca", "create"], ["cert", "create", "--server"]):
+        command = [sys.executable, "-m", "swimnomad", "tls", *arguments, "--out", tmp_path]
+        subprocess.run(command, check=True)
+    (tmp_path / name).write_bytes(content)
+    for path in (tmp_path, *tmp_path.iterdir()):
+        path.chmod(0o755)  # The agent runs as another user.
+    mounts = ["-v", f"{tmp_path}:/tls:ro", "-v", f"{tmp_path / name}:/etc/swimnomad/{name}:ro"]
+    agent = docker("run", "--detach", *mounts, "swimnomad")
+    try:
+        inspect = ["inspect", "--format", "{{.State.Health.Status}}", agent]
+        wait_for("the agent is healthy", lambda: docker(*inspect) == "healthy")
+        docker("exec", agent, "compose-ready")
+    finally:
+        docker("rm", "--force", "--volumes", agent)
 
 
 def test_documented_commands_add_and_remove_a_gossip_key(tmp_path):

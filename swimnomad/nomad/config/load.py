@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
@@ -56,6 +57,15 @@ class Loaded(Value, frozen=True):
     warnings: tuple[str, ...] = ()
 
 
+class MergedFiles(NamedTuple):
+    """The merged settings of configuration files, with the location of each."""
+
+    settings: Settings
+    places: Places
+    files: list[str]
+    warnings: list[str]
+
+
 def load_config(
     paths: Sequence[str] = (),
     flags: Mapping[str, object] | None = None,
@@ -77,21 +87,7 @@ def load_config(
         ConfigError: The configuration is invalid. The message gives the file, line and key if
             known.
     """
-    settings: Settings = dict(_DEV) if dev else {}
-    places: Places = {}
-    files: list[str] = []
-    warnings: list[str] = []
-    for path in paths:
-        found = list(_files_of(Path(path)))
-        for file in found:
-            read, read_places = _read_file(file)
-            settings = merge(settings, read)
-            places |= read_places
-            files.append(str(file))
-            if not read:
-                warnings.append(f"No configuration loaded from {file}")
-        if not found:
-            warnings.append(f"No configuration loaded from {path}")
+    settings, places, files, warnings = read_files(paths, dev=dev)
     flags = flags or {}
     unknown = [path for path in flags if path not in KEYS]
     assert not unknown, f"flags refer to unknown keys: {unknown}"
@@ -107,6 +103,30 @@ def load_config(
         raise placed from None
     warnings += (*_without_address(config, settings), *_cloud_joins(config))
     return Loaded(config, (*warnings, *warnings_of(config, settings)))
+
+
+def read_files(paths: Sequence[str], *, dev: bool = False) -> MergedFiles:
+    """Read and merge files and directories, without the checks that depend on flags.
+
+    Raises:
+        ConfigError: A file is unreadable or invalid.
+    """
+    settings: Settings = dict(_DEV) if dev else {}
+    places: Places = {}
+    files: list[str] = []
+    warnings: list[str] = []
+    for path in paths:
+        found = list(_files_of(Path(path)))
+        for file in found:
+            read, read_places = _read_file(file)
+            settings = merge(settings, read)
+            places |= read_places
+            files.append(str(file))
+            if not read:
+                warnings.append(f"No configuration loaded from {file}")
+        if not found:
+            warnings.append(f"No configuration loaded from {path}")
+    return MergedFiles(settings, places, files, warnings)
 
 
 def _without_address(config: AgentConfig, settings: Settings) -> Iterator[str]:

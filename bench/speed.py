@@ -31,7 +31,8 @@ from pathlib import Path
 from bench import agents
 
 ROOT = Path(__file__).resolve().parent.parent
-BASELINE = "5531c859"
+BASELINE = "24a8e314"
+"""The previous release, 0.7.0."""
 PEER = "peer"
 AGENTS = 5
 AGENT_IDLE_SECONDS = 60.0

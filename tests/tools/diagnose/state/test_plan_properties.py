@@ -6,9 +6,10 @@ servers, with the rules of Raft.
 
 import json
 import re
+from copy import copy
 from itertools import combinations
 
-from hypothesis import event, given, settings
+from hypothesis import event, example, given, settings
 from hypothesis import strategies as st
 
 from swimnomad.products.catalog import BY_NAME
@@ -95,6 +96,8 @@ def _check_restores(plan, problem, others):
 
 @settings(max_examples=EXAMPLES, deadline=None)
 @given(raft_worlds())
+@example(("nomad", [Server(1, index=20), Server(2, has_moved=True), Server(3, index=0)], None))
+@example(("consul", [Server(1), Server(2, seat="non-voter", index=10, clone_of=1)], 1))
 def test_no_repair_drops_the_newest_log_without_saying_so(world):
     _, servers, leader = world
     assessment = assess(raft_state(*world))
@@ -118,25 +121,31 @@ def test_only_a_cluster_without_faults_is_healthy(world):
     assert assess(raft_state(*world, expect=len(servers))).is_healthy == is_sound
 
 
+def _empties(step):
+    return bool(re.match(r"mv \S+/raft ", step.command))
+
+
 def _emptied_without_a_copy(servers, leader, repair):
     """Return the servers that a repair empties, and whose log no other server has."""
-    emptied = {step.node for step in repair.steps if re.match(r"mv \S+/raft ", step.command)}
+    head = servers[leader - 1] if leader else None
+    emptied = {step.node for step in repair.steps if _empties(step)}
     kept = [server for server in servers if server.is_running and server.name not in emptied]
     return {
         server.name
         for server in servers
         if server.name in emptied and server.index
-        if not any(_has_log_of(other, server, leader) for other in kept)
+        if not any(_has_log_of(other, server, head) for other in kept)
     }
 
 
-def _has_log_of(other, server, leader):
-    follows = leader and server.seat != "none" and server.hears_leader and not server.has_moved
-    return other.index >= server.index and (other.data == server.data or not follows)
+def _has_log_of(other, server, head):
+    is_as_new = other.last_index(head) >= server.last_index(head)
+    return is_as_new and (other.data == server.data or not server.follows(head))
 
 
 def _outvoted(servers, repair):
     """Return the servers whose writes the first leader after some of the steps can lack."""
+    servers = [copy(server) for server in servers]
     running = {server.name for server in servers if server.is_running}
     voters = [server for server in servers if server.seat == "voter"]
     is_forced = False
@@ -148,9 +157,16 @@ def _outvoted(servers, repair):
             running.discard(step.node)
         elif step.action == "start" or step.content.startswith("Resume"):
             running.add(step.node)
-        if step.action not in ("start", "manual"):
+        elif _empties(step):
+            next(server for server in servers if server.name == step.node).index = 0
+        awaits_leader = "list-peers" in step.command
+        if step.action not in ("start", "manual") and not awaits_leader:
             continue
         present = [s for s in voters if s.name in running and (is_forced or not s.has_moved)]
+        if awaits_leader and not is_forced:
+            # A server with a voter's ID can campaign from any address.
+            ids = {voter.peer.id for voter in voters if voter not in present}
+            present += [s for s in servers if s.name in running and s.id in ids]
         is_complete = not is_forced or len(present) == len(voters)
         if is_complete and len(present) > len(voters) // 2 and _has_data(present):
             return _omitted(servers, present, len(voters) // 2 + 1, is_forced)

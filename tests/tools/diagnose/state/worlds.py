@@ -31,6 +31,8 @@ class Server:
     hears_leader: bool = True
     clone_of: int | None = None
     data: str = "ours"
+    address_of: int | None = None
+    """The server whose former address it has got."""
 
     @property
     def name(self):
@@ -42,7 +44,7 @@ class Server:
 
     @property
     def host(self):
-        return f"192.0.2.{self.number + (100 if self.has_moved else 0)}"
+        return f"192.0.2.{self.address_of or self.number + (100 if self.has_moved else 0)}"
 
     @property
     def id(self):
@@ -54,6 +56,14 @@ class Server:
     def peer(self):
         """Its entry from before it was moved or emptied."""
         return Peer(f"192.0.2.{self.number}:8300", f"id{self.number}", self.seat == "voter")
+
+    def follows(self, leader):
+        is_in_place = self.index and self.seat != "none" and not self.has_moved
+        return self is leader or bool(leader and is_in_place and self.hears_leader)
+
+    def last_index(self, leader):
+        """Return the index of its last log entry, which for a follower is the leader's."""
+        return leader.index if self.follows(leader) else self.index
 
 
 def raft_state(product, servers, leader=None, *, expect=3, last_contact=100.0):
@@ -81,8 +91,7 @@ def _view(server, servers, leader, expect, last_contact):
         contact = "hung" if server.process == "hung" else "silent"
         return NodeView(url=url, name=server.name, host=server.host, contact=contact, problem="no")
     head = next((other for other in servers if other.number == leader), None)
-    is_in_place = server.index and server.seat != "none" and not server.has_moved
-    follows = server is head or bool(head and is_in_place and server.hears_leader)
+    follows = server.follows(head)
     peers = tuple(other.peer for other in servers if other.seat != "none")
     unhealthy = {
         s.peer.address: TIME - 100 for s in servers if s.seat != "none" and not s.is_running
@@ -103,7 +112,7 @@ def _view(server, servers, leader, expect, last_contact):
         raft=RaftState(
             is_leader=server is head,
             term=2 if follows else 40,
-            last_log=(2, head.index if follows else server.index) if server.index else (0, 0),
+            last_log=(2, server.last_index(head)) if server.index else (0, 0),
             last_contact=0.1 if follows else last_contact,
             protocol=3,
         ),

@@ -40,7 +40,8 @@ def _raft_answer(cluster: Cluster, node: Node) -> str:
 
 def peer_name(cluster: Cluster, peer: Peer) -> str:
     """Return the name of the node behind a Raft address, or else the address."""
-    node = cluster.node_of(peer)
+    holders = (cluster.nodes[key] for key, seat in cluster.seats.items() if seat == peer)
+    node = next(holders, None) or cluster.node_of(peer)
     return node.name if node else peer.address
 
 

@@ -16,6 +16,7 @@ from swimnomad.products.state.api import StateApi
 from swimnomad.products.state.views import Member, Peer
 from swimnomad.tools.diagnose.state.model.node import CONTACT_MAX, Key, Node, Process, keys_of
 from swimnomad.tools.diagnose.state.model.rollout import Rollout
+from swimnomad.tools.diagnose.state.model.seats import assign_seats, match_rank
 
 DEFAULT_REPLICATION_FACTOR = 3
 
@@ -33,8 +34,9 @@ class Cluster:
         objects: What Kubernetes says, if the cluster runs there.
         kept: The side whose leader and configuration count. At first, that is the largest.
         is_new: Whether a plan assumes that no earlier data exists.
-        witnesses: The nodes that may have the latest writes, as it was before a plan's changes.
+        witnesses: The nodes that may have the last leader's writes, even if a plan stops them.
         dropped: The servers whose writes may have been lost in the course of a plan.
+        emptied: The servers that a plan has emptied, which no longer have the log that was read.
         rollout: The state of the pods, in a plan that changes their templates.
     """
 
@@ -50,6 +52,7 @@ class Cluster:
     is_new: bool = False
     witnesses: frozenset[Key] = frozenset()
     dropped: frozenset[Key] = frozenset()
+    emptied: frozenset[Key] = frozenset()
     rollout: Rollout | None = None
 
     @property
@@ -112,22 +115,19 @@ class Cluster:
                 index.setdefault(text, []).append(node)
         return index
 
+    def _candidates_for(self, peer: Peer) -> list[Node]:
+        """Return the nodes that have an entry's address or ID, the best match first."""
+        nodes = [*self._by_peer.get(peer.address, ()), *self._by_peer.get(peer.id, ())]
+        return sorted(nodes, key=lambda node: match_rank(peer, node), reverse=True)
+
     def node_of(self, peer: Peer) -> Node | None:
-        """Return the node behind an entry of a Raft configuration."""
-
-        def rank(node: Node) -> tuple[bool, ...]:
-            # A server with an emptied disk has a new ID, but still votes at its old address.
-            is_in_place = node.raft_address == peer.address
-            has_id = bool(peer.id) and node.id == peer.id
-            return node.is_up and is_in_place, has_id, node.is_up, is_in_place
-
-        candidates = [*self._by_peer.get(peer.address, ()), *self._by_peer.get(peer.id, ())]
-        return max(candidates, key=rank, default=None)
+        """Return the node behind an entry of a Raft configuration. Two entries may share one."""
+        return next(iter(self._candidates_for(peer)), None)
 
     @cached_property
     def seats(self) -> dict[Key, Peer]:
         """The entry of each node in the Raft configuration."""
-        return {node.key: peer for peer in self.peers if (node := self.node_of(peer))}
+        return assign_seats({peer: self._candidates_for(peer) for peer in self.peers})
 
     @cached_property
     def voters(self) -> list[Node]:
@@ -197,6 +197,11 @@ class Cluster:
 
         others = (node for node in self.servers if node.key not in self.seats)
         return [*self.select(self.seats), *filter(is_involved, others)]
+
+    def find_witnesses(self) -> frozenset[Key]:
+        """Return the `witnesses` with which a plan starts."""
+        nodes = filter(self.follows, self.live_servers) if self.leader else self.involved_servers
+        return frozenset(keys_of(nodes))
 
     @cached_property
     def sides(self) -> dict[int, list[Node]]:

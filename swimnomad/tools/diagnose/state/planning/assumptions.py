@@ -54,8 +54,7 @@ def cases_of(problem: Problem, others: Sequence[Problem]) -> Iterator[Case]:
     observed = relevant_part(problem.primary.cluster, problem.scope)
     for assumption in _data_question(observed):
         cluster = assumption.applied_to(observed) if assumption else observed
-        witnesses = frozenset() if cluster.leader else frozenset(keys_of(cluster.involved_servers))
-        cluster = dataclasses.replace(cluster, witnesses=witnesses)
+        cluster = dataclasses.replace(cluster, witnesses=cluster.find_witnesses())
         scope = [
             node for node in cluster.select(sorted(problem.scope)) if node.side == cluster.kept
         ]

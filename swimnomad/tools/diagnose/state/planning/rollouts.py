@@ -9,7 +9,6 @@ from enum import IntEnum, auto
 from swimnomad.clusters.state.namespace import NamespaceFacts
 from swimnomad.tools.diagnose.state.model.changes import Change
 from swimnomad.tools.diagnose.state.model.cluster import Cluster
-from swimnomad.tools.diagnose.state.model.node import keys_of
 from swimnomad.tools.diagnose.state.model.rollout import Rollout
 from swimnomad.tools.diagnose.state.planning.actions.action import Action
 from swimnomad.tools.diagnose.state.planning.actions.pods import POD_ACTIONS
@@ -73,7 +72,7 @@ def plan_rollout(
         has_quorum=not is_leaderless or bool(down),
         may_resize=may_resize,
     )
-    witnesses = frozenset() if cluster.leader else frozenset(keys_of(cluster.involved_servers))
+    witnesses = cluster.find_witnesses()
     start = dataclasses.replace(relevant_part(cluster), rollout=rollout, witnesses=witnesses)
     for extent in [Extent.RUNNING] if may_resize else reversed(Extent):
         if extent is Extent.RELEASED and change.release is None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterable
 from typing import NamedTuple
 
@@ -45,6 +46,8 @@ def safe_move(cluster: Cluster, action: Action) -> Move | None:
     changed = action.apply(cluster)
     if _lets_sides_meet(cluster, changed):
         return None
+    if emptied := _emptied(cluster, changed):
+        changed = dataclasses.replace(changed, emptied=cluster.emptied.union(keys_of(emptied)))
     after = settle(changed)
     losses = list(action.losses(cluster))
     if wiped := _wiped_without_notice(cluster, changed, losses):
@@ -52,7 +55,7 @@ def safe_move(cluster: Cluster, action: Action) -> Move | None:
             return None
         losses.append(Loss(LOST_UNFLUSHED, pods=tuple(sorted(wiped))))
     announced = {key for loss in losses if loss.is_raft_data for key in loss.keys}
-    dropped = after.dropped | _emptied(cluster, changed)
+    dropped = after.dropped | {n.key for n in emptied if not _has_copy(n, cluster, changed)}
     if cluster.leader is None:
         dropped |= _at_risk_if_guesses_fail(cluster, changed)
     dropped -= cluster.dropped | announced
@@ -129,18 +132,24 @@ def _lets_sides_meet(before: Cluster, after: Cluster) -> bool:
     return is_split and any(node is not before.nodes.get(node.key) for node in after.live_servers)
 
 
-def _emptied(before: Cluster, after: Cluster) -> set[Key]:
-    """Return the servers that have lost a log of which no other server is known to have a copy."""
+def _emptied(before: Cluster, after: Cluster) -> list[Node]:
+    """Return the servers whose Raft data a move removes."""
+    return [n for n in before.servers if n.may_have_data and after.nodes[n.key].is_empty]
 
-    def has_copy(node: Node) -> bool:
-        # Rely on the logs that were read, and not on predicted replication.
-        others = (one for one in after.live_servers if one.side == node.side and one.may_have_data)
-        others = (one for one in others if before.leader is None or before.follows(one))
-        logs = [other.view.raft.last_log for other in others if other.view.raft]
-        return node.view.raft is not None and any(log >= node.view.raft.last_log for log in logs)
 
-    emptied = (n for n in before.servers if n.may_have_data and after.nodes[n.key].is_empty)
-    return {node.key for node in emptied if not has_copy(node)}
+def _has_copy(node: Node, before: Cluster, after: Cluster) -> bool:
+    """Return whether another server is known to have the log of one that a move empties.
+
+    This relies on the logs that were read, and not on predicted replication.
+    """
+    others = (one for one in after.live_servers if one.side == node.side and one.may_have_data)
+    others = (one for one in others if one.key not in after.emptied)
+    others = (one for one in others if before.leader is None or before.follows(one))
+    if node.view.leader:
+        # A server that followed no leader may have other entries at the same positions.
+        others = (one for one in others if one.view.leader)
+    logs = [other.view.raft.last_log for other in others if other.view.raft]
+    return node.view.raft is not None and any(log >= node.view.raft.last_log for log in logs)
 
 
 def _has_leader(cluster: Cluster) -> bool:

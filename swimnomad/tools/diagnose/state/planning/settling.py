@@ -32,8 +32,7 @@ def settle(cluster: Cluster) -> Cluster:
         return cluster.with_nodes(map(_without_leader, cluster.live_servers))
     if election.winner is not cluster.leader:
         dropped = cluster.dropped | at_risk(cluster, election)
-        # From now on, only the servers that follow this leader can have its writes.
-        cluster = dataclasses.replace(cluster, dropped=dropped, witnesses=frozenset())
+        cluster = dataclasses.replace(cluster, dropped=dropped)
     return _register(_replicate(cluster, election))
 
 
@@ -118,7 +117,9 @@ def _replicate(cluster: Cluster, election: Election) -> Cluster:
     others = (_without_leader(node) for node in cluster.live_servers if node.raft.is_leader)
     changed = [replace(node, raft=raft) for node in followers]
     changed.append(replace(leader, raft=replace(raft, is_leader=True)))
-    return cluster.with_nodes([*others, *changed])
+    # From now on, only the servers that follow this leader can have its writes.
+    witnesses = frozenset(keys_of(changed))
+    return dataclasses.replace(cluster.with_nodes([*others, *changed]), witnesses=witnesses)
 
 
 def _reconciled(cluster: Cluster, election: Election) -> Iterator[Peer]:

@@ -32,6 +32,7 @@ pytestmark = [pytest.mark.live, pytest.mark.needs("serf")]
 REAL = ("real-1", "real-2", "real-3")
 OURS = ("ours-1", "ours-2", "ours-3")
 ALL_ALIVE = dict.fromkeys((*REAL, *OURS), "alive")
+REAL_LEFT = ALL_ALIVE | {"real-2": "left"}
 
 
 async def start_all(pool: MixedPool) -> dict[str, Peer]:
@@ -83,20 +84,33 @@ async def check_tags_and_events(peers: dict[str, Peer]) -> None:
     await until("tags and events are known to all", everybody_knows, nudge=nudge)
 
 
-async def fail_and_force_leave(peers: dict[str, Peer]) -> None:
+async def leave_real(peers: dict[str, Peer]) -> None:
+    """Make a real agent leave gracefully.
+
+    No member may have failed recently. Gossip goes to those too, so they could get all copies of
+    the leave intent, and the others would list a failure.
+    """
+    # memberlist's queue reuses IDs, so another message of the same length can replace the real
+    # agent's own leave, and `serf leave` then times out. It must leave while the pool is quiet.
+    await until("the joins have been gossiped", partial(intents_are_drained, peers))
+    await peers.pop("real-2").leave()
+    await until_seen(list(peers.values()), REAL_LEFT)
+
+
+async def fail_and_force_leave(peers: dict[str, Peer], before: dict[str, str]) -> None:
     """Kill a real agent and one of ours; force-leave each via the other implementation."""
-    await all_of(peers["real-3"].kill, peers["ours-3"].kill)
-    rest = [peers[name] for name in (*REAL[:2], *OURS[:2])]
-    await until_seen(rest, ALL_ALIVE | {"real-3": "failed", "ours-3": "failed"})
+    await all_of(peers.pop("real-3").kill, peers.pop("ours-3").kill)
+    rest = list(peers.values())
+    await until_seen(rest, before | {"real-3": "failed", "ours-3": "failed"})
     await all_of(
         partial(peers["real-1"].force_leave, "ours-3"),
         partial(peers["ours-1"].force_leave, "real-3"),
     )
-    await until_seen(rest, ALL_ALIVE | {"real-3": "left", "ours-3": "left"})
+    await until_seen(rest, before | {"real-3": "left", "ours-3": "left"})
 
 
-async def leave_while_others_return(pool: MixedPool, peers: dict[str, Peer]) -> None:
-    """Two members leave gracefully, the second while the two killed ones rejoin."""
+async def restart_killed(pool: MixedPool, peers: dict[str, Peer]) -> None:
+    """Rejoin each killed member via the other implementation."""
 
     async def bring_back_real() -> None:
         peers["real-3"] = await pool.real("real-3")
@@ -106,14 +120,18 @@ async def leave_while_others_return(pool: MixedPool, peers: dict[str, Peer]) -> 
         peers["ours-3"] = await pool.ours("ours-3")
         await peers["ours-3"].join(peers["real-1"])
 
-    # memberlist's queue reuses IDs, so another message of the same length can replace the real
-    # agent's own leave, and `serf leave` then times out. It must leave while the pool is quiet.
-    running = {name: peers[name] for name in (*REAL[:2], *OURS[:2])}
-    await until("the force-leaves have been gossiped", partial(intents_are_drained, running))
-    await peers["real-2"].leave()
-    await all_of(peers["ours-2"].leave, bring_back_real, bring_back_ours)
-    rest = [peers[name] for name in ("real-1", "ours-1")]
-    await until_seen(rest, ALL_ALIVE | {"real-2": "left", "ours-2": "left"})
+    survivors = list(peers.values())
+    await until("the force-leaves have been gossiped", partial(intents_are_drained, peers))
+    await all_of(bring_back_real, bring_back_ours)
+    await until_seen(survivors, REAL_LEFT, exchange_among(list(peers.values())))
+
+
+async def leave_ours(peers: dict[str, Peer]) -> None:
+    """Make one of our nodes leave gracefully. As in `leave_real`, no member may be failed."""
+    await peers.pop("ours-2").leave()
+    survivors = [peers["real-1"], peers["ours-1"]]  # The restarted members never knew real-2.
+    nudge = exchange_among(list(peers.values()))
+    await until_seen(survivors, REAL_LEFT | {"ours-2": "left"}, nudge)
 
 
 async def intents_are_drained(peers: Mapping[str, Peer]) -> bool:
@@ -126,7 +144,6 @@ async def intents_are_drained(peers: Mapping[str, Peer]) -> bool:
 
 async def prune_and_return(pool: MixedPool, peers: dict[str, Peer]) -> None:
     """Prune each departed member via the other implementation, then rejoin it."""
-    del peers["real-2"], peers["ours-2"]
 
     async def prune() -> None:
         await all_of(
@@ -153,7 +170,7 @@ async def test_encrypted_mixed_pool_joins_gossips_and_detects_failures(tmp_path:
             peers = await start_all(pool)
             await join_both_ways(peers)
             await check_tags_and_events(peers)
-            await fail_and_force_leave(peers)
+            await fail_and_force_leave(peers, ALL_ALIVE)
 
 
 @pytest.mark.parametrize(
@@ -170,8 +187,10 @@ async def test_mixed_pool_converges_through_member_lifecycle(
             peers = await start_all(pool)
             await join_both_ways(peers)
             await check_tags_and_events(peers)
-            await fail_and_force_leave(peers)
-            await leave_while_others_return(pool, peers)
+            await leave_real(peers)
+            await fail_and_force_leave(peers, REAL_LEFT)
+            await restart_killed(pool, peers)
+            await leave_ours(peers)
             await prune_and_return(pool, peers)
 
 

@@ -3,7 +3,7 @@
 import socket
 import struct
 import tracemalloc
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 
 import pytest
@@ -143,21 +143,20 @@ async def test_pipelined_requests_do_not_delay_shutdown():
 async def test_pipelining_client_that_never_reads_uses_bounded_memory():
     app, clients = App(), 50
     app.may_answer = trio.Event()
-    async with listening(app, connections_max=0) as one:
-        streams = [await one.connect() for _ in range(clients)]
+    async with listening(app, connections_max=0) as one, AsyncExitStack() as stack:
+        streams = [await stack.enter_async_context(await one.connect()) for _ in range(clients)]
         ahead = GET * 3000
         tracemalloc.start()
         try:
             for stream in streams:
-                with trio.move_on_after(0.01):
-                    await stream.send_all(ahead)
+                # Send what the kernel accepts: `send_all` could wait for the server to read.
+                await stream.socket.send(ahead)
             await until(lambda: len(app.scopes) == clients)
             held, _ = tracemalloc.get_traced_memory()
         finally:
             tracemalloc.stop()
         assert held / clients < 64 * 1024
-        for stream in streams:
-            await stream.aclose()
+        await stack.aclose()
         app.may_answer.set()
 
 

@@ -15,7 +15,7 @@ import msgspec
 import pytest
 
 from swimnomad import Cluster, Simulation
-from swimnomad.errors import UsageError
+from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
 from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
@@ -37,12 +37,32 @@ def swimnomad(capsys, monkeypatch, tmp_path):
 
 @pytest.mark.seeds(12)
 def test_commands_read_each_others_output(swimnomad, seed):
-    document = random_scenario(seed)
+    check_commands(swimnomad, random_scenario(seed))
+
+
+@pytest.mark.parametrize("network", [{"loss": "100%"}, {"latency": "20s"}])
+def test_commands_agree_that_a_cluster_cannot_become_ready(swimnomad, network):
+    cluster = {"nodes": 2, "raft": True, "start": "ready"}
+    check_commands(swimnomad, {"cluster": cluster, "network": network, "steps": [{"event": "a"}]})
+
+
+def check_commands(swimnomad, document):
     Path("case.yaml").write_text(json.dumps(document))
     outcome = swimnomad(
         "run", "case.yaml", "--allow-commands", "--report", "out", "--logs", "logs", "--json", "-"
     )
     assert outcome.status in (0, 1), (document, outcome.err)
+    if "the cluster was not ready" in outcome.err:
+        with pytest.raises(OperationError) as raised:
+            run_file("case.yaml", allow_commands=True)
+        assert outcome.status == 1
+        assert str(raised.value) in outcome.err
+        # Only loss or latency may be the cause, so the same file must run without them.
+        network = document["network"]
+        healthy = {key: network[key] for key in network if key not in ("loss", "latency")}
+        assert healthy != network, (document, outcome.err)
+        check_commands(swimnomad, document | {"network": healthy})
+        return
     result = run_file("case.yaml", allow_commands=True)
     assert outcome.json() | UNTIMED == json.loads(msgspec.json.encode(result)) | UNTIMED
     check_plain_data(result)

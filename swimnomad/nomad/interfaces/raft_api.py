@@ -23,8 +23,8 @@ from swimnomad.protocol.raft.stats import NodeStats
 
 DEADLINE_GRACE: Final = 1.0
 """Grace period in seconds after a command's deadline, before assuming a hung disk."""
-DEFAULT_HEARTBEAT_GAP: Final = 0.2
-"""Longest time in seconds between two heartbeats with a `raft_multiplier` of 1."""
+UPSTREAM_CONTACT_GAP: Final = 0.1
+"""Longest time in seconds between two messages of an idle hashicorp/raft leader, by default."""
 TIMED_OUT: Final = "timed out committing log"
 AGENT_STOPPED: Final = "the agent stopped before the outcome was known"
 
@@ -45,7 +45,7 @@ class RaftStatus(Value, frozen=True, kw_only=True):
     Attributes:
         last_contact: Seconds since contact with the leader; 0 on the leader, None if never.
         voter_contacts: On the leader, the seconds since each other voter last responded.
-        contact_slack: Seconds by which `raft_multiplier` can raise both contact times. Unlike
+        contact_slack: Seconds by which both contact times can exceed those of real servers. Unlike
             hashicorp/raft, which also replicates every `CommitTimeout`, an idle leader sends only
             heartbeats.
         lagging: On the leader, the IDs of the servers that are not known to be up to date.
@@ -134,7 +134,7 @@ def status_of(stats: NodeStats, applied_index: int, protocol_version: int = 2) -
         last_snapshot_term=stats.last_snapshot_term,
         last_contact=stats.last_contact,
         voter_contacts=stats.voter_contacts,
-        contact_slack=max(stats.heartbeat_gap - DEFAULT_HEARTBEAT_GAP, 0.0),
+        contact_slack=max(stats.heartbeat_gap - UPSTREAM_CONTACT_GAP, 0.0),
         lagging=stats.lagging,
         protocol_version=protocol_version,
         owns_id=stats.owns_id,

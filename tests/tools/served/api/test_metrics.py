@@ -38,6 +38,18 @@ def test_nomads_autopilot_waits_for_gossip(version, status):
     assert [scrape(sim, leader)[name] for name in (HEALTHY, TOLERANCE)] == [0, 0]
 
 
+@pytest.mark.parametrize(("latency", "statuses"), [("40ms", {200}), ("300ms", {200, 429})])
+def test_autopilot_tolerates_slightly_late_heartbeats(latency, statuses):
+    # An idle follower of Nomad hears from its leader every 100 ms at most; the threshold is 200 ms.
+    sim = nomad(5, network={"latency": {"uniform": ["1ms", latency]}})
+    sim.run("30s")
+    seen = set()
+    for _ in range(100):
+        sim.run("2s")
+        seen.add(sim.http("leader").get("/v1/operator/autopilot/health").status_code)
+    assert seen == statuses
+
+
 @pytest.mark.parametrize(("product", "stays"), [("nomad", False), ("swimnomad", True)])
 def test_only_nomad_drops_a_metric_that_is_not_updated(product, stays):
     sim = Simulation(3, product=product, raft=True, start="ready", cleanup=True)

@@ -44,9 +44,11 @@ class SignalNode(Value, frozen=True):
 
 
 class SignalNodes(Value, frozen=True, tag=True):
-    """Send signals in order, until one is refused."""
+    """Send signals in order, until one is refused. Return the number that were left unsent."""
 
     signals: list[SignalNode]
+    time_limit: float | None = None
+    """Seconds after which to leave the rest unsent, so that a busy simulator replies in time."""
 
 
 class LinkRule(Value, frozen=True):

@@ -25,8 +25,8 @@ from swimnomad.live.cluster.starting import wait_until_ready
 from swimnomad.live.cluster.state import SIMULATED_VERSION, Role, state_lock
 from swimnomad.live.runtime.processes import OwnProcess
 
-SIGNALS_MAX = 1000
-"""Signals in one request, which must not time out."""
+SIGNAL_TIME = control.REPLY_TIME / 6
+"""Seconds that the simulator may spend on the signals of one request."""
 START_TIME = 600.0
 """Seconds to wait for the simulator, enough for the largest cluster on a slow machine."""
 
@@ -164,8 +164,10 @@ class SimulatedCluster(LocalCluster):
             self._batch += signals
             return
         self._conditions = {}
-        for first in range(0, len(signals), SIGNALS_MAX):
-            self._send(control.SignalNodes(list(signals[first : first + SIGNALS_MAX])))
+        unsent = len(signals)
+        while unsent:
+            reply = self._send(control.SignalNodes(list(signals[-unsent:]), SIGNAL_TIME))
+            unsent = msgspec.json.decode(reply) or 0  # Version 0.7.0 sends all and returns null.
 
     async def _has_stopped(self, name: str) -> bool:
         return self.update().conditions[name] == "stopped"

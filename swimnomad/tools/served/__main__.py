@@ -38,6 +38,7 @@ from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, GossipConfig
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.sim.collector import collect_in_short_pauses
+from swimnomad.tools.pacing import SLICE
 from swimnomad.tools.served.api.agent import SimAgent
 from swimnomad.tools.served.api.log_files import LogFiles
 from swimnomad.tools.served.api.services import HostFaults
@@ -88,13 +89,24 @@ class Control:
             case ReadFaults():
                 hosts = map(cluster.backend.host, cluster.names)
                 return {host.name: self._api_faults(host.name) for host in hosts if host.is_running}
-            case SignalNodes(signals):
-                for one in signals:
-                    self._signal(one)
-                    await trio.lowlevel.checkpoint()  # Real peers are waiting for replies.
+            case SignalNodes():
+                return await self._signal_nodes(command)
             case SetLinks():
                 self._set_links(command)
         return None
+
+    async def _signal_nodes(self, command: SignalNodes) -> int:
+        start = slice_start = trio.current_time()
+        for count, one in enumerate(command.signals, 1):
+            self._signal(one)
+            now = trio.current_time()
+            if command.time_limit is not None and now - start >= command.time_limit:
+                return len(command.signals) - count
+            # Real peers are waiting for replies, but each yield can cost a slice of simulation.
+            if now - slice_start >= SLICE:
+                await trio.lowlevel.checkpoint()
+                slice_start = trio.current_time()
+        return 0
 
     def _signal(self, sent: SignalNode) -> None:
         cluster = self._cluster

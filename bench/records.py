@@ -80,7 +80,12 @@ def command_seconds(path: Path, folder: Path) -> tuple[float, float]:
     command = [sys.executable, "-m", "swimnomad", "run", str(path)]
     with tempfile.TemporaryDirectory(dir=folder) as report:
         processes = [
-            subprocess.Popen([*command, *flags], stdout=subprocess.DEVNULL, preexec_fn=use_one_core)
+            subprocess.Popen(
+                [*command, *flags],
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.PIPE,
+                preexec_fn=use_one_core,
+            )
             for flags in ([], ["--report", report])
         ]
         plain, reporting = map(wait_for_cpu_seconds, processes)
@@ -90,8 +95,9 @@ def command_seconds(path: Path, folder: Path) -> tuple[float, float]:
 def wait_for_cpu_seconds(process: subprocess.Popen[bytes]) -> float:
     """CPU time of a command, once it has ended."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    if process.wait() not in (0, 1):  # 1: some scenarios show a failure
-        sys.exit(f"{process.args!r} has failed")
+    _, errors = process.communicate()
+    if process.returncode not in (0, 1):  # 1: some scenarios show a failure
+        sys.exit(f"{process.args!r} has failed:\n{errors.decode()}")
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 

@@ -202,7 +202,7 @@ class Run(Generic[B_co]):
         self.loop.wake()
 
     async def _become_ready(self) -> None:
-        await wait_until_ready(self._context)
+        await wait_until_ready(self._context, self.scenario.network)
         scenario, now = self.scenario, self.backend.now
         if now and not scenario.exact_timing:  # A script's times are those of its events.
             self.origin = self.loop.calm_since = now + scenario.settle

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from swimnomad.base.prose import some_names
+from swimnomad.base.prose import listed, some_names
 from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
 from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.cluster import NetworkSpec
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.spec.wiring import given_of
 
 INTERVAL = 0.5
 """Seconds between two evaluations."""
 
 
-async def wait_until_ready(run: StepContext) -> None:
+async def wait_until_ready(run: StepContext, network: NetworkSpec) -> None:
     """Wait for converged members, a leader, a vote for each server, and registered clients.
 
     Raises:
@@ -23,10 +26,21 @@ async def wait_until_ready(run: StepContext) -> None:
     while awaited := _awaited(run):
         if backend.now >= limit:
             text = f"the cluster was not ready after {show_seconds(STEP_TIMEOUT)}"
-            raise OperationError(f"{text}: still waiting for {awaited}", may_have_happened=False)
+            text += f": still waiting for {awaited}"
+            if capabilities(backend.name).simulates_links and (keys := _link_keys(network)):
+                text += f". The simulated network applies from the start, so check {listed(keys)}"
+            raise OperationError(text, may_have_happened=False)
         run.facts.on_progress(f"waiting for {awaited}")
         await backend.wait_until(backend.now + INTERVAL)
         backend.inspect_nodes()
+
+
+def _link_keys(network: NetworkSpec) -> list[str]:
+    """Return the keys of the `network` section that change the simulated links."""
+    keys = list(given_of(network))
+    if any(map(given_of, network.links)):
+        keys.append("links")
+    return [f"`network.{key}`" for key in keys]
 
 
 def _awaited(run: StepContext) -> str:

@@ -68,7 +68,17 @@ def test_leader_that_was_elected_after_a_fault_did_not_remain_the_leader():
     assert "remained" not in summary
 
 
-def test_cluster_that_cannot_become_ready_is_an_error():
-    text = "cluster: {nodes: 2, raft: true, start: ready}\nnetwork: {latency: 20s}\nduration: 1s"
-    with pytest.raises(OperationError, match=r"not ready after .*: still waiting for"):
+@pytest.mark.parametrize(
+    ("network", "keys"),
+    [
+        ("latency: 20s", "`network.latency`"),
+        ("latency: 5ms, loss: 100%", "`network.latency` and `network.loss`"),
+        ("links: [{between: [node-1, node-2], latency: 20s}]", "`network.links`"),
+    ],
+)
+def test_error_of_a_cluster_that_cannot_become_ready_names_the_network_keys(network, keys):
+    text = f"cluster: {{nodes: 2, raft: true, start: ready}}\nnetwork: {{{network}}}\nduration: 1s"
+    with pytest.raises(
+        OperationError, match=rf"not ready after .*: still waiting .* check {keys}$"
+    ):
         run(text)

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from reproduce.repairs import (  # noqa: F401 - registers states
+    addresses,
     alertmanager,
     dskit,
     firewalls,

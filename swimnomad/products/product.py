@@ -222,6 +222,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     has_raft: bool = False
     follows_addresses: bool = True
     """Whether servers find a voter at its new address without a leader."""
+    checks_raft_recipient: bool = False
+    """Whether a server rejects the Raft requests for a voter whose address it has taken over."""
     hold_time: float = 5.0
     """Seconds for which a server holds a request while it knows no leader."""
     shutdown: Shutdown = Shutdown()

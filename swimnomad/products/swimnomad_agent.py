@@ -58,6 +58,7 @@ _LAUNCHER = replace(
 SWIMNOMAD = Product(
     name="swimnomad",
     title="swimnomad",
+    checks_raft_recipient=True,
     profiles=("lan", "wan", "local", "nomad", "paper"),
     settings={name: name for name in (*SWIM_TYPES, *SERF_TYPES)},
     agent_defaults=AgentDefaults(rejoin_after_leave=GossipConfig().rejoin_after_leave),

@@ -16,6 +16,7 @@ from swimnomad.tools.diagnose.state.model.cluster import Cluster, by_name
 from swimnomad.tools.diagnose.state.model.node import Node, names_of
 from swimnomad.tools.diagnose.state.planning.actions.action import Loss
 from swimnomad.tools.diagnose.state.planning.actions.peers import leader_contact
+from swimnomad.tools.diagnose.state.planning.actions.processes import Start
 from swimnomad.tools.diagnose.state.planning.hypotheses import GONE, STOPPED, Hypothesis
 from swimnomad.tools.diagnose.state.planning.safety import Move
 from swimnomad.tools.diagnose.state.planning.search import Plan, losses_of
@@ -54,7 +55,7 @@ def finding_of(
 
 def repair_of(cluster: Cluster, plan: Plan, shell: Shell) -> Repair:
     """Return the steps and risks of a plan, or raise `ImpossibleStep`. The shell gets advice."""
-    moves = list(takewhile(lambda move: not move.action.needs_reading(move.before), plan.moves))
+    moves = list(takewhile(_has_known_steps, plan.moves))
     if not moves:
         raise ImpossibleStep("its first action needs another reading")
     steps = [step for step, _ in groupby(_steps(moves, shell))]
@@ -73,6 +74,14 @@ def repair_of(cluster: Cluster, plan: Plan, shell: Shell) -> Repair:
     )
     condition = _condition(cluster, nodes) or moves[0].action.condition
     return Repair(condition, risk, tuple(steps), tuple(premises))
+
+
+def _has_known_steps(move: Move) -> bool:
+    """Return whether a move can be printed without another reading of the cluster."""
+    has_unknown_address = any(node.has_new_address for node in move.before.servers)
+    if has_unknown_address and not isinstance(move.action, Start):
+        return False
+    return not move.action.needs_reading(move.before)
 
 
 def _steps(moves: Sequence[Move], shell: Shell) -> Iterator[RepairStep]:

@@ -37,6 +37,15 @@ def test_state_without_a_repair_gets_its_verdict(name):
     assert " ".join(finding.cause for finding in assessment.findings) == STATES[name].cause
 
 
+def test_leader_that_deposes_itself_gets_the_steps_that_repaired_it():
+    """n1 is at the address of n2. That sometimes heals by itself, so it is not in `STATES`."""
+    path = SAVED / "transient/nomad-leader-deposes-itself.json"
+    findings = json.loads(diagnose(path).to_json())["findings"]
+    steps = applicable_steps(findings, "no-leader", "gone")
+    assert steps == json.loads(path.read_text())["executed"]
+    assert "firewall" not in str(findings)
+
+
 def test_no_peers_json_for_a_server_whose_voters_are_alive_in_another_region():
     (finding,) = assess(saved("nomad-wrong-region-asked-alone")).findings
     assert peers_files(finding) == []

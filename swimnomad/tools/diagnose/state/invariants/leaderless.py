@@ -6,7 +6,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from swimnomad.base.prose import listed, plural
-from swimnomad.tools.diagnose.findings import Confidence, Repair, RepairStep
+from swimnomad.tools.diagnose.findings import Confidence, Premise, Repair, RepairStep
+from swimnomad.tools.diagnose.state.commands import Shell
 from swimnomad.tools.diagnose.state.invariants.evidence import Evidence, raft_evidence, silence_of
 from swimnomad.tools.diagnose.state.invariants.invariant import Rank, Violation
 from swimnomad.tools.diagnose.state.model.cluster import Cluster, alive_in
@@ -106,6 +107,13 @@ class Leaderless(Violation):
         states = (node.raft for node in self.cluster.live_servers if node.may_have_data)
         return [raft.term - raft.last_log[0] for raft in states if raft.term and raft.last_log]
 
+    def _double_vote_advice(self) -> Iterator[str]:
+        if doubles := self.cluster.double_voters:
+            yield (
+                f"{subject(doubles, 'has', 'each have')} another voter's address, and so two votes."
+                " An outdated log can then win an election, and overwrite newer ones."
+            )
+
     def _restart_advice(self) -> Iterator[str]:
         cluster = self.cluster
         acls = "With ACLs, a restarted server refuses every token until there is a leader."
@@ -127,6 +135,20 @@ class Leaderless(Violation):
             yield f"A restart does not help. {acls}"
 
 
+def _election_without(doubles: Sequence[Node], stopped: Sequence[Node], shell: Shell) -> Repair:
+    """Return the repair in which a quorum of stopped voters replaces the double voters' logs."""
+    steps = [*map(shell.stop, doubles), *map(shell.move_raft_data, doubles)]
+    steps += (shell.by_hand(node, f"Start it at its old address, {node.host}.") for node in stopped)
+    rejoin = "Once there is a leader, start it at an address that no other server has."
+    steps += (shell.by_hand(node, rejoin) for node in doubles)
+    return Repair(
+        f"{named(stopped)} still have their data, and can get their old addresses",
+        NOTHING_LOST,
+        tuple(steps),
+        (Premise("stopped", tuple(names_of(stopped))),),
+    )
+
+
 class NoQuorum(Leaderless):
     """Too few voters run as servers."""
 
@@ -144,7 +166,17 @@ class NoQuorum(Leaderless):
         count = f"only {len(present)} of {voters} {by_number(present, 'is', 'are')}"
         return f"{self._no_leader}: {count} known to run ({named(present)})."
 
+    def known_repairs(self) -> Iterator[Repair]:
+        """Offer an election without the double voters, if no other server has met them."""
+        cluster, doubles = self.cluster, self.cluster.double_voters
+        are_stopped = all(node.process is Process.SILENT for node in self.nodes)
+        are_alone = bool(doubles) and doubles == cluster.live_servers
+        # On Kubernetes, a pod cannot choose its address.
+        if are_alone and are_stopped and len(self.nodes) >= cluster.quorum and not cluster.objects:
+            yield _election_without(doubles, self.nodes, Shell(cluster))
+
     def advice(self) -> Iterator[str]:
+        yield from self._double_vote_advice()
         yield "Until there is a leader, force-leave, remove-peer and new servers do not help."
         yield from self._restart_advice()
 
@@ -172,6 +204,7 @@ class AddressChange(Leaderless):
             yield node.name, f"runs at {node.raft_address}; is a voter at {seat.address}"
 
     def advice(self) -> Iterator[str]:
+        yield from self._double_vote_advice()
         if self.cluster.product.follows_addresses:
             yield (
                 "Wait two minutes: once the servers have joined each other,"
@@ -220,6 +253,7 @@ class WrongRaftId(Leaderless):
         yield from raft_evidence(self.cluster)
 
     def advice(self) -> Iterator[str]:
+        yield from self._double_vote_advice()
         yield "A peers.json with a wrong ID, or a new `node-id` file, is the usual cause."
         yield from self._restart_advice()
 
@@ -235,6 +269,8 @@ class FailingElections(Leaderless):
 
     @property
     def _may_be_electing(self) -> bool:
+        if self.cluster.double_voters:  # Their brief terms as leader look like progress.
+            return False
         contacts = [node.raft.last_contact for node in self.cluster.live_servers]
         is_recent = any(contact is not None and contact <= ELECTION_TIME for contact in contacts)
         # Granting a vote also counts as contact, so the terms must show few attempts too.
@@ -258,6 +294,10 @@ class FailingElections(Leaderless):
         return f"{self._no_leader}, and {problem}."
 
     def advice(self) -> Iterator[str]:
+        if self.cluster.double_voters:
+            yield from self._double_vote_advice()
+            yield from self._restart_advice()
+            return
         hints = self.cluster.product.hints
         if self._may_be_electing:
             yield "This may be an election. Wait a minute, and run this command again."

@@ -74,6 +74,18 @@ class Cluster:
         """The nodes that respond."""
         return by_name(node for node in self.nodes.values() if node.process is Process.RUNNING)
 
+    @cached_property
+    def _live_by_address(self) -> dict[str, Node]:
+        # A node that a plan has stopped keeps its address.
+        live = (node for node in self.nodes.values() if node.is_up or node.view.has_answered)
+        return {address: node for node in live for address in node.listen_addresses}
+
+    def successor_of(self, node: Node) -> Node | None:
+        """Return the node that has taken over the address of a node that is down."""
+        if node.is_up or node.view.has_answered:
+            return None
+        return next(filter(None, map(self._live_by_address.get, node.listen_addresses)), None)
+
     def pod_of(self, node: Node) -> PodFacts | None:
         """Return the pod in which a node runs, if it has one."""
         pods = (pod for pod in (self.objects.pods if self.objects else ()) if _fit(node, pod))
@@ -133,6 +145,20 @@ class Cluster:
     def voters(self) -> list[Node]:
         """The nodes that have a vote, in any state."""
         return by_name(self.nodes[key] for key, peer in self.seats.items() if peer.is_voter)
+
+    @cached_property
+    def double_voters(self) -> list[Node]:
+        """The servers with data that have one voter's ID and another voter's address.
+
+        Such a server answers its own request for the other's vote. So it can win an election with
+        an outdated log, which from then on looks like the newest. Observed on Consul 1.7.3 and
+        Nomad 1.11.3.
+        """
+        if self.product.checks_raft_recipient:
+            return []
+        ids = {peer.address: peer.id for peer in self.peers if peer.is_voter and peer.id}
+        voters = (node for node in self.voters if node.may_have_data and node.id in ids.values())
+        return [node for node in voters if ids.get(node.raft_address, node.id) != node.id]
 
     @property
     def quorum(self) -> int:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from swimnomad.products.logs.messages import host_of
 from swimnomad.products.state.views import Client, Member, NodeView, Peer, RingEntry
-from swimnomad.tools.diagnose.state.model.node import Key, Node, Process
+from swimnomad.tools.diagnose.state.model.node import Key, Node, Process, keys_of
 
 
 class Directory:
@@ -84,15 +84,37 @@ class Directory:
             rpc_address=member.rpc_address or member.raft_address,
         )
 
-    def of_peer(self, peer: Peer, side: int) -> Node:
-        """Return the node of an entry in a Raft configuration."""
+    def of_peers(self, peers: Sequence[Peer], side: int) -> list[Node]:
+        """Return a different node for each entry of a Raft configuration.
+
+        IDs are matched first, because a server may have restarted at another entry's address.
+        """
+        entries = {peer.address: peer for peer in peers}
+        owners: dict[Peer, Node] = {}
+        for peer in peers:
+            matches = [node for node in self.nodes.values() if peer.id and node.id == peer.id]
+            # Of several copies, leave to the other entries those that have their addresses.
+            preferred = [node for node in matches if entries.get(node.raft_address, peer) == peer]
+            if matches:
+                owners[peer] = (preferred or matches)[0]
+        taken = set(keys_of(owners.values()))
+        for peer in peers:
+            if peer not in owners:
+                owners[peer] = self._of_address(peer, side, taken)
+                taken.add(owners[peer].key)
+        return [owners[peer] for peer in peers]
+
+    def _of_address(self, peer: Peer, side: int, taken: set[Key]) -> Node:
+        """Return the node at an entry's address, ignoring the nodes in `taken`."""
+        holders = [node for node in self.nodes.values() if node.raft_address == peer.address]
+        if free := [node for node in holders if node.key not in taken]:
+            return free[0]
         host = host_of(peer.address)
-        for node in self.nodes.values():
-            if node.raft_address == peer.address or (peer.id and node.id == peer.id):
-                return node
+        name = f"former-{host}" if holders else host
         # A client that is at this address has merely taken it over.
-        unknown = [node for node in self.at(host) if not node.id and not _is_client(node)]
-        node = unknown[0] if unknown else self.add(host, host, side=side)
+        neighbours = (node for node in self.at(host) if node.key not in taken)
+        unknown = [node for node in neighbours if not node.id and not _is_client(node)]
+        node = unknown[0] if unknown else self.add(name, host, side=side)
         addresses = {"raft_address": peer.address, "rpc_address": peer.address}
         return self.change(node, id=peer.id, is_server=True, **addresses)
 

@@ -96,7 +96,7 @@ class _Folding:
     def _majority_pool(self) -> str:
         """Return the pool of most Raft peers. That of the nodes that were read may be wrong."""
         peers = self._sides[0][0].peers or ()
-        pools = Counter(self._directory.of_peer(peer, 0).pool for peer in peers)
+        pools = Counter(node.pool for node in self._directory.of_peers(peers, 0))
         majority = [pool for pool, count in pools.items() if count > len(peers) / 2]
         return next(filter(None, (*majority, self._pool, *(view.pool for view in self._views))), "")
 
@@ -118,8 +118,7 @@ class _Folding:
     def _add_peers(self) -> None:
         seen: set[Key] = set()
         for number, side in enumerate(self._sides):
-            for peer in side[0].peers or ():
-                node = self._directory.of_peer(peer, number)
+            for node in self._directory.of_peers(side[0].peers or (), number):
                 if node.process is not Process.RUNNING and node.key not in seen:
                     self._directory.change(node, side=number)
                 seen.add(node.key)

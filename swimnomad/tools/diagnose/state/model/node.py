@@ -10,7 +10,7 @@ from enum import Enum, auto
 
 from msgspec import field
 
-from swimnomad.base.names import Value
+from swimnomad.base.names import Address, Value
 from swimnomad.products.state.views import CatalogNode, NodeView, Peer, RingEntry, Status
 
 Key = int
@@ -127,6 +127,8 @@ class Node(Value, frozen=True, kw_only=True):
 
     obstacles: Mapping[Layer, str] = field(default_factory=dict)
     """The kind of the fault that a plan assumes in each layer."""
+    has_new_address: bool = False
+    """Whether a plan has started it at an unknown address, since another node has its old one."""
 
     @property
     def is_up(self) -> bool:
@@ -163,6 +165,12 @@ class Node(Value, frozen=True, kw_only=True):
         """Whether its WAN pool has a live server of another datacenter."""
         members = self.view.wan_members or ()
         return any(member.status == "alive" and member.pool != self.pool for member in members)
+
+    @property
+    def listen_addresses(self) -> list[str]:
+        """Its gossip and Raft addresses, as far as they are known."""
+        gossip = str(Address(self.host, self.port)) if self.port else ""
+        return [] if self.has_new_address else list(filter(None, (gossip, self.raft_address)))
 
     @property
     def raft_port(self) -> str:

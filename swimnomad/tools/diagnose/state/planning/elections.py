@@ -20,14 +20,26 @@ class Election(NamedTuple):
 
 
 def predict_election(cluster: Cluster) -> Election | None:
-    """Return the election that keeps the present leader, or else that with the newest log."""
+    """Return the election that keeps the present leader, or else that with the newest log.
+
+    None also means that a leader would not last.
+    """
 
     def rank(election: Election) -> tuple[object, ...]:
         raft = election.winner.raft
         # A server that was not read may have the newest log.
         return election.winner is cluster.leader, raft.last_log is None, raft.last_log or (0, 0)
 
+    if cluster.leader is None and any(_deposes_itself(cluster, n) for n in cluster.double_voters):
+        return None
     return max(_possible_elections(cluster), key=rank, default=None)
+
+
+def _deposes_itself(cluster: Cluster, double_voter: Node) -> bool:
+    """Return whether a server gets its own heartbeats, and so steps down after each election."""
+    ids = {peer.id for peer in cluster.peers if peer.address == double_voter.raft_address}
+    is_owner_up = any(node.id in ids for node in cluster.live_servers)
+    return double_voter.is_up and not (cluster.product.follows_addresses and is_owner_up)
 
 
 def _possible_elections(cluster: Cluster) -> list[Election]:

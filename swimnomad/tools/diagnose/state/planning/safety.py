@@ -20,6 +20,7 @@ from swimnomad.tools.diagnose.state.planning.elections import at_risk_from_retur
 from swimnomad.tools.diagnose.state.planning.settling import settle
 
 LOST_WRITES = "Writes that only {names} had are lost."
+MISSED_WRITES = "Writes that {names} had missed can be lost."
 
 
 class Move(NamedTuple):
@@ -63,9 +64,17 @@ def safe_move(cluster: Cluster, action: Action) -> Move | None:
         return None
     if dropped and not cluster.is_new:
         losses.append(Loss(LOST_WRITES, tuple(sorted(dropped)), is_raft_data=True))
+    if _exposes_log_to_double_voter(cluster, changed):
+        losses.append(Loss(MISSED_WRITES, keys_of(cluster.double_voters)))
     if _has_leader(cluster) and (after.leader is None or _breaks_quorum(cluster, action)):
         losses.append(OUTAGE)
     return Move(cluster, action, after, tuple(losses))
+
+
+def _exposes_log_to_double_voter(before: Cluster, after: Cluster) -> bool:
+    """Return whether a double voter could overwrite the log of a server that runs after a move."""
+    holders = {node.key for node in after.live_servers if node.may_have_data}
+    return before.leader is None and any(holders - {node.key} for node in before.double_voters)
 
 
 def _stops_needed_pods(cluster: Cluster, action: Action) -> bool:

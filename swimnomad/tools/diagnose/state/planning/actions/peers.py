@@ -115,7 +115,7 @@ class Recover(Action):
                 " and not only unreachable. Afterwards, add only servers without old data."
             )
         logs = {node.raft.last_log for node in cluster.live_servers if node.may_have_data}
-        if len(logs) > 1 and cluster.reference:
+        if len(logs) > 1 and cluster.reference and not cluster.double_voters:
             yield (
                 f"Do not write a peers.json without {named([cluster.reference])}, which has the"
                 " newest log: it would elect a leader, and lose writes."

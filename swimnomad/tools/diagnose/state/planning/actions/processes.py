@@ -15,13 +15,19 @@ from swimnomad.tools.diagnose.state.model.node import EMPTY, Key, Node, Process,
 from swimnomad.tools.diagnose.state.planning.actions.action import Action, Loss
 from swimnomad.tools.diagnose.state.planning.assumptions import SEPARATE_MAX
 from swimnomad.tools.diagnose.state.planning.obstacles.obstacle import OBSTACLES, Obstacle
-from swimnomad.tools.diagnose.state.wording import named
+from swimnomad.tools.diagnose.state.wording import named, subject
 
 
 def restarted(node: Node) -> Node:
     """Return a node after its start. It has forgotten the members that had failed."""
     raft = replace(node.raft, is_leader=False)
     return replace(node, process=Process.RUNNING, sees=node.sees and {}, raft=raft)
+
+
+def _at_new_address(node: Node) -> Node:
+    """Return a node with a placeholder address, which is in no Raft configuration."""
+    raft_address = f"new-{node.key}:{node.raft_port}" if node.raft_address else ""
+    return replace(node, raft_address=raft_address, has_new_address=True)
 
 
 def relies_on_unread(cluster: Cluster) -> bool:
@@ -66,7 +72,9 @@ class Start(Action):
             yield cls(keys_of(others))
 
     def apply(self, cluster: Cluster) -> Cluster:
-        return cluster.with_nodes(map(restarted, cluster.select(self.keys)))
+        nodes = cluster.select(self.keys)
+        placed = (_at_new_address(node) if cluster.successor_of(node) else node for node in nodes)
+        return cluster.with_nodes(map(restarted, placed))
 
     def _kept_from_voting(self, cluster: Cluster) -> list[Node]:
         """Return its nodes that were stopped only to keep them out of an election."""
@@ -86,6 +94,15 @@ class Start(Action):
             yield from map(shell.start, nodes)
         else:
             yield from shell.bring_back(nodes)
+
+    def advice(self, cluster: Cluster) -> Iterator[str]:
+        nodes = cluster.select(self.keys)
+        if displaced := [node for node in nodes if cluster.successor_of(node)]:
+            successors = {one.key: one for one in map(cluster.successor_of, displaced) if one}
+            yield (
+                f"{subject(displaced, 'needs a new address', 'need new addresses')}, to avoid a"
+                f" conflict with {named(list(successors.values()))}."
+            )
 
 
 class Resume(Action):

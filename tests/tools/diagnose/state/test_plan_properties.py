@@ -38,6 +38,13 @@ FAULTS = (
     {"clone_of": 1, "seat": "none"},
     {"data": "theirs"},
 )
+COPY_WITHOUT_A_QUORUM = [
+    Server(1),
+    Server(2, index=0),
+    Server(3, seat="none", clone_of=1),
+    Server(4, "stopped"),
+    Server(5),
+]
 
 
 @st.composite
@@ -98,6 +105,7 @@ def _check_restores(plan, problem, others):
 @given(raft_worlds())
 @example(("nomad", [Server(1, index=20), Server(2, has_moved=True), Server(3, index=0)], None))
 @example(("consul", [Server(1), Server(2, seat="non-voter", index=10, clone_of=1)], 1))
+@example(("consul", COPY_WITHOUT_A_QUORUM, None))
 def test_no_repair_drops_the_newest_log_without_saying_so(world):
     _, servers, leader = world
     assessment = assess(raft_state(*world))

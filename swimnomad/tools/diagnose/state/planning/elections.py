@@ -66,6 +66,8 @@ def _campaign(cluster: Cluster, candidate: Node) -> Election | None:
         node.key: node
         for peer, node in voters.items()
         if node and node is not candidate and is_reachable(cluster, node, peer)
+        # A candidate sends no request for its own entry, even if another server has that address.
+        if not _is_own_seat(candidate, peer, node)
     }
     electorate = [candidate, *others.values()]
     votes = sum(not _is_newer(node, candidate) for node in electorate)

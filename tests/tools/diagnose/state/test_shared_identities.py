@@ -74,6 +74,7 @@ def test_only_the_repair_that_empties_a_double_voter_loses_nothing(product):
     assert "n1 has another voter's address, and so two votes" in " ".join(finding.advice)
     safe, *starts, forced = finding.repairs
     assert safe.risk == "Nothing is lost."
+    assert "have not run since n1 moved" in safe.condition
     assert safe.steps[1].command.startswith("mv /run/nodes/n1/")
     assert starts
     assert all("Writes that n1 had missed can be lost" in repair.risk for repair in starts)

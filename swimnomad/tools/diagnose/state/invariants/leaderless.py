@@ -142,7 +142,9 @@ def _election_without(doubles: Sequence[Node], stopped: Sequence[Node], shell: S
     rejoin = "Once there is a leader, start it at an address that no other server has."
     steps += (shell.by_hand(node, rejoin) for node in doubles)
     return Repair(
-        f"{named(stopped)} still have their data, and can get their old addresses",
+        # No API shows whether a double voter has already overwritten one of their logs.
+        f"{named(stopped)} still have their data, have not run since {named(doubles)} moved, and"
+        " can get their old addresses",
         NOTHING_LOST,
         tuple(steps),
         (Premise("stopped", tuple(names_of(stopped))),),
@@ -167,7 +169,7 @@ class NoQuorum(Leaderless):
         return f"{self._no_leader}: {count} known to run ({named(present)})."
 
     def known_repairs(self) -> Iterator[Repair]:
-        """Offer an election without the double voters, if no other server has met them."""
+        """Offer an election without the double voters, if no other server runs."""
         cluster, doubles = self.cluster, self.cluster.double_voters
         are_stopped = all(node.process is Process.SILENT for node in self.nodes)
         are_alone = bool(doubles) and doubles == cluster.live_servers

@@ -5,7 +5,6 @@ from __future__ import annotations
 import gc
 import importlib
 import inspect
-import signal
 import zlib
 from contextlib import suppress
 
@@ -14,14 +13,9 @@ import pytest
 from tests.loopback import stay_on_loopback
 from tests.steady_clock import run_steadily
 
-pytest_plugins = ["tests.needs", "tests.seeds", "tests.stages"]
+pytest_plugins = ["tests.needs", "tests.seeds", "tests.signals", "tests.stages"]
 
 stay_on_loopback()
-
-# Background shell jobs ignore SIGINT. Child processes would inherit that,
-# and tests could not interrupt them.
-if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
-    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -2,20 +2,39 @@
 
 from __future__ import annotations
 
+from itertools import count
+
 from reproduce.repairs.cluster import Cluster, Step
 from reproduce.repairs.states import KEEP_DEAD_SERVERS, lose_two, state
 
 SPARE_HOST = 5
-"""The host for the server that a repair moves to a new address."""
+"""The first host for the servers that a repair moves to new addresses."""
 
 
-def _return_at_address_of_n2(cluster: Cluster) -> None:
-    """Kill all servers, start n1 at the address of n2, and wait until it has elected itself."""
-    term = int(cluster.raft("n2")["term"])
+def _return_at_other_addresses(cluster: Cluster, **owners: str) -> None:
+    """Kill all servers, start some at their `owners`' addresses, and wait for an election."""
+    term = int(cluster.raft(cluster.leader())["term"])
     cluster.kill(*cluster.servers)
-    cluster.moved = {"n1": cluster.host("n2")}
-    cluster.launch("n1")
-    cluster.until(lambda: int(cluster.raft("n1")["last_log_term"]) > term)
+    cluster.moved = {name: cluster.host(owner) for name, owner in owners.items()}
+    cluster.launch(*owners)
+    cluster.until(lambda: any(int(cluster.raft(name)["last_log_term"]) > term for name in owners))
+
+
+def _follow_manual_starts(cluster: Cluster, displaced: list[str]) -> None:
+    """Handle the repair steps that start a server at its old address, or at a new one."""
+    cluster.aliases = {f"former-{cluster.ip(name)}": name for name in displaced}
+    spare_hosts = count(SPARE_HOST)
+
+    def start(step: Step) -> None:
+        name, text = step["node"], step["content"]
+        if text.startswith("Once there is a leader"):
+            cluster.until(cluster.leader)
+            cluster.moved[name] = next(spare_hosts)
+        elif f"old address, {cluster.ip(name)}" not in text:
+            raise RuntimeError(f"cannot do {step}")
+        cluster.launch(name)
+
+    cluster.by_hand = start
 
 
 @state("consul nomad", "down", "no-quorum", "stopped")
@@ -24,19 +43,21 @@ def address_taken_by_voter(cluster: Cluster) -> None:
     cluster.form_three(autopilot=KEEP_DEAD_SERVERS)
     cluster.kill("n1")
     cluster.write("n2", "while-n1-was-down")
-    _return_at_address_of_n2(cluster)
-    cluster.aliases = {f"former-{cluster.ip('n2')}": "n2"}
+    _return_at_other_addresses(cluster, n1="n2")
+    _follow_manual_starts(cluster, displaced=["n2"])
 
-    def start(step: Step) -> None:
-        name, text = step["node"], step["content"]
-        if text.startswith("Once there is a leader"):
-            cluster.until(cluster.leader)
-            cluster.moved[name] = SPARE_HOST
-        elif f"old address, {cluster.ip(name)}" not in text:
-            raise RuntimeError(f"cannot do {step}")
-        cluster.launch(name)
 
-    cluster.by_hand = start
+# In this state, Consul's API hangs at random, so its verdict and steps vary.
+@state("nomad", "down", "no-quorum", "stopped")
+def addresses_taken_by_two_of_five(cluster: Cluster) -> None:
+    """n3 and n4 miss a write. Then all go down, and only n1 and n2 return, at their addresses."""
+    cluster.form_three(autopilot=KEEP_DEAD_SERVERS)
+    cluster.launch("n4", "n5", autopilot=KEEP_DEAD_SERVERS)
+    cluster.until(cluster.is_healthy)
+    cluster.kill("n3", "n4")
+    cluster.write("n5", "while-n3-and-n4-were-down")
+    _return_at_other_addresses(cluster, n1="n3", n2="n4")
+    _follow_manual_starts(cluster, displaced=["n3", "n4"])
 
 
 @state("consul nomad", "degraded", "failed-members", "stopped")

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from reproduce.repairs.selection import applicable_steps
 from reproduce.repairs.states import STATES
 from reproduce.repairs.trial import saved_path
-from swimnomad.clusters.state.saved import ClusterState
+from swimnomad.clusters.state.saved import ClusterState, load_state
 from swimnomad.errors import ConfigError
 from swimnomad.products.state.views import Gap, NodeView
 from swimnomad.tools.diagnose.diagnosis import diagnose
@@ -44,6 +44,13 @@ def test_leader_that_deposes_itself_gets_the_steps_that_repaired_it():
     steps = applicable_steps(findings, "no-leader", "gone")
     assert steps == json.loads(path.read_text())["executed"]
     assert "firewall" not in str(findings)
+
+
+def test_hung_server_at_a_stopped_voters_address_is_one_node():
+    """n1 is at 10.77.0.3, the address of a stopped voter, and hangs in the last reading."""
+    (finding,) = assess(load_state(SAVED / "transient/consul-double-voter-hangs.json")).findings
+    nodes = {step.node for repair in finding.repairs for step in repair.steps}
+    assert nodes == {"n1", "n2", "former-10.77.0.3", "former-10.77.0.4", "10.77.0.5"}
 
 
 def test_no_peers_json_for_a_server_whose_voters_are_alive_in_another_region():

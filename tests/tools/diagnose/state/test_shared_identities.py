@@ -82,6 +82,15 @@ def test_only_the_repair_that_empties_a_double_voter_loses_nothing(product):
     assert forced.risk == "Writes that only 10.77.0.3 and former-10.77.0.2 had are lost."
 
 
+@pytest.mark.parametrize(("size", "moved"), [(5, 1), (5, 2), (7, 1), (7, 2), (7, 3)])
+def test_emptying_several_double_voters_loses_the_writes_between_them(product, size, moved):
+    servers = [Server(n, address_of=n + moved) for n in range(1, moved + 1)]
+    servers += [Server(n, "stopped") for n in range(moved + 1, size + 1)]
+    (finding,) = assess(without_stopped_members(raft_state(product, servers))).findings
+    (repair,) = (one for one in finding.repairs if "old addresses" in one.condition)
+    assert repair.risk.endswith("since they moved are lost." if moved > 1 else "Nothing is lost.")
+
+
 def test_own_server_at_another_voters_address_has_one_vote(product):
     state = replace(saved(f"{product}-address-taken-by-voter"), product="swimnomad")
     (finding,) = assess(state).findings

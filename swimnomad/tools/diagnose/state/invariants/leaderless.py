@@ -141,11 +141,13 @@ def _election_without(doubles: Sequence[Node], stopped: Sequence[Node], shell: S
     steps += (shell.by_hand(node, f"Start it at its old address, {node.host}.") for node in stopped)
     rejoin = "Once there is a leader, start it at an address that no other server has."
     steps += (shell.by_hand(node, rejoin) for node in doubles)
+    # A single one steps down before it can commit. Several can acknowledge each other's entries.
+    risk = f"Any writes that {named(doubles)} have accepted since they moved are lost."
     return Repair(
         # No API shows whether a double voter has already overwritten one of their logs.
         f"{named(stopped)} still have their data, have not run since {named(doubles)} moved, and"
         " can get their old addresses",
-        NOTHING_LOST,
+        risk if len(doubles) > 1 else NOTHING_LOST,
         tuple(steps),
         (Premise("stopped", tuple(names_of(stopped))),),
     )

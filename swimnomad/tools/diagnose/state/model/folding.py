@@ -292,6 +292,9 @@ def _is_direct(host: str) -> bool:
 
 def _is_other_port(view: NodeView, neighbours: Sequence[Node]) -> bool:
     """Return whether an address may belong to any of several nodes on one host."""
+    raft_addresses = {node.raft_address for node in neighbours}
+    if len(raft_addresses) == 1 and all(raft_addresses):  # Only one of them can be running.
+        return False
     return len({node.port for node in neighbours}) > 1 and view.name not in (
         node.name for node in neighbours
     )

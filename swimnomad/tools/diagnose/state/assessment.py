@@ -169,19 +169,22 @@ def _has_lasted(problem: Problem, earlier: Sequence[Violation]) -> bool:
 
 
 def _doubts(problems: Sequence[Problem], earlier: Sequence[Violation]) -> Iterator[str]:
-    """Yield the problems that only the first or only the last reading has."""
+    """Yield the problems that only the first or only the last reading has.
+
+    They may not have started or ended in between: the nodes that show them may not have responded.
+    """
     for problem in problems:
         if not _has_lasted(problem, earlier):
             yield (
-                f"This began during the reading, and may pass: {problem.primary.summary()} Run this"
-                " command again."
+                f"Seen in the last reading, but not in the first: {problem.primary.summary()} Run"
+                " this command again."
             )
     current = [violation for problem in problems for violation in problem.violations]
-    ended = [one for one in earlier if not any(_is_same(one, other) for other in current)]
-    for problem in problems_in(sorted(ended, key=lambda violation: violation.rank)):
+    unseen = [one for one in earlier if not any(_is_same(one, other) for other in current)]
+    for problem in problems_in(sorted(unseen, key=lambda violation: violation.rank)):
         if problem.primary.rank is not Rank.OPINION:
             yield (
-                f"This ended during the reading, and may return: {problem.primary.summary()} Run"
+                f"Seen in the first reading, but not in the last: {problem.primary.summary()} Run"
                 " this command again."
             )
 

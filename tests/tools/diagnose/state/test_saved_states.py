@@ -119,13 +119,23 @@ def test_relative_data_directory_is_left_to_the_operator():
     assert [step.action for step in steps] == ["stop", "manual", "manual", "start"]
 
 
-@pytest.mark.parametrize(("order", "words"), [(1, "This began"), (-1, "This ended")])
+@pytest.mark.parametrize(("order", "words"), [(1, "Seen in the last"), (-1, "Seen in the first")])
 def test_trouble_that_does_not_last_is_unknown_and_gets_no_repair(order, words):
     healthy, broken = (saved(f"consul-{name}") for name in ("healthy", "failed-clients"))
     assessment = assess(ClusterState("consul", (healthy.readings[0], broken.readings[0])[::order]))
     assert "failed-members" not in [finding.cause for finding in assessment.findings]
     assert not assessment.is_healthy
     assert any(doubt.startswith(words) and "c7 and c8" in doubt for doubt in assessment.doubts)
+
+
+def test_outage_is_not_reported_as_ended_if_the_nodes_stop_responding():
+    first, *_, last = saved("consul-quorum-lost").readings
+    hung = (NodeView(url=v.url, name=v.name, host=v.host, contact="hung") for v in last.views)
+    assessment = assess(ClusterState("consul", (first, replace(last, views=tuple(hung)))))
+    assert assessment.verdict == "unknown"
+    (doubt,) = assessment.doubts
+    assert doubt.startswith("Seen in the first reading, but not in the last:")
+    assert "no leader" in doubt
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ import pytest
 
 from reproduce.diagnosis.incidents import simulate
 from reproduce.diagnosis.scoring import diagnose
+from reproduce.diagnosis.varied import logs_of
 from swimnomad.tools.diagnose.analysis import analyse
 from swimnomad.tools.diagnose.reading.reader import read_texts
 from tests.tools.diagnose.test_pasted_lines import marked, member, refuted, suspect, tcp_only
@@ -113,3 +114,16 @@ def test_intermittently_reachable_node_is_diagnosed_as_packet_loss():
 def test_inbound_blocked_confidence_depends_on_failure_events(failures, confidence):
     (finding,) = findings_of([*ACCUSES_AND_IS_SUSPECTED, *failures])
     assert (finding.cause, finding.confidence) == ("inbound-blocked", confidence)
+
+
+@pytest.mark.parametrize(("size", "faulty"), [(3, 2), (4, 2), (5, 3), (7, 3), (12, 4)])
+def test_several_lossy_nodes_are_not_a_high_confidence_cluster_wide_fault(size, faulty):
+    target = [f"node-{number}" for number in range(1, faulty + 1)]
+    scenario = f"""
+        cluster: {{nodes: {size}, product: consul, start: converged}}
+        steps: [{{at: 5s, loss: {{target: {target}, rate: 60%, for: 50s}}}}]
+        duration: 70s
+    """
+    (finding,) = analyse(read_texts(logs_of(scenario, seed=1)))
+    assert (finding.cause, finding.confidence) == ("cluster-wide", "medium")
+    assert finding.summary.endswith("everywhere, or at several nodes.")

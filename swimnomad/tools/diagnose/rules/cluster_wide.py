@@ -156,8 +156,11 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
     is_udp_only = not suspicions and case.product.packets == "udp"
     fault = InferredFault(intervals, 1.0 if is_outage else _loss_for(rate), is_udp_only)
     verb = "failed" if is_outage else "loses packets"
-    summary = f"{happened}, and no node stands out, so the network {verb} everywhere"
-    return Explanation("cluster-wide", (), fit, summary, events, fault)
+    summary = (
+        f"{happened}, and no node stands out, so the network {verb} everywhere, or at several nodes"
+    )
+    # Failed probes do not show the cause: several nodes with faults of their own log the same.
+    return Explanation("cluster-wide", (), min(fit, Fit.LIKELY), summary, events, fault)
 
 
 def _loss_for(failure_rate: float) -> float:

@@ -17,8 +17,8 @@ from collections.abc import Iterator, Sequence
 from reproduce.measurements import write_section
 from reproduce.tuned import FRESH_SEEDS
 from swimnomad.base.names import Value
-from swimnomad.scenario.runtime.flaps import Flap
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.facts.flaps import Flap
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.sweep.sweep import run_all

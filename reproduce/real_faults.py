@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from reproduce.measurements import write_section
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.programs import with_real_version
+from swimnomad.scenario.files.programs import with_real_version
 from swimnomad.scenario.run import RunOptions, run_scenario
 
 STORED = Path(__file__).with_suffix(".json")

@@ -17,8 +17,8 @@ import numpy as np
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
-from swimnomad.scenario.runtime.result import Result
 
 SIGNIFICANCE = 0.05
 """Probability that any of the tests rejects equal distributions (Bonferroni)."""

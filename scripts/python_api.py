@@ -23,11 +23,11 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.writing import written_value
-from swimnomad.scenario.runtime.kinds import CheckKind, Condition, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of, standard_key
 from swimnomad.scenario.spec.targets import TARGET_FIELDS
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, StepKind, TimedStep
 from swimnomad.scripting.arguments import StepOptions, python_name, python_text
 
 ROOT = Path(__file__).resolve().parent.parent

@@ -26,7 +26,8 @@ _EXPORTS = {
         "protocol.cluster_views": "OutsideMember OutsideReport",
         "scripting.generated.options": "ClusterOptions",
         "scripting.events": "EventRecord EventKind",
-        "scenario.runtime.result": "Result CheckResult",
+        "scenario.results.result": "Result",
+        "scenario.facts.events": "CheckResult",
         "scripting.builders": "steps checks",
         "scripting.arguments": "StepResult StepOptions StepSpec CheckSpec Rate Targets Delay",
         "scenario.spec.python_values": "Duration",
@@ -117,7 +118,8 @@ if TYPE_CHECKING:
     )
     from swimnomad.nomad.process.events_lost import EventsLost
     from swimnomad.protocol.cluster_views import OutsideMember, OutsideReport
-    from swimnomad.scenario.runtime.result import CheckResult, Result
+    from swimnomad.scenario.facts.events import CheckResult
+    from swimnomad.scenario.results.result import Result
     from swimnomad.scenario.spec.python_values import Duration
     from swimnomad.scripting.arguments import (
         CheckSpec,

@@ -17,31 +17,25 @@ from swimnomad.base.names import Value
 from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
-from swimnomad.scenario.checker import Checker
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.expect.nodes import InvariantsCheck
+from swimnomad.scenario.facts.events import CheckDecided, OnProgress, RunClosed, RunStarted
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import load_attached, load_scenario
-from swimnomad.scenario.programs import (
+from swimnomad.scenario.files.programs import (
     as_configured,
     check_commands_allowed,
     launch_changes,
     program_notes,
     with_real_version,
 )
+from swimnomad.scenario.results.result import Result, RunEnded
 from swimnomad.scenario.results.summary import with_notes
-from swimnomad.scenario.runner import B_co, Run
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import (
-    CheckDecided,
-    OnProgress,
-    RunClosed,
-    RunEnded,
-    RunStarted,
-)
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.running.checker import Checker
+from swimnomad.scenario.running.runner import B_co, Run
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.quantities import LARGE
+from swimnomad.scenario.steps.base.kinds import Scenario
 
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
@@ -49,7 +43,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.application import Application
     from swimnomad.scenario.backends.sim.backend import Observe, SimBackend
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
-    from swimnomad.scenario.repeatability import Trace
+    from swimnomad.scenario.running.repeatability import Trace
 
 
 class RunOptions(Value, frozen=True, kw_only=True):
@@ -187,7 +181,7 @@ def build_run(
     facts.on_app_effect = options.trace.add if options.trace else None
     kind: type[Run[B_co]] = Run
     if scenario.drill:
-        from swimnomad.scenario.drill import DrillRun
+        from swimnomad.scenario.running.drill import DrillRun
 
         kind = DrillRun
     run = kind(scenario, make_backend(facts), facts, seed, options.checker)
@@ -258,8 +252,8 @@ def with_context(result: Result, scenario: Scenario, options: RunOptions) -> Res
 
 def _run_twice(scenario: Scenario, seed: int, options: RunOptions) -> Result:
     """Run a scenario silently and then with its options, and check that both runs are the same."""
-    from swimnomad.scenario.isolation import isolated
-    from swimnomad.scenario.repeatability import USUAL_CAUSES, Trace, repeat_check
+    from swimnomad.scenario.running.isolation import isolated
+    from swimnomad.scenario.running.repeatability import USUAL_CAUSES, Trace, repeat_check
 
     def traced(options: RunOptions) -> tuple[Result, Trace]:
         trace = Trace()

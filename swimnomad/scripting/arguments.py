@@ -22,8 +22,8 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.errors import InvalidFile
 from swimnomad.scenario.files.loader import load_tree
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, timed
+from swimnomad.scenario.steps.base.kinds import Scenario
 
 Rate: TypeAlias = str | float
 """A probability, such as `"5%"` or `0.05`."""

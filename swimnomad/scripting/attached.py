@@ -20,12 +20,12 @@ from swimnomad.scenario.files.attaching import (
     targets_in,
     with_fault_targets,
 )
+from swimnomad.scenario.files.programs import without_programs
 from swimnomad.scenario.files.role_names import with_role_names
-from swimnomad.scenario.programs import without_programs
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.targets import SERVERS, is_random
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scripting.arguments import python_text, validate
 
 

@@ -21,11 +21,12 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.protocol.cluster_views import OutsideMember
 from swimnomad.scenario.backends.sim.application import Application
+from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT
-from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, seconds_of
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT
 from swimnomad.scripting.arguments import CheckSpec, StepResult, StepSpec, given, reject_unknown
 from swimnomad.scripting.attached import detached
 from swimnomad.scripting.driver import MemberView

@@ -9,16 +9,17 @@ from msgspec.structs import replace
 from swimnomad.base.node_names import RaftRoles
 from swimnomad.protocol.cluster_events import Life, RunEvent
 from swimnomad.protocol.cluster_views import OutsideMember
-from swimnomad.scenario.actions import Action
-from swimnomad.scenario.late_checker import LateChecker
+from swimnomad.scenario.facts.caught import AppError
+from swimnomad.scenario.facts.events import CheckDecided, CheckResult
+from swimnomad.scenario.results.app_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, with_context
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.app_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
-from swimnomad.scenario.runtime.backend import Backend
-from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, TimedStep
-from swimnomad.scenario.runtime.observer import CheckDecided
-from swimnomad.scenario.runtime.result import AppError, CheckResult, Result
+from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.running.late_checker import LateChecker
+from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import DURATION_MAX
+from swimnomad.scenario.steps.base.backend import Backend
+from swimnomad.scenario.steps.base.kinds import Condition, Expectation, Scenario, TimedStep
 from swimnomad.scripting.events import EventRecord, event_records
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker

@@ -22,13 +22,14 @@ from swimnomad.base.node_names import numbered_names
 from swimnomad.errors import ConfigError, OperationError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.runtime.interrupts import interrupts_deferred
-from swimnomad.scenario.actions import Action
+from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.attaching import renamed
-from swimnomad.scenario.late_checker import PastNotKept
-from swimnomad.scenario.programs import as_configured, requirements_of, with_real_version
+from swimnomad.scenario.files.programs import as_configured, requirements_of, with_real_version
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, real_agents
-from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
-from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.running.late_checker import PastNotKept
+from swimnomad.scenario.steps.base.kinds import Expectation, Scenario, TimedStep
 from swimnomad.scripting import worker
 from swimnomad.scripting.arguments import python_name
 from swimnomad.scripting.attached import fitted_call, ignored_note

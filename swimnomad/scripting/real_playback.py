@@ -20,10 +20,10 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.products.state.hashicorp import MEMBERS
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
-from swimnomad.scenario.programs import as_configured
+from swimnomad.scenario.files.programs import as_configured
 from swimnomad.scenario.run import RunOptions, real_run
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.playback import Playback
 

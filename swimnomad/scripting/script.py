@@ -6,17 +6,17 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from swimnomad.scenario.actions import Action, scenario_of_actions
 from swimnomad.scenario.expect import CONDITIONS
 from swimnomad.scenario.expect.views import AgreeCheck
-from swimnomad.scenario.runtime.kinds import (
+from swimnomad.scenario.running.actions import Action, scenario_of_actions
+from swimnomad.scenario.spec.units import DURATION_MAX
+from swimnomad.scenario.steps.base.kinds import (
     STEP_TIMEOUT,
     Condition,
     Expectation,
     Scenario,
     TimedStep,
 )
-from swimnomad.scenario.spec.units import DURATION_MAX
 
 PLACES = 9
 """Decimal places of a time, which remove the rounding errors of the simulated clock."""

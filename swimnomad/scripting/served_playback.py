@@ -11,8 +11,8 @@ from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
 from swimnomad.live.logs.log import LogLine, encoded
 from swimnomad.scenario.run import RunOptions
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.real_playback import RealTimePlayback, T
 from swimnomad.scripting.sim_playback import member_list

@@ -14,17 +14,17 @@ from msgspec.structs import replace
 from swimnomad.base.node_names import common_prefix, unused_names
 from swimnomad.errors import ConfigError, SwimnomadError
 from swimnomad.scenario.expect.failures import DetectedCheck
+from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.attaching import targets_in, with_aliases
+from swimnomad.scenario.results.app_failures import app_check
 from swimnomad.scenario.results.terminal import check_lines
-from swimnomad.scenario.runtime.agenda import EPSILON, POLL
-from swimnomad.scenario.runtime.app_failures import app_check
-from swimnomad.scenario.runtime.kinds import CheckKind, Condition, Scenario, TimedStep
-from swimnomad.scenario.runtime.result import CheckResult
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scenario.spec.quantities import NODES_MAX
 from swimnomad.scenario.spec.targets import raft_role
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
+from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, Scenario, TimedStep
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scripting.arguments import (

@@ -22,19 +22,20 @@ from typing import (
 from msgspec.structs import replace
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.actions import Action
 from swimnomad.scenario.backends.sim.app_choice import application_of
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.expect.programs import with_test_check
-from swimnomad.scenario.late_checker import PastNotKept
+from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, expects_invariants
-from swimnomad.scenario.runtime.backend import run_to_end
-from swimnomad.scenario.runtime.kinds import (
+from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.running.late_checker import PastNotKept
+from swimnomad.scenario.steps.base.backend import run_to_end
+from swimnomad.scenario.steps.base.kinds import (
     Expectation,
     Scenario,
     TimedStep,
 )
-from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scripting.arguments import (
     python_name,
 )
@@ -49,7 +50,7 @@ if TYPE_CHECKING:
 
     from swimnomad.scenario.backends.sim.app_function import Main
     from swimnomad.scenario.backends.sim.backend import SimBackend
-    from swimnomad.scenario.runner import Run
+    from swimnomad.scenario.running.runner import Run
     from swimnomad.scripting.agent_requests import AgentRequests
     from swimnomad.scripting.home_thread import HomeThread
     from swimnomad.scripting.outside import Outside

@@ -6,10 +6,10 @@ from swimnomad.base.names import address_at
 from swimnomad.errors import UsageError
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.facts.events import AppMessagesCaptured
 from swimnomad.scenario.run import RunOptions, simulated_run
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import AppMessagesCaptured
+from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.playback import Playback
 from swimnomad.tools.report.record import RecordLine

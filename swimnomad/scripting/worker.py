@@ -26,9 +26,10 @@ from swimnomad.clusters.places.place import AttachOptions
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.backend import MakeBackend
+from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, real_agents, with_context
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scripting.attached import fitted_setup
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.real_playback import RealPlayback, RealTimePlayback

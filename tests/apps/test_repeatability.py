@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.scenario.repeatability import KEPT_BYTES, Trace
+from swimnomad.scenario.running.repeatability import KEPT_BYTES, Trace
 from swimnomad.sim.app.turns import Log
 from tests.apps.support import program, scenario_file
 

@@ -9,9 +9,9 @@ import msgspec
 import pytest
 
 from swimnomad.cli.common.output import echo_table
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.steps.base.kinds import Scenario
 from tests.cli.cli_support import CommandLine
 
 STARTING = "Starting a new cluster on live; --attach uses one that is already running.\n"

@@ -19,17 +19,17 @@ from swimnomad.protocol.cluster_events import (
     StepDone,
     ViewChanged,
 )
-from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.files.shipped import library_folder
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario
-from swimnomad.scenario.runtime.observer import (
+from swimnomad.scenario.facts.events import (
     ApiListening,
     CheckDecided,
+    CheckResult,
     RunClosed,
     RunStarted,
     StepStarted,
 )
-from swimnomad.scenario.runtime.result import CheckResult
+from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.files.shipped import library_folder
+from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from tests.cli.cli_support import CommandLine
 
 DEMO = load_scenario(library_folder() / "demo.yaml")

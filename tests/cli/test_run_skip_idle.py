@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from swimnomad.scenario import skipping
+from swimnomad.scenario.results import skipping
 from tests.cli.cli_support import CommandLine
 
 QUIET = "cluster: {nodes: 3, product: consul, start: converged}\n"

@@ -19,7 +19,7 @@ from contextlib import asynccontextmanager, contextmanager
 import httpx
 import trio
 
-from swimnomad.scenario.runtime.linearizability import (
+from swimnomad.scenario.facts.linearizability import (
     AccessKind,
     AccessOutcome,
     HistoryStatus,

@@ -14,9 +14,9 @@ from hypothesis import strategies as st
 
 from swimnomad.protocol.serf.events import Status
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.running.runner import Run
 from tests.properties.random_scenarios import DELAY_MAX, scenarios
 
 DEEP_NODES_MAX = 30

@@ -17,9 +17,9 @@ import pytest
 from swimnomad import Cluster, Simulation
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
-from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
-from swimnomad.scenario.runtime.result import Result
 from swimnomad.scripting.arguments import StepSpec
 from swimnomad.scripting.session import ExpectationFailed
 from tests.cli.cli_support import CommandLine

@@ -16,7 +16,7 @@ from pathlib import Path
 from swimnomad.live.hosts.isolation import end_with_the_command, isolated
 from swimnomad.live.hosts.network import HostNetwork, address_of, inside
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.runtime.links import standing_rules
+from swimnomad.scenario.steps.base.links import standing_rules
 from tests.live.hosts_probe import ECHO, PORT
 
 MODULE = "tests.scenario.hosts_ping"

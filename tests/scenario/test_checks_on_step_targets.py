@@ -7,9 +7,9 @@ import re
 import pytest
 
 from swimnomad.errors import ConfigError
+from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
-from swimnomad.scenario.runtime.result import CheckResult
 
 
 def checks(text: str, seed: int = 1) -> list[CheckResult]:

@@ -8,8 +8,8 @@ import pytest
 from swimnomad import Simulation
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, run_file, run_scenario
-from swimnomad.scenario.runtime.result import Result
 from swimnomad.scripting.session import ExpectationFailed
 
 ENDS_AT_RESTART = """

@@ -7,10 +7,10 @@ import re
 import pytest
 
 from swimnomad.scenario.expect import CHECKS
+from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
-from swimnomad.scenario.runtime.check_context import grouped
-from swimnomad.scenario.runtime.result import CheckResult
+from swimnomad.scenario.steps.base.check_context import grouped
 
 
 def checks(text: str) -> list[CheckResult]:

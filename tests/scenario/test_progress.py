@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.running.runner import Run
 
 TEXT = """
 cluster: {nodes: 3, profile: local}

@@ -9,8 +9,8 @@ from swimnomad.errors import ConfigError
 from swimnomad.products.catalog import PRODUCTS, product_named
 from swimnomad.products.launch import NodeSetup
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.programs import as_configured, launch_changes
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.programs import as_configured, launch_changes
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"

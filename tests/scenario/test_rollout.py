@@ -4,9 +4,9 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_events import StepDone
+from swimnomad.scenario.facts.outage_causes import ELECTION
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
-from swimnomad.scenario.voter_states import ELECTION
 
 CONSUL = "nodes: 3, servers: 3, product: consul"
 NOMAD = "nodes: 3, servers: 3, product: nomad"

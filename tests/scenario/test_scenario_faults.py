@@ -8,13 +8,14 @@ from typing import Any
 
 import pytest
 
+from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.bounds import convergence_bound
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.world import World
 
 

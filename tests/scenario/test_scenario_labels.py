@@ -10,12 +10,12 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec as LocalSpec
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.boots import RestartStep
 

@@ -9,14 +9,15 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.backend import run_to_end
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
-from swimnomad.scenario.runtime.result import CheckResult, Result
-from swimnomad.scenario.runtime.step_context import leading
+from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.steps.base.backend import run_to_end
+from swimnomad.scenario.steps.base.step_context import leading
 from swimnomad.scenario.steps.links import PartitionStep
 
 FIVE = "cluster: {nodes: 5, profile: local, raft: true}\n"

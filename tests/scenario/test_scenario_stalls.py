@@ -11,11 +11,11 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_events import RunEvent, ViewChanged
+from swimnomad.scenario.facts.events import NetworkStalled
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, run_scenario
-from swimnomad.scenario.runtime.observer import NetworkStalled
-from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.report.record import StepLine
 from swimnomad.tools.report.recorder import LineMaker
 

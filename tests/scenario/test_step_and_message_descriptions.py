@@ -21,8 +21,8 @@ from swimnomad.protocol.wire.messages import (
 from swimnomad.protocol.wire.serf_bodies import LeaveIntent, UserEvent
 from swimnomad.protocol.wire.serf_messages import encode_serf
 from swimnomad.scenario.backends.shared.message_texts import describe_message
-from swimnomad.scenario.runtime.kinds import TimedStep
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.kinds import TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.links import (
     BlockStep,

@@ -7,12 +7,12 @@ import re
 import pytest
 
 from swimnomad.cli.simulate.run_summary import summary_lines
+from swimnomad.scenario.facts.close_calls import CloseCalls
+from swimnomad.scenario.facts.leadership import Leadership
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import run_file, run_scenario
-from swimnomad.scenario.runtime.close_calls import CloseCalls
-from swimnomad.scenario.runtime.leadership import Leadership
 from swimnomad.scenario.spec.units import show_seconds
 
 

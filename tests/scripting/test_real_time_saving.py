@@ -3,9 +3,9 @@
 import pytest
 
 from swimnomad import Cluster, checks
-from swimnomad.scenario.actions import Action
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.running.actions import Action
 from swimnomad.scripting.script import Script
 
 

@@ -251,7 +251,7 @@ def test_interrupted_call_is_rolled_back(monkeypatch):
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
-        patch.setattr("swimnomad.scenario.runtime.facts.Facts.saw", interrupt)
+        patch.setattr("swimnomad.scenario.facts.facts.Facts.saw", interrupt)
         with pytest.raises(KeyboardInterrupt):
             sim.run("1m")
     assert (sim.now, sim.events()) == (0, before)

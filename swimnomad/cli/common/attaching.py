@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.clusters.places.place import AttachOptions, Use
     from swimnomad.scenario.files.like import Likeness
-    from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.spec.cluster import AttachedCluster
+    from swimnomad.scenario.steps.base.kinds import Scenario
 
 Command = Callable[..., Any]
 trust_members_option = option(

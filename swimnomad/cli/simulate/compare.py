@@ -28,8 +28,8 @@ from swimnomad.errors import ConfigError, UsageError
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.clusters.places.place import AttachOptions
-    from swimnomad.scenario.runtime.kinds import Scenario
-    from swimnomad.scenario.runtime.result import Result
+    from swimnomad.scenario.results.result import Result
+    from swimnomad.scenario.steps.base.kinds import Scenario
     from swimnomad.tools.batch.compare import Comparison
 
 SIM_RUNS_MAX = 100_000
@@ -120,7 +120,7 @@ def command(
     import msgspec
 
     from swimnomad.scenario.files.loader import check_scenario
-    from swimnomad.scenario.programs import for_simulator
+    from swimnomad.scenario.files.programs import for_simulator
     from swimnomad.scenario.spec.capabilities import ATTACHED
     from swimnomad.tools.batch.compare import YARDSTICK
 
@@ -195,7 +195,7 @@ def _measure(
     simulates_program: bool = False,
 ) -> tuple[Comparison, dict[str, list[Result]]]:
     """Run `seeds` on each real backend, and `sim_runs` seeds from the same first seed on sim."""
-    from swimnomad.scenario.programs import with_real_version
+    from swimnomad.scenario.files.programs import with_real_version
     from swimnomad.tools.batch.compare import TRIAL_RUNS, YARDSTICK, compare, lasting, standing
 
     seed, simulated = seeds[0], partial(simulate, with_program=simulates_program)
@@ -211,7 +211,7 @@ def load(
 ) -> tuple[Scenario, dict[str, str]]:
     """Return the scenario and, for each backend that cannot run it, the reason."""
     from swimnomad.scenario.files.loader import check_backend, check_scenario
-    from swimnomad.scenario.programs import for_simulator
+    from swimnomad.scenario.files.programs import for_simulator
     from swimnomad.scenario.run import check_machine
     from swimnomad.tools.batch.compare import YARDSTICK
 
@@ -241,7 +241,7 @@ def load(
 
 def _names_programs(path: Path) -> bool:
     from swimnomad.scenario.files.loader import load_tree, read_tree
-    from swimnomad.scenario.programs import without_programs
+    from swimnomad.scenario.files.programs import without_programs
 
     try:
         scenario = load_tree(read_tree(path), path, None)
@@ -253,7 +253,7 @@ def _names_programs(path: Path) -> bool:
 def simulate(scenario: Scenario, seeds: range, *, with_program: bool = False) -> list[Result]:
     """Run every seed in the simulator, using all cores."""
     from swimnomad.cli.common.progress import run_progress
-    from swimnomad.scenario.programs import for_simulator
+    from swimnomad.scenario.files.programs import for_simulator
     from swimnomad.tools.batch.compare import aged
     from swimnomad.tools.batch.many import Job, run_jobs
     from swimnomad.tools.engines import open_engine

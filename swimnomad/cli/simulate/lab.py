@@ -26,8 +26,8 @@ from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.scenario.files.like import Likeness
-    from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.spec.cluster import AttachedCluster
+    from swimnomad.scenario.steps.base.kinds import Scenario
 
 PORT = 4700
 PORT_MAX = 65_535
@@ -160,8 +160,8 @@ def command(
 
 def _attached_scenario(file: ScenarioFile | None, found: AttachedCluster) -> Scenario:
     from swimnomad.scenario.files.loader import load_attached
-    from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.spec.cluster import NetworkSpec
+    from swimnomad.scenario.steps.base.kinds import Scenario
 
     if file is not None:
         return load_attached(file.path, found)
@@ -170,8 +170,8 @@ def _attached_scenario(file: ScenarioFile | None, found: AttachedCluster) -> Sce
 
 def _like_scenario(file: ScenarioFile | None, like: Likeness) -> Scenario:
     from swimnomad.scenario.files.loader import check_scenario
-    from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.spec.cluster import NetworkSpec
+    from swimnomad.scenario.steps.base.kinds import Scenario
 
     if file is not None:
         return ProgramChoice().load(file.path, "sim", like=like)

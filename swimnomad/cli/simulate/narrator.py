@@ -30,9 +30,7 @@ from swimnomad.protocol.cluster_events import (
     StepDone,
     ViewChanged,
 )
-from swimnomad.scenario.results.terminal import check_lines
-from swimnomad.scenario.runtime.kinds import word_of
-from swimnomad.scenario.runtime.observer import (
+from swimnomad.scenario.facts.events import (
     ApiListening,
     CheckDecided,
     NetworkStalled,
@@ -41,7 +39,9 @@ from swimnomad.scenario.runtime.observer import (
     StartedConverged,
     StepStarted,
 )
+from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.steps.base.kinds import word_of
 from swimnomad.scenario.steps.nodes import ForceLeaveStep
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from swimnomad.cli.common.options import option
 
 if TYPE_CHECKING:
     from swimnomad.scenario.files.like import Likeness
-    from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.spec.cluster import AttachedCluster
+    from swimnomad.scenario.steps.base.kinds import Scenario
     from swimnomad.tools.sweep.grid import Setting
 
 Command = TypeVar("Command", bound=Callable[..., object])
@@ -130,7 +130,7 @@ class ProgramChoice:
         """Check that the file's commands are allowed. Then apply `--app` or `--binary`."""
         from msgspec.structs import replace
 
-        from swimnomad.scenario.programs import check_commands_allowed
+        from swimnomad.scenario.files.programs import check_commands_allowed
 
         if self.app:  # It replaces all code that a file can name.
             from swimnomad.scenario.files.with_app import with_app

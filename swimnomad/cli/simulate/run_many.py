@@ -25,9 +25,9 @@ from swimnomad.tools.batch.forecast import Forecast
 
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.scenario_file import ScenarioFile
-    from swimnomad.scenario.runtime.kinds import Scenario
-    from swimnomad.scenario.runtime.observer import OnProgress
-    from swimnomad.scenario.runtime.result import Result
+    from swimnomad.scenario.facts.events import OnProgress
+    from swimnomad.scenario.results.result import Result
+    from swimnomad.scenario.steps.base.kinds import Scenario
 
 
 @dataclass

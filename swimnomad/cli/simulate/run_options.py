@@ -16,7 +16,7 @@ from swimnomad.scenario.spec.quantities import LARGE
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from swimnomad.scenario.runtime.kinds import Scenario
+    from swimnomad.scenario.steps.base.kinds import Scenario
     from swimnomad.tools.sweep.grid import Setting
 
 SEED_MAX = 2**63 - 1
@@ -87,7 +87,7 @@ output_option = partial(
 def echo_model_limits(scenarios: Iterable[Scenario]) -> None:
     """Print the simulation's limits to standard error, for a command with many results."""
     from swimnomad.cli.common.output import echo_wrapped
-    from swimnomad.scenario.programs import stand_in_notes
+    from swimnomad.scenario.files.programs import stand_in_notes
 
     notes = (note for scenario in scenarios for note in stand_in_notes(scenario, "sim"))
     for note in dict.fromkeys(notes):

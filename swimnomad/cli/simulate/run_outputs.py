@@ -28,7 +28,7 @@ from swimnomad.errors import DISK_FULL, error_text
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.run_reports import RunReports
-    from swimnomad.scenario.runtime.result import Result
+    from swimnomad.scenario.results.result import Result
 
 LARGE_JOURNAL_BYTES = 1_000_000
 """Total journal size above which `--report` prints a notice."""

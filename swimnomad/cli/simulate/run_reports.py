@@ -18,7 +18,7 @@ from swimnomad.tools.report.worst_runs import WorstRuns
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.scenario_file import ScenarioFile
-    from swimnomad.scenario.runtime.result import Result
+    from swimnomad.scenario.results.result import Result
 
 
 @dataclass

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 
 from swimnomad.base.prose import abbreviated, plural
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import sample
 from swimnomad.tools.batch.measures import APPENDED, MEASURES, estimate, show_number

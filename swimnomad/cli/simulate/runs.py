@@ -29,11 +29,11 @@ if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.protocol.cluster_events import RunObserver
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+    from swimnomad.scenario.facts.events import OnProgress
     from swimnomad.scenario.files.like import Likeness
+    from swimnomad.scenario.results.result import Result
     from swimnomad.scenario.run import RunOptions
-    from swimnomad.scenario.runtime.kinds import Scenario
-    from swimnomad.scenario.runtime.observer import OnProgress
-    from swimnomad.scenario.runtime.result import Result
+    from swimnomad.scenario.steps.base.kinds import Scenario
     from swimnomad.tools.batch.many import Job
     from swimnomad.tools.engines import Engine
     from swimnomad.tools.sweep.grid import Setting
@@ -89,8 +89,8 @@ class Runs:
         """Run one scenario with one seed and return the exit status."""
         from swimnomad.cli.common.output import console
         from swimnomad.cli.common.progress import run_progress
+        from swimnomad.scenario.results.skipping import skipping_hint
         from swimnomad.scenario.results.terminal import print_report
-        from swimnomad.scenario.skipping import skipping_hint
 
         ((file, scenario),) = self.scenarios.items()
         if self.backend == "sim" and (hint := skipping_hint(scenario)):

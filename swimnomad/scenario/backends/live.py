@@ -25,10 +25,10 @@ from swimnomad.scenario.backends.agents.kept_files import (
     number_journal,
     run_folder,
 )
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.steps.base.kinds import Scenario
 
 
 @contextmanager

@@ -6,7 +6,7 @@ Start with `views.py`. To add a check, add a class to one of these modules.
 from __future__ import annotations
 
 from swimnomad.scenario.expect import failures, nodes, programs, servers, views
-from swimnomad.scenario.runtime.kinds import CheckKind, by_word
+from swimnomad.scenario.steps.base.kinds import CheckKind, by_word
 
 CHECKS = by_word(CheckKind, views, failures, nodes, servers, programs)
 CONDITIONS = [

@@ -7,9 +7,17 @@ from itertools import islice
 from typing import ClassVar, Literal
 
 from swimnomad.base.prose import all_of, plural, some_names
+from swimnomad.scenario.expect.flap_text import describe_flaps
 from swimnomad.scenario.expect.views import one_node
-from swimnomad.scenario.flap_text import describe_flaps
-from swimnomad.scenario.runtime.check_context import (
+from swimnomad.scenario.facts.nomad_clients import clients_in
+from swimnomad.scenario.facts.outages import Outage
+from swimnomad.scenario.facts.timeline import Report
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import Duration
+from swimnomad.scenario.spec.targets import is_late
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.check_context import (
     Judgement,
     Scene,
     TargetNodes,
@@ -17,15 +25,7 @@ from swimnomad.scenario.runtime.check_context import (
     named,
     some,
 )
-from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
-from swimnomad.scenario.runtime.nomad_clients import clients_in
-from swimnomad.scenario.runtime.outages import Outage
-from swimnomad.scenario.runtime.timeline import Report
-from swimnomad.scenario.spec.cluster import Targets
-from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.quantities import Duration
-from swimnomad.scenario.spec.targets import is_late
-from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
 
 ALREADY_FAILED = "all peers had already marked it failed"
 NO_OBSERVER = "no peer was running to notice it"

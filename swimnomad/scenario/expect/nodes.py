@@ -9,13 +9,13 @@ from typing import ClassVar
 from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices
 from swimnomad.protocol.gossip_settings import gossip_settings
-from swimnomad.scenario.runtime.backend import Inspection, Usage, ability
-from swimnomad.scenario.runtime.check_context import Judgement, Scene, TargetNodes, named, some
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep, word_of
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.backend import Inspection, Usage, ability
+from swimnomad.scenario.steps.base.check_context import Judgement, Scene, TargetNodes, named, some
+from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep, word_of
 from swimnomad.scenario.steps.requests import EventStep, QueryStep
 
 _NOTHING = Usage(0, 0)

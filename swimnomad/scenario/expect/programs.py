@@ -7,8 +7,12 @@ from typing import ClassVar
 from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
-from swimnomad.scenario.runtime.check_context import Judgement, Scene
-from swimnomad.scenario.runtime.kinds import (
+from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.targets import is_late, matching
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.check_context import Judgement, Scene
+from swimnomad.scenario.steps.base.kinds import (
     STEP_TIMEOUT,
     CheckKind,
     Expectation,
@@ -16,10 +20,6 @@ from swimnomad.scenario.runtime.kinds import (
     Survey,
     TimedStep,
 )
-from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
-from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.targets import is_late, matching
-from swimnomad.scenario.spec.units import show_seconds
 
 OUTPUT_WIDTH = 120
 """Characters that are shown of each of the last lines of a test."""

@@ -11,8 +11,19 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import listed, plural
 from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.scenario.runtime.backend import RaftAccess, ability
-from swimnomad.scenario.runtime.check_context import (
+from swimnomad.scenario.facts.linearizability import (
+    AccessOutcome,
+    HistoryStatus,
+    KeyAccess,
+    judge_registers,
+    take_census,
+)
+from swimnomad.scenario.facts.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
+from swimnomad.scenario.spec.bounds import election_bound, peers_bound
+from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.steps.base.backend import RaftAccess, ability
+from swimnomad.scenario.steps.base.check_context import (
     Judgement,
     Scene,
     TargetNodes,
@@ -20,20 +31,9 @@ from swimnomad.scenario.runtime.check_context import (
     named,
     some,
 )
-from swimnomad.scenario.runtime.clients import KEPT
-from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
-from swimnomad.scenario.runtime.linearizability import (
-    AccessOutcome,
-    HistoryStatus,
-    KeyAccess,
-    judge_registers,
-    take_census,
-)
-from swimnomad.scenario.runtime.step_context import leading
-from swimnomad.scenario.runtime.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
-from swimnomad.scenario.spec.bounds import election_bound, peers_bound
-from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
-from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.steps.base.clients import KEPT
+from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.steps.base.step_context import leading
 
 LOOK_INTERVAL = 0.1
 RECONCILE_TIME = 0.1

@@ -10,7 +10,14 @@ from typing import ClassVar, Literal
 
 from swimnomad.base.overlay import differing_keys
 from swimnomad.base.prose import plural
-from swimnomad.scenario.runtime.check_context import (
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.pair_watch import PairWatch
+from swimnomad.scenario.facts.timeline import Report
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.targets import is_late, of_step
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.check_context import (
     Judgement,
     Scene,
     TargetNodes,
@@ -20,14 +27,7 @@ from swimnomad.scenario.runtime.check_context import (
     some,
     wrong_views,
 )
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
-from swimnomad.scenario.runtime.pair_watch import PairWatch
-from swimnomad.scenario.runtime.timeline import Report
-from swimnomad.scenario.spec.cluster import Targets
-from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.targets import is_late, of_step
-from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
 
 View = Literal["alive", "failed", "left", "none"]
 VIEWS = ("alive", "failed", "left", "none")

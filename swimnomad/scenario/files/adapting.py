@@ -27,9 +27,9 @@ from swimnomad.scenario.files.written_fields import (
     set_key,
     written_fields,
 )
-from swimnomad.scenario.runtime.kinds import Expectation, Scenario
 from swimnomad.scenario.spec.cluster import JOINS_SKIPPED, Adaptation, Targets
 from swimnomad.scenario.spec.units import write_duration
+from swimnomad.scenario.steps.base.kinds import Expectation, Scenario
 from swimnomad.scenario.steps.loops import RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
 

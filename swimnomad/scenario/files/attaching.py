@@ -10,8 +10,6 @@ from msgspec.structs import replace
 
 from swimnomad.base.node_names import common_prefix, numbered_names, real_name, unused_names
 from swimnomad.base.prose import abbreviated, listed
-from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind
-from swimnomad.scenario.runtime.links import needs_carrier, standing_rules
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.spec.targets import (
@@ -23,6 +21,8 @@ from swimnomad.scenario.spec.targets import (
     matching,
     random_pick,
 )
+from swimnomad.scenario.steps.base.kinds import CheckKind, Scenario, StepKind
+from swimnomad.scenario.steps.base.links import needs_carrier, standing_rules
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.requests import KeyRotateStep

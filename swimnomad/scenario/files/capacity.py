@@ -19,8 +19,8 @@ import psutil
 
 from swimnomad.errors import OperationError
 from swimnomad.scenario.expect.nodes import InvariantsCheck
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.world import World
 
 SMALL = 200

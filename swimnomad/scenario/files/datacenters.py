@@ -9,8 +9,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from swimnomad.products.consul import LAN_ONLY
-from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.spec.targets import TARGET_FIELDS, Places, matching
+from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
 from swimnomad.scenario.steps.loops import all_steps
 
 

@@ -14,8 +14,8 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.attaching import renamed
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.runtime.kinds import Scenario, TimedStep, word_of
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.steps.base.kinds import Scenario, TimedStep, word_of
 from swimnomad.scenario.steps.rollout import RolloutStep
 
 _SHAPES = ("zones", "regions", "labels", "app")

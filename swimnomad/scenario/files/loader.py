@@ -32,19 +32,10 @@ from swimnomad.scenario.files.errors import Errors, read_each
 from swimnomad.scenario.files.network_file import read_named
 from swimnomad.scenario.files.outside import outside
 from swimnomad.scenario.files.program_file import find_program, with_files
+from swimnomad.scenario.files.programs import with_default_timings
 from swimnomad.scenario.files.reading import Reader, parse_or
 from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.programs import with_default_timings
-from swimnomad.scenario.runtime.kinds import (
-    STEP_TIMEOUT,
-    CheckKind,
-    Condition,
-    Expectation,
-    Scenario,
-    StepKind,
-    TimedStep,
-)
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
 from swimnomad.scenario.spec.cluster import (
     Adaptation,
@@ -59,6 +50,15 @@ from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.units import parse_duration
 from swimnomad.scenario.spec.validate_cluster import size_problems
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.kinds import (
+    STEP_TIMEOUT,
+    CheckKind,
+    Condition,
+    Expectation,
+    Scenario,
+    StepKind,
+    TimedStep,
+)
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.links import ALL_NODES, LossStep, PartitionStep
 from swimnomad.scenario.steps.loops import LoopStep, all_steps

@@ -11,9 +11,9 @@ from swimnomad.errors import UsageError
 from swimnomad.products.agent_settings import RAFT_TYPES
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck
-from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
+from swimnomad.scenario.steps.base.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.steps.links import LatencyStep, LossStep
 from swimnomad.scenario.steps.loops import LoopStep, RollingStep
 from swimnomad.scenario.steps.nodes import KillStep

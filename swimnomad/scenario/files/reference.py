@@ -12,9 +12,9 @@ from pathlib import Path
 
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.schema import schema_text
-from swimnomad.scenario.runtime.kinds import CheckKind, StepKind
 from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.kinds import CheckKind, StepKind
 
 DOCS = Path(__file__).resolve().parents[3] / "docs"
 _TABLE = re.compile(r"(<!-- (steps|checks)(?: (\w+))? -->\n).*?(?=<!-- end -->)", re.DOTALL)

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.role_names import role_names
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets, size_of
 from swimnomad.scenario.spec.quantities import Nodes
 from swimnomad.scenario.spec.targets import matching
+from swimnomad.scenario.steps.base.kinds import Scenario
 
 
 def resized_nodes(cluster: ScenarioCluster, size: int) -> tuple[str, object]:

@@ -7,9 +7,9 @@ from collections.abc import Collection
 
 from swimnomad.base.node_names import is_numbered, short_names
 from swimnomad.scenario.files.attaching import renamed, targets_in
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.validate_cluster import size_problems
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import all_steps
 

@@ -21,12 +21,12 @@ from swimnomad.products.catalog import BY_NAME, PRODUCTS
 from swimnomad.products.program import BUILT_IN, Program
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files.reading import LATENCIES, QUANTILES, TRACES
-from swimnomad.scenario.runtime.kinds import CheckKind, Condition, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import Adaptation, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import BYTES_PATTERN, DURATION_PATTERN, NUMBER_PATTERN
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, StepKind, TimedStep
 from swimnomad.scenario.steps.links import PartitionStep
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"

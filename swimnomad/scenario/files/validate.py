@@ -24,23 +24,13 @@ from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.attaching import network_refusals, refusals
 from swimnomad.scenario.files.capacity import capacity_problems
 from swimnomad.scenario.files.model_vocabulary import model_problems
+from swimnomad.scenario.files.programs import programs_of
 from swimnomad.scenario.files.validate_programs import (
     name_problems,
     pool_problems,
     program_problems,
     setting_name_problems,
     unsupported,
-)
-from swimnomad.scenario.programs import programs_of
-from swimnomad.scenario.runtime.kinds import (
-    STEP_TIMEOUT,
-    CheckKind,
-    Condition,
-    Expectation,
-    Scenario,
-    StepKind,
-    Survey,
-    TimedStep,
 )
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities, refusal, supports
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
@@ -59,6 +49,16 @@ from swimnomad.scenario.spec.targets import (
 from swimnomad.scenario.spec.units import is_duration
 from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.spec.wiring import network_problems
+from swimnomad.scenario.steps.base.kinds import (
+    STEP_TIMEOUT,
+    CheckKind,
+    Condition,
+    Expectation,
+    Scenario,
+    StepKind,
+    Survey,
+    TimedStep,
+)
 from swimnomad.scenario.steps.boots import BootStep, RestartStep, StartStep
 from swimnomad.scenario.steps.links import NetworkFault, PartitionStep
 from swimnomad.scenario.steps.loops import (

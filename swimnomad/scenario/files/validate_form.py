@@ -16,11 +16,11 @@ from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import is_empty
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files.reading import DISTRIBUTIONS
-from swimnomad.scenario.runtime.kinds import CheckKind, StepKind
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of, standard_key
 from swimnomad.scenario.spec.units import is_duration
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.kinds import CheckKind, StepKind
 from swimnomad.scenario.steps.links import PartitionStep
 
 TOP_KEYS = (

@@ -5,9 +5,9 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.loader import check_scenario
-from swimnomad.scenario.programs import without_programs
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.files.programs import without_programs
 from swimnomad.scenario.spec.cluster import JOINS_SKIPPED
+from swimnomad.scenario.steps.base.kinds import Scenario
 
 
 def with_app(scenario: Scenario, app: str, members: str) -> Scenario:

@@ -18,7 +18,11 @@ from swimnomad.base.faults import Bandwidth, Latency
 from swimnomad.base.names import Value
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.reading import LATENCIES, QUANTILES
-from swimnomad.scenario.runtime.kinds import (
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.problem import fields_of, standard_key
+from swimnomad.scenario.spec.settings import SETTING_KINDS
+from swimnomad.scenario.spec.units import write_bytes, write_duration, write_share, write_signed
+from swimnomad.scenario.steps.base.kinds import (
     STEP_TIMEOUT,
     CheckKind,
     Condition,
@@ -27,10 +31,6 @@ from swimnomad.scenario.runtime.kinds import (
     StepKind,
     TimedStep,
 )
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
-from swimnomad.scenario.spec.problem import fields_of, standard_key
-from swimnomad.scenario.spec.settings import SETTING_KINDS
-from swimnomad.scenario.spec.units import write_bytes, write_duration, write_share, write_signed
 from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
 
 LINE_WIDTH = 100

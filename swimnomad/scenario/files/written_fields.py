@@ -14,8 +14,8 @@ import msgspec
 import yaml
 
 from swimnomad.scenario.files.validate_form import arguments_of
-from swimnomad.scenario.runtime.kinds import Condition, Expectation, TimedStep
 from swimnomad.scenario.spec.problem import fields_of
+from swimnomad.scenario.steps.base.kinds import Condition, Expectation, TimedStep
 
 Node = TypeVar("Node", bound=yaml.Node)
 

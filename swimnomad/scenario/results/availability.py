@@ -8,15 +8,15 @@ from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import listed, plural, some_names, times
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
+from swimnomad.scenario.facts.leadership import RegionLeadership
+from swimnomad.scenario.facts.linearizability import AccessOutcome
+from swimnomad.scenario.facts.outage_causes import ELECTION, OutageCause
 from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
+from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
+from swimnomad.scenario.results.result import MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.results.topics import Clauses, Topic
-from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
-from swimnomad.scenario.runtime.kinds import word_of
-from swimnomad.scenario.runtime.leadership import RegionLeadership
-from swimnomad.scenario.runtime.linearizability import AccessOutcome
-from swimnomad.scenario.runtime.outage_causes import ELECTION, OutageCause
-from swimnomad.scenario.runtime.result import MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.kinds import word_of
 from swimnomad.scenario.steps.machines import DiskStep
 from swimnomad.scenario.steps.requests import QueryStep
 

@@ -8,13 +8,12 @@ from enum import IntEnum, auto
 
 from swimnomad.base.prose import some_names
 from swimnomad.nomad.timings import TICK_INTERVAL
-from swimnomad.scenario.flap_text import FAULT_NOUNS
+from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.fault_log import CRASH, PAUSE, Fault
+from swimnomad.scenario.facts.nomad_clients import ClientDown, clients_in
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clauses, Topic
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import CRASH, PAUSE, Fault
-from swimnomad.scenario.runtime.nomad_clients import clients_in
-from swimnomad.scenario.runtime.result import ClientDown
 from swimnomad.scenario.spec.units import show_seconds
 
 FAILOVER_SLACK = 5.0

@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
-from swimnomad.scenario.flap_text import flap_clauses
+from swimnomad.scenario.expect.flap_text import flap_clauses
 from swimnomad.scenario.results import availability, membership
 from swimnomad.scenario.results.executed import ObservedRun
+from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
+from swimnomad.scenario.results.result import FaultCost
 from swimnomad.scenario.results.topics import Clauses, Topic
-from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
-from swimnomad.scenario.runtime.result import FaultCost
 from swimnomad.scenario.spec.units import show_seconds
 
 

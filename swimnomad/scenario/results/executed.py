@@ -16,14 +16,15 @@ from swimnomad.base.prose import (
 )
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.expect.nodes import EventDeliveredCheck
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import CheckKind, Scenario, StepKind, word_of
-from swimnomad.scenario.runtime.outage_causes import OutageCause
-from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.fault_log import Fault
+from swimnomad.scenario.facts.outage_causes import OutageCause
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
 from swimnomad.scenario.spec.units import show_seconds, write_share
+from swimnomad.scenario.steps.base.kinds import CheckKind, Scenario, StepKind, word_of
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.nodes import ForceLeaveStep, ResumeStep

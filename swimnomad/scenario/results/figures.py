@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from swimnomad.scenario.expect.nodes import EventDeliveredCheck
-from swimnomad.scenario.runtime.availability import with_availability
-from swimnomad.scenario.runtime.backend import Backend
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import CheckResult, Result, Spread, detection_of, spread_of
-from swimnomad.scenario.skipping import skipped_time
+from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.results.outages import with_availability
+from swimnomad.scenario.results.result import Result, Spread, detection_of, spread_of
+from swimnomad.scenario.results.skipping import skipped_time
 from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.steps.base.backend import Backend
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scenario.steps.requests import EventStep
 from swimnomad.sim.idle import IdleSkipper
 

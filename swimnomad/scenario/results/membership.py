@@ -7,24 +7,24 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from swimnomad.base.prose import all_of, listed, plural, some_names
-from swimnomad.scenario.expect.nodes import HealthScoreCheck
-from swimnomad.scenario.expect.servers import PeersCheck
-from swimnomad.scenario.flap_text import (
+from swimnomad.scenario.expect.flap_text import (
     FAULT_NOUNS,
     NO_OTHER_FLAPS,
     flap_clauses,
     late_note,
     only_faulty_nodes_flapped,
 )
+from swimnomad.scenario.expect.nodes import HealthScoreCheck
+from swimnomad.scenario.expect.servers import PeersCheck
+from swimnomad.scenario.facts.agent_warnings import WARNING_TEXTS
+from swimnomad.scenario.facts.fault_log import CRASH, LEAVE, NEGLIGIBLE, PAUSE, Fault, FaultKind
+from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clause, Clauses, Topic
-from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
-from swimnomad.scenario.runtime.check_context import wrong_views
-from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, NEGLIGIBLE, PAUSE, Fault, FaultKind
-from swimnomad.scenario.runtime.flaps import Flap
-from swimnomad.scenario.runtime.kinds import word_of
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.check_context import wrong_views
+from swimnomad.scenario.steps.base.kinds import word_of
 from swimnomad.scenario.steps.nodes import ConflictStep, JoinStep, PruneStep
 
 STOPPED_NODES_MAX = 100

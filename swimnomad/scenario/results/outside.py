@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from swimnomad.base.prose import plural, times
 from swimnomad.base.texts import printable
 from swimnomad.protocol.cluster_views import OutsideMember, OutsideReport
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 
 MEMBERS_SHOWN = 10

@@ -25,11 +25,11 @@ from swimnomad.scenario.results import (
     traffic,
 )
 from swimnomad.scenario.results.executed import ObservedRun, describe_steps
+from swimnomad.scenario.results.result import SHORTENED_FAULT, LateStep, Result
 from swimnomad.scenario.results.topics import LABELS, Clauses, Topic
-from swimnomad.scenario.runtime.check_context import some
-from swimnomad.scenario.runtime.kinds import word_of
-from swimnomad.scenario.runtime.result import SHORTENED_FAULT, LateStep, Result
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.check_context import some
+from swimnomad.scenario.steps.base.kinds import word_of
 
 HEADLINE_CLAUSES = 2
 SAFETY_CHECKS = (LinearizableCheck, NoLostWritesCheck, InvariantsCheck)

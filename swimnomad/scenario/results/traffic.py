@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.scenario.results.executed import ObservedRun
+from swimnomad.scenario.results.result import Load
 from swimnomad.scenario.results.topics import Clauses, Topic
-from swimnomad.scenario.runtime.result import Load
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
 

@@ -5,7 +5,6 @@ Start with `nodes.py`. To add a step, add a class to one of these modules.
 
 from __future__ import annotations
 
-from swimnomad.scenario.runtime.kinds import StepKind, by_word
 from swimnomad.scenario.steps import (
     boots,
     links,
@@ -16,5 +15,6 @@ from swimnomad.scenario.steps import (
     rollout,
     servers,
 )
+from swimnomad.scenario.steps.base.kinds import StepKind, by_word
 
 STEPS = by_word(StepKind, boots, nodes, machines, links, requests, loops, rollout, servers)

@@ -13,9 +13,6 @@ from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.protocol.gossip_settings import expand_lifeguard
-from swimnomad.scenario.runtime.backend import Growth, ability
-from swimnomad.scenario.runtime.kinds import NodeStep, Requirement, Survey
-from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
 from swimnomad.scenario.spec.cluster import NodeSettings
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -23,6 +20,9 @@ from swimnomad.scenario.spec.quantities import Settings
 from swimnomad.scenario.spec.settings import setting_texts
 from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_host_name, is_name
 from swimnomad.scenario.spec.validate_cluster import setting_problems, text_problems
+from swimnomad.scenario.steps.base.backend import Growth, ability
+from swimnomad.scenario.steps.base.kinds import NodeStep, Requirement, Survey
+from swimnomad.scenario.steps.base.step_context import StepContext
 
 LEAVE_POLL = 0.01
 """Seconds between two checks whether a leaving node has stopped."""

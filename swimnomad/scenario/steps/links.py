@@ -10,16 +10,16 @@ from typing import ClassVar, Literal
 from swimnomad.base.faults import Latency, LinkFault, Transport, carriers_part
 from swimnomad.base.prose import some_names
 from swimnomad.base.suggestions import choices
-from swimnomad.scenario.runtime.fault_log import FaultKind
-from swimnomad.scenario.runtime.kinds import FaultLook, Requirement, StepKind, Survey, TimedStep
-from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text
-from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.facts.fault_log import FaultKind
 from swimnomad.scenario.spec.cluster import LinkFields, Stalled, Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share
 from swimnomad.scenario.spec.targets import is_late
 from swimnomad.scenario.spec.units import show_latency, write_share
 from swimnomad.scenario.spec.wiring import burst_problems, bursts
+from swimnomad.scenario.steps.base.kinds import FaultLook, Requirement, StepKind, Survey, TimedStep
+from swimnomad.scenario.steps.base.links import LinkRule, stall_rule, stall_text
+from swimnomad.scenario.steps.base.step_context import StepContext
 
 ALL_NODES = ("*",)
 SHIM = "fault shim"

@@ -7,7 +7,11 @@ from typing import ClassVar, TypeVar
 
 from msgspec.structs import replace
 
-from swimnomad.scenario.runtime.kinds import (
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import Duration
+from swimnomad.scenario.spec.targets import TARGET_FIELDS
+from swimnomad.scenario.steps.base.kinds import (
     STEP_TIMEOUT,
     CheckKind,
     Condition,
@@ -15,10 +19,6 @@ from swimnomad.scenario.runtime.kinds import (
     Survey,
     TimedStep,
 )
-from swimnomad.scenario.spec.cluster import Targets
-from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.quantities import Duration
-from swimnomad.scenario.spec.targets import TARGET_FIELDS
 
 EACH = "each"
 """The target that refers to the current batch inside `rolling`."""

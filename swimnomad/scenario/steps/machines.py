@@ -11,15 +11,15 @@ from swimnomad.base.cpu_quotas import SHARE_MIN
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.products.program import OWN_AGENT, Program
-from swimnomad.scenario.runtime.backend import ability
-from swimnomad.scenario.runtime.fault_log import Fault, FaultKind
-from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, Requirement, Survey
-from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.facts.fault_log import Fault, FaultKind
 from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
 from swimnomad.scenario.spec.cluster import DiskCrash
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share, SignedDuration
 from swimnomad.scenario.spec.units import show_latency, show_short
+from swimnomad.scenario.steps.base.backend import ability
+from swimnomad.scenario.steps.base.kinds import FaultLook, NodeStep, Requirement, Survey
+from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.sim.clock import JUMP_MAX, RATE_MAX, RATE_MIN
 from swimnomad.sim.host import DRIFT_INTERVAL_MIN, DRIFT_MAX
 

@@ -11,15 +11,15 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import UsageError
-from swimnomad.scenario.runtime.backend import Growth, SerfRequests, ability
-from swimnomad.scenario.runtime.fault_log import CRASH, LEAVE, PAUSE, Fault
-from swimnomad.scenario.runtime.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
-from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.facts.fault_log import CRASH, LEAVE, PAUSE, Fault
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.targets import Names
 from swimnomad.scenario.spec.units import show_short
+from swimnomad.scenario.steps.base.backend import Growth, SerfRequests, ability
+from swimnomad.scenario.steps.base.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
+from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.boots import BootStep, RestartStep
 
 JOIN_WAIT, JOIN_POLL = 10.0, 0.01

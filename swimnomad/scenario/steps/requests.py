@@ -13,17 +13,17 @@ from swimnomad.base.prose import plural
 from swimnomad.errors import OperationError
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
-from swimnomad.scenario.runtime.agenda import to_nanoseconds
-from swimnomad.scenario.runtime.backend import RaftAccess, SerfRequests, ability
-from swimnomad.scenario.runtime.clients import Clients
-from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
-from swimnomad.scenario.runtime.step_context import StepContext
-from swimnomad.scenario.runtime.tokens import ANSWER_TIME, Workload
+from swimnomad.scenario.facts.fault_log import Fault
+from swimnomad.scenario.facts.tokens import ANSWER_TIME, Workload
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.targets import is_random
+from swimnomad.scenario.steps.base.agenda import to_nanoseconds
+from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, ability
+from swimnomad.scenario.steps.base.clients import Clients
+from swimnomad.scenario.steps.base.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
+from swimnomad.scenario.steps.base.step_context import StepContext
 
 KEY_ATTEMPTS_MAX = 20
 """Maximum attempts per keyring change, since a query can miss a node."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import ClassVar, Literal
 
-from swimnomad.scenario.runtime.backend import Inspection
-from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Scenario, StepKind, Survey
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
+from swimnomad.scenario.steps.base.backend import Inspection
+from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Scenario, StepKind, Survey
 from swimnomad.scenario.steps.loops import all_steps
 
 Readiness = Literal["running", "leader", "voter"]

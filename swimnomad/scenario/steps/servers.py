@@ -7,14 +7,14 @@ from contextlib import suppress
 from typing import ClassVar, Literal, Protocol, runtime_checkable
 
 from swimnomad.errors import OperationError
-from swimnomad.scenario.runtime.backend import RaftAccess, SerfRequests, ability
-from swimnomad.scenario.runtime.check_context import wrong_views
-from swimnomad.scenario.runtime.kinds import FaultLook, NodeStep, StepKind
-from swimnomad.scenario.runtime.linearizability import AccessOutcome
-from swimnomad.scenario.runtime.step_context import StepContext
-from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
+from swimnomad.scenario.facts.linearizability import AccessOutcome
+from swimnomad.scenario.facts.tokens import TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, ability
+from swimnomad.scenario.steps.base.check_context import wrong_views
+from swimnomad.scenario.steps.base.kinds import FaultLook, NodeStep, StepKind
+from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.nodes import ResumeStep
 

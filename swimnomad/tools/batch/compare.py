@@ -33,9 +33,9 @@ from statistics import median
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.kinds import Scenario
 
 YARDSTICK = "sim"
 SIM_RUNS = 100

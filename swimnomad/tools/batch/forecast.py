@@ -12,9 +12,9 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.runtime.kinds import Scenario, StepKind
-from swimnomad.scenario.skipping import planned_seconds, skipping_hint
+from swimnomad.scenario.results.skipping import planned_seconds, skipping_hint
 from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
 from swimnomad.scenario.steps.links import LossStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.rollout import RolloutStep

@@ -15,8 +15,8 @@ from operator import le
 from typing import NamedTuple
 
 from swimnomad.base.prose import abbreviated, all_of, plural
-from swimnomad.scenario.runtime.availability import NOTABLE_OUTAGE
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import measures
 from swimnomad.tools.batch.measures import NEVER, Quantity, show_number

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 from swimnomad.base.names import Value
 from swimnomad.errors import DISK_FULL, OperationError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
-from swimnomad.scenario.isolation import isolated
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.running.isolation import isolated
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.engines.engine import Engine
 
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
 from swimnomad.tools.batch.statistics import Estimate, mean_count, percentile, wilson_interval
 
 NEVER = math.inf

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from swimnomad.base.prose import plural
-from swimnomad.scenario.flap_text import describe_flaps
-from swimnomad.scenario.runtime.result import Result, SkippedTime, WriteOutage
+from swimnomad.scenario.expect.flap_text import describe_flaps
+from swimnomad.scenario.results.result import Result, SkippedTime, WriteOutage
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.harm import harms_in, is_safe_rollout, runs_text
 from swimnomad.tools.batch.sample import Sample, sample_of

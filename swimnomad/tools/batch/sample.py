@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import cache
 
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
 from swimnomad.tools.batch.measures import MEASURES, NEVER
 
 FAILED = "failed"

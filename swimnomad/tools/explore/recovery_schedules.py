@@ -14,9 +14,9 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from swimnomad.scenario.runtime.kinds import Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps import boots, links, nodes, requests, servers
+from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
 from swimnomad.tools.explore.recovery_faults import LENGTHS, Draft, random_fault
 from swimnomad.tools.explore.repertoire import Repertoire
 

@@ -8,9 +8,9 @@ from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
 from swimnomad.scenario.expect.programs import FinishedCheck, with_test_check
-from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Expectation, Scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Expectation, Scenario
 from swimnomad.scenario.steps.servers import RecoverStep
 
 EMPTY_DATA, NEW_ADDRESS = "empty-data", "new-address"

@@ -21,9 +21,9 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
-from swimnomad.scenario.runtime.kinds import Expectation, NodeStep, Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster, Targets
 from swimnomad.scenario.steps import boots, links, machines, nodes, requests
+from swimnomad.scenario.steps.base.kinds import Expectation, NodeStep, Scenario, StepKind, TimedStep
 from swimnomad.tools.explore.repertoire import EMPTY_DATA, NEW_ADDRESS, Repertoire, repertoire_of
 
 STEPS_MAX = 10

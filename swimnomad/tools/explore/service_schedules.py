@@ -21,9 +21,9 @@ from typing import Literal
 from msgspec.structs import replace
 
 from swimnomad.scenario.expect.programs import FinishedCheck
-from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.steps import boots, links, nodes
+from swimnomad.scenario.steps.base.kinds import NodeStep, Scenario, StepKind, TimedStep
 from swimnomad.tools.explore.repertoire import EMPTY_DATA, NEW_ADDRESS, Repertoire
 from swimnomad.tools.explore.schedules import (
     CONVERGES,

@@ -21,8 +21,8 @@ from swimnomad.base.faults import Latency
 from swimnomad.base.names import Value
 from swimnomad.errors import SwimnomadError
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.runtime.kinds import Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
 from swimnomad.scenario.steps.requests import EventStep
 from swimnomad.tools.explore.repertoire import finished_checks, requires_recovery
 from swimnomad.tools.explore.schedules import CONVERGES, INVARIANTS_HOLD

@@ -14,17 +14,17 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.linearizability import KeyAccess, judge_registers
 from swimnomad.scenario.files.validate import minimum_length
-from swimnomad.scenario.isolation import isolated
-from swimnomad.scenario.repeatability import Trace
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, simulated_run
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.check_context import wrong_views
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario, word_of
-from swimnomad.scenario.runtime.linearizability import KeyAccess, judge_registers
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.running.isolation import isolated
+from swimnomad.scenario.running.repeatability import Trace
+from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.check_context import wrong_views
+from swimnomad.scenario.steps.base.kinds import Scenario, word_of
 from swimnomad.scenario.steps.servers import RecoverStep
 from swimnomad.sim.invariants import RAFT_INVARIANTS
 

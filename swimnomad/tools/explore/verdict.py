@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from swimnomad.base.prose import listed, plural
-from swimnomad.scenario.isolation import CAN_ISOLATE
-from swimnomad.scenario.repeatability import USUAL_CAUSES
+from swimnomad.scenario.running.isolation import CAN_ISOLATE
+from swimnomad.scenario.running.repeatability import USUAL_CAUSES
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.explore.repertoire import Repertoire

@@ -10,8 +10,8 @@ from swimnomad.base.names import Value
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import AppMessage
+from swimnomad.scenario.facts.events import AppMessage
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.sim.cores import find_gossip_node
 from swimnomad.tools.report.record import (
     ErrorLine,

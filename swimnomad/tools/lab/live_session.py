@@ -16,12 +16,12 @@ from msgspec.structs import replace
 from swimnomad.clusters.cluster import RunningCluster
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.actions import Action
 from swimnomad.scenario.backends.agents.backend import AgentsBackend
 from swimnomad.scenario.files.validate import can_overlap
 from swimnomad.scenario.run import real_agents, real_run
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.spec.capabilities import ATTACHED
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.lab.details import NodeDetails, RecordView, ask_agent, listed_by
 from swimnomad.tools.lab.session import TICK, LabSession
 from swimnomad.tools.lab.stage import Stage

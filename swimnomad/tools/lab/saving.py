@@ -15,15 +15,15 @@ from swimnomad.protocol.cluster_events import RunEvent, RunObserver
 from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck, FlapsCheck
 from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
+from swimnomad.scenario.facts.events import CheckDecided, CheckResult
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import check_scenario
+from swimnomad.scenario.files.programs import without_programs
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.programs import without_programs
+from swimnomad.scenario.results.app_failures import lacks_member_lists
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, simulated_run
-from swimnomad.scenario.runtime.app_failures import lacks_member_lists
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Expectation, Scenario
-from swimnomad.scenario.runtime.observer import CheckDecided
-from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.steps.base.kinds import Expectation, Scenario
 from swimnomad.tools.lab.sim_stage import MOMENT
 from swimnomad.tools.lab.stage import Stage
 from swimnomad.tools.pacing import SLICE

@@ -11,7 +11,7 @@ import msgspec
 import trio
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.actions import Action
+from swimnomad.scenario.running.actions import Action
 from swimnomad.tools.lab.details import NodeDetails
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.saving import save

@@ -22,7 +22,6 @@ from swimnomad.protocol.gossip_settings import (
     gossip_settings,
 )
 from swimnomad.protocol.swim.config import PROFILES
-from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.settings import SETTING_KINDS
@@ -30,6 +29,7 @@ from swimnomad.scenario.spec.targets import TARGET_FIELDS
 from swimnomad.scenario.spec.units import write_duration, write_share
 from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
 
 Json = dict[str, object]
 

@@ -13,11 +13,11 @@ import trio
 
 from swimnomad.errors import UsageError
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.actions import Action
 from swimnomad.scenario.files.loader import read_overrides
-from swimnomad.scenario.runtime.backend import run_to_end
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import detection_of
+from swimnomad.scenario.results.result import detection_of
+from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.steps.base.backend import run_to_end
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.lab.details import NodeDetails, RecordView, inspect_node
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.lessons import Lesson

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from swimnomad.scenario.actions import Action
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.run import simulated_run
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.backend import run_to_end
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.steps.base.backend import run_to_end
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.lab.stage import Stage
 from swimnomad.tools.pacing import time_budget
 

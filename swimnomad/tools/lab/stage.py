@@ -11,13 +11,13 @@ from contextlib import suppress
 
 import msgspec
 
-from swimnomad.scenario.actions import Action, scenario_of_actions
 from swimnomad.scenario.files.loader import read_step
 from swimnomad.scenario.run import RunOptions
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.backend import Backend
-from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
-from swimnomad.scenario.step_log import StepFailed
+from swimnomad.scenario.running.actions import Action, scenario_of_actions
+from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.running.step_log import StepFailed
+from swimnomad.scenario.steps.base.backend import Backend
+from swimnomad.scenario.steps.base.kinds import Scenario, TimedStep
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker, header_of
 

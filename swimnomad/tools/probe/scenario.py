@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from swimnomad.base.prose import natural_order
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import (
     LinkSpec,
     NetworkSpec,
@@ -21,6 +20,7 @@ from swimnomad.scenario.spec.cluster import (
     ScenarioCluster,
     StallSpec,
 )
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.diagnose.descriptions import period
 from swimnomad.tools.diagnose.incident import scenario_names
 from swimnomad.tools.measure.measurement import distribution, loss_bound, one_way, rounded

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from xml.etree.ElementTree import Element
 
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.runs_summary import show_interval
 from swimnomad.tools.batch.statistics import Estimate, percentile

@@ -9,7 +9,7 @@ from xml.etree.ElementTree import Element, tostring
 
 import msgspec
 
-from swimnomad.scenario.runtime.result import Spread
+from swimnomad.scenario.results.result import Spread
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.report.distributions import nice_step
 from swimnomad.tools.report.markup import tag

@@ -22,7 +22,7 @@ from swimnomad.protocol.cluster_events import (
 )
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
 from swimnomad.scenario.backends.attach.describe import cluster_of
-from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.tools.report.recorder import Recorder, describe_recording
 
 INTERVAL = 0.25

@@ -14,8 +14,8 @@ from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
 from swimnomad.base.prose import plural
-from swimnomad.scenario.flap_text import flap_rows
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.expect.flap_text import flap_rows
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import Estimate, wilson_interval

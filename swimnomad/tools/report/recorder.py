@@ -32,8 +32,7 @@ from swimnomad.protocol.cluster_events import (
     ViewChanged,
     ignore,
 )
-from swimnomad.scenario.runtime.linearizability import AccessOutcome, KeyAccess
-from swimnomad.scenario.runtime.observer import (
+from swimnomad.scenario.facts.events import (
     AppLogged,
     AppMessagesCaptured,
     CheckDecided,
@@ -44,11 +43,12 @@ from swimnomad.scenario.runtime.observer import (
     PacketsCaptured,
     RaftViewChanged,
     RunClosed,
-    RunEnded,
     RunStarted,
     ShownPacket,
     StartedConverged,
 )
+from swimnomad.scenario.facts.linearizability import AccessOutcome, KeyAccess
+from swimnomad.scenario.results.result import RunEnded
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.record import (
     VERSION,

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 
 from swimnomad.scenario.results.availability import was_unavailable
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
 
 FAILED_MAX = 100
 """Maximum number of failed runs to keep, lowest seeds first; a report can be 3 MB."""

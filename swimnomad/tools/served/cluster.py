@@ -19,9 +19,9 @@ from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.live.runtime.open_files import allow_open_files
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.protocol.cluster_events import ignore
-from swimnomad.scenario.actions import Action
 from swimnomad.scenario.run import DEFAULTS, RunOptions, build_run
-from swimnomad.scenario.runtime.kinds import Scenario, StepKind, TimedStep
+from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep
 from swimnomad.sim.collector import collected_rarely

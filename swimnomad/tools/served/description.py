@@ -18,9 +18,9 @@ from swimnomad.scenario.files.capacity import RESERVE_BYTES, estimate, free_byte
 from swimnomad.scenario.files.loader import load_tree, read_tree
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
 from swimnomad.scenario.spec.quantities import Nodes
+from swimnomad.scenario.steps.base.kinds import Scenario
 
 CLIENT_BYTES = 60_000
 """The memory of a simulated client, with its records on five servers."""

@@ -28,13 +28,13 @@ from swimnomad.scenario.files.loader import load_tree, read_adaptation, read_tre
 from swimnomad.scenario.files.network_file import network_tree
 from swimnomad.scenario.files.reading import TRACES, show
 from swimnomad.scenario.files.validate_form import TOP_KEYS
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import Adaptation, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import STANDARD_KEYS, fields_of
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import comma_advice, duration_seconds
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.model.limits import MEMBERS_MAX
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.scenario.runtime.result import SPREAD_FIELDS, SPREAD_STEPS, Result, SkippedTime
+from swimnomad.scenario.results.result import SPREAD_FIELDS, SPREAD_STEPS, Result, SkippedTime
 from swimnomad.tools.batch.harm import Standing, rank
 from swimnomad.tools.batch.measures import (
     APPENDED,

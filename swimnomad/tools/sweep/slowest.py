@@ -12,9 +12,9 @@ from pathlib import Path
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError, error_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.isolation import isolated
 from swimnomad.scenario.run import RunOptions, run_scenario
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.running.isolation import isolated
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.engines import Engine
 from swimnomad.tools.report.page import write_page
 from swimnomad.tools.report.recorder import Recorder

@@ -18,8 +18,8 @@ from typing import Self, TypeVar
 import msgspec
 
 from swimnomad.errors import UsageError, error_text
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.engines.simulation_code import simulation_version
 
 FILE_NAME = "runs.sqlite"

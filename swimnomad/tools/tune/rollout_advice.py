@@ -15,9 +15,9 @@ from swimnomad.base.prose import listed, plural
 from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS
 from swimnomad.products.product import Product
 from swimnomad.products.syntax import hcl_lines
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.settings import setting_texts
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.report.overview import table
 from swimnomad.tools.sweep.tradeoff import sweep_style

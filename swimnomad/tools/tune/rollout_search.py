@@ -18,9 +18,9 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions
-from swimnomad.scenario.runtime.kinds import Scenario, StepKind
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
 from swimnomad.scenario.steps.loops import map_steps
 from swimnomad.scenario.steps.rollout import Readiness, RolloutStep, rollout_of
 from swimnomad.tools.batch.harm import is_safe_rollout

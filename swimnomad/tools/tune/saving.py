@@ -19,8 +19,8 @@ from swimnomad.scenario.expect.failures import (
 from swimnomad.scenario.expect.nodes import LoadCheck
 from swimnomad.scenario.expect.servers import LeaderChangesCheck
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
-from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Scenario, TimedStep
 from swimnomad.scenario.spec.cluster import StallSpec
+from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Scenario, TimedStep
 from swimnomad.scenario.steps.links import StallStep
 from swimnomad.scenario.steps.nodes import KillStep
 from swimnomad.tools.tune.advice import Advice

@@ -22,14 +22,14 @@ from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.protocol.swim.suspicion import Suspicion
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.messages import Suspect
-from swimnomad.scenario.actions import Action
-from swimnomad.scenario.flap_text import FAULT_NOUNS
+from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.flaps import Flap
+from swimnomad.scenario.facts.leadership import Leadership
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, excuse_grace, run_scenario, simulated_run
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.flaps import Flap
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.leadership import Leadership
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.cores import gossip_node
 from swimnomad.tools.sweep.store import run_digest

@@ -28,13 +28,13 @@ from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.scenario.files.like import Likeness
 from swimnomad.scenario.files.loader import check_scenario, load_tree, read_tree
 from swimnomad.scenario.files.network_file import read_network
+from swimnomad.scenario.files.programs import for_simulator
 from swimnomad.scenario.files.reading import Reader
-from swimnomad.scenario.programs import for_simulator
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec
 from swimnomad.scenario.spec.quantities import LARGE, Share
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration
 from swimnomad.scenario.spec.wiring import network_problems
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scenario.steps.loops import map_steps
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.timings import TUNED, Timings

@@ -21,10 +21,16 @@ from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.model_vocabulary import model_network_problems
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.runtime.kinds import Condition, Expectation, Scenario, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.spec.wiring import nodes_at, places_of
+from swimnomad.scenario.steps.base.kinds import (
+    Condition,
+    Expectation,
+    Scenario,
+    StepKind,
+    TimedStep,
+)
 from swimnomad.scenario.steps.links import CorruptStep, HealStep, StallStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep

@@ -8,9 +8,9 @@ from pathlib import Path
 from swimnomad.base.names import Address
 from swimnomad.protocol.cluster_events import ErrorOccurred, RunEvent
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
+from swimnomad.scenario.facts.events import PacketsCaptured
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import RunOptions, run_scenario
-from swimnomad.scenario.runtime.observer import PacketsCaptured
 
 AHEAD = 5000.0
 """Offset of the journal clocks from the run's clock, in seconds."""

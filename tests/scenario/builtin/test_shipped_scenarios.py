@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.programs import without_programs
+from swimnomad.scenario.files.programs import without_programs
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
-from swimnomad.scenario.runtime.result import Result
 
 SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios"
 FILES = sorted(SCENARIOS.glob("*.yaml"))

@@ -17,8 +17,8 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.network_file import read_network
 from swimnomad.scenario.files.shipped import find_network, network_names, scenario_names
-from swimnomad.scenario.runtime.links import link_rules, standing_rules
 from swimnomad.scenario.spec.wiring import sites_in_turn
+from swimnomad.scenario.steps.base.links import link_rules, standing_rules
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs" / "reference" / "networks.md"
 EXAMPLES = re.findall(r"```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)
@@ -123,8 +123,8 @@ steps: [{after: converged, start: late}, {after: 1s, start: later}]
 expect: [{converged: , within: 1m}]
 """
     from swimnomad.scenario.backends.sim.backend import SimBackend
-    from swimnomad.scenario.runner import Run
-    from swimnomad.scenario.runtime.facts import Facts
+    from swimnomad.scenario.facts.facts import Facts
+    from swimnomad.scenario.running.runner import Run
 
     facts = Facts(1.0)
     backend = SimBackend(facts, 1)

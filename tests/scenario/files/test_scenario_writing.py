@@ -10,12 +10,6 @@ from swimnomad.scenario.expect.failures import FalsePositivesCheck
 from swimnomad.scenario.expect.views import ConvergedCheck, StatusCheck
 from swimnomad.scenario.files.loader import check_scenario, load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.runtime.kinds import (
-    Condition,
-    Expectation,
-    Scenario,
-    TimedStep,
-)
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.units import (
     DURATION_MAX,
@@ -23,6 +17,12 @@ from swimnomad.scenario.spec.units import (
     parse_share,
     write_duration,
     write_share,
+)
+from swimnomad.scenario.steps.base.kinds import (
+    Condition,
+    Expectation,
+    Scenario,
+    TimedStep,
 )
 from swimnomad.scenario.steps.links import HealStep, LatencyStep
 from swimnomad.scenario.steps.loops import RepeatStep

@@ -7,9 +7,10 @@ from collections.abc import Sequence
 import msgspec
 import pytest
 
+from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.result import Detection, Load, Result
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
-from swimnomad.scenario.runtime.result import CheckResult, Detection, Load, Result
 from swimnomad.tools.batch.compare import (
     AGE_MAX,
     Comparison,

@@ -6,7 +6,7 @@ import os
 import signal
 from pathlib import Path
 
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
 from swimnomad.tools.batch.many import Job, run_job
 
 

@@ -20,7 +20,7 @@ import pytest
 from swimnomad import __version__
 from swimnomad.errors import ConfigError, OperationError, UsageError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines import (
     JobCrashed,

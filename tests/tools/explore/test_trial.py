@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from swimnomad.scenario.facts.linearizability import AccessKind, KeyAccess
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.runtime.linearizability import AccessKind, KeyAccess
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.explore.search import search
 from swimnomad.tools.explore.trial import LINEARIZABLE, unexplained

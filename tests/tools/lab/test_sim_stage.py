@@ -8,11 +8,11 @@ from collections.abc import Sequence
 import pytest
 
 from swimnomad.errors import ConfigError
-from swimnomad.scenario.actions import Action
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.run import RunOptions, run_scenario
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.lab.settings import plain_scenario
 from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.report.record import LifeLine, RecordLine, RefutesLine, SeesLine, SuspicionLine

@@ -17,9 +17,9 @@ from swimnomad.errors import UsageError
 from swimnomad.live.ipc.codec import pack
 from swimnomad.protocol.serf.coordinates import estimates
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, Observed
 from swimnomad.tools.measure import agents
 from swimnomad.tools.measure.agents import (

@@ -14,7 +14,7 @@ from swimnomad.protocol.cluster_events import (
     ViewChanged,
 )
 from swimnomad.protocol.swim.remarks import SuspicionEnded
-from swimnomad.scenario.runtime.observer import PacketsCaptured, StartedConverged
+from swimnomad.scenario.facts.events import PacketsCaptured, StartedConverged
 from swimnomad.tools.report.record import VERSION, Header
 from swimnomad.tools.report.recorder import Recorder
 

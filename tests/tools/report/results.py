@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from swimnomad.scenario.runtime.close_calls import CloseCall
-from swimnomad.scenario.runtime.flaps import Flap
-from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
+from swimnomad.scenario.facts.close_calls import CloseCall
+from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.facts.flaps import Flap
+from swimnomad.scenario.results.result import Result, detection_of
 
 
 def result(

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from swimnomad.scenario.runtime.flaps import Flap
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.facts.flaps import Flap
+from swimnomad.scenario.results.result import Result
 from swimnomad.tools.report.distributions import distributions_of, nice_step
 from swimnomad.tools.report.overview import SQUARES_MAX, RunSet, overview_page, scenarios_page
 from swimnomad.tools.report.worst_runs import WorstRuns

@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from swimnomad.scenario.runtime.flaps import Flap
+from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.tools.sweep.grid import Grid, parse_setting
 from swimnomad.tools.sweep.outcomes import Outcomes, summary_rows
 from swimnomad.tools.sweep.page import sweep_page

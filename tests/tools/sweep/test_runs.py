@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
-from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines.simulation_code import SIMULATION_PARTS
 from swimnomad.tools.sweep import store as store_module

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.scenario.runtime.result import spread_of
+from swimnomad.scenario.results.result import spread_of
 from swimnomad.tools.batch.measures import DETECTION, TRAFFIC
 from swimnomad.tools.batch.sample import Sample
 from swimnomad.tools.sweep.conclusion import Variant, conclusion

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.cli.common import output
-from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.results.result import Result
 from swimnomad.tools.sweep import sweep as sweep_module
 from tests.cli.cli_support import CommandLine
 

@@ -33,10 +33,10 @@ from swimnomad.scenario.backends.agents.token_calls import (
 )
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
 from swimnomad.scenario.backends.shared.junk import junk
-from swimnomad.scenario.runtime.backend import Backend, Usage, Work
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.tokens import Then, TokenAnswer, TokenRequest
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.tokens import Then, TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
+from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 
 T = TypeVar("T")
 STATUS_TIMEOUT = 0.5

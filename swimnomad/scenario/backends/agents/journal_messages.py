@@ -31,7 +31,7 @@ from swimnomad.scenario.backends.shared.packets import (
     SMALL,
     PacketDescriber,
 )
-from swimnomad.scenario.runtime.observer import PacketsCaptured
+from swimnomad.scenario.facts.events import PacketsCaptured
 
 BYTES_MAX = 512 * 1024 * 1024
 """Maximum total size of the journals. Reading more would take longer than most runs."""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.result import ObservedState, Unobserved
+from swimnomad.scenario.facts.events import ObservedState, Unobserved
+from swimnomad.scenario.facts.facts import Facts
 
 SAMPLE_LIFETIME = 3.0
 """Seconds for which a reply is used while later requests fail, as they may on a busy machine."""

@@ -37,8 +37,8 @@ from swimnomad.protocol.cluster_events import ignore
 from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo, Seen
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.backends.agents.silences import Silences
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import ApiListening
+from swimnomad.scenario.facts.events import ApiListening
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
 SUBSCRIBE_TIME = 30.0

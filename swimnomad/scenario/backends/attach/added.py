@@ -17,7 +17,7 @@ from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
-from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.facts.facts import Facts
 
 INTERVAL = 2.0
 """Seconds between two looks for new nodes."""

@@ -40,11 +40,11 @@ from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBacken
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
 from swimnomad.scenario.backends.attach.added import AddedMembers
+from swimnomad.scenario.facts.events import CheckResult, OnProgress
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.tokens import TokenAnswer, TokenRequest
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.results.summary import with_notes
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import OnProgress
-from swimnomad.scenario.runtime.result import CheckResult, Result
-from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps import STEPS

@@ -39,7 +39,7 @@ from swimnomad.scenario.backends.compose.project import (
     network_of,
     with_seeds,
 )
-from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 
 READY_TIMEOUT = 120.0

@@ -33,13 +33,14 @@ from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBacken
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.node import check_executables
-from swimnomad.scenario.programs import programs_of, requirements_of
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.links import needs_carrier
-from swimnomad.scenario.runtime.observer import OnProgress
-from swimnomad.scenario.runtime.result import AppError, Result
+from swimnomad.scenario.facts.caught import AppError
+from swimnomad.scenario.facts.events import OnProgress
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.files.programs import programs_of, requirements_of
+from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
+from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.links import needs_carrier
 from swimnomad.scenario.steps.loops import all_steps
 
 log = logging.getLogger(__name__)

@@ -18,10 +18,10 @@ from swimnomad.scenario.backends.model.nodes import NodeNumbers
 from swimnomad.scenario.backends.model.stalls import ModelStalls
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.runtime.backend import Usage, Work, run_to_end
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.steps.base.backend import Usage, Work, run_to_end
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.members import MessageSizes

@@ -21,8 +21,8 @@ from swimnomad.scenario.backends.model.reports import (
 from swimnomad.scenario.expect import failures
 from swimnomad.scenario.expect.nodes import HealthScoreCheck
 from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck, StatusCheck, converged_text
-from swimnomad.scenario.runtime.check_context import Judgement, Scene
-from swimnomad.scenario.runtime.kinds import CheckKind, word_of
+from swimnomad.scenario.steps.base.check_context import Judgement, Scene
+from swimnomad.scenario.steps.base.kinds import CheckKind, word_of
 from swimnomad.sim.model.arrays import Ints, Mask, Times, where
 
 

@@ -1,4 +1,4 @@
-"""Observations from a model run, using the definitions in `scenario/runtime/facts.py`."""
+"""Observations from a model run, using the definitions in `scenario/facts/facts.py`."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ import numpy as np
 from swimnomad.scenario.backends.model.flaps import ModelFlaps
 from swimnomad.scenario.backends.model.nodes import MaskedNames, NodeNumbers
 from swimnomad.scenario.backends.model.reports import ModelOutage, ReportBatch, ViewWatch, Wanted
-from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.fault_log import CRASH, PAUSE, Fault, FaultKind
-from swimnomad.scenario.runtime.result import Detection, Spread, detection_of, spread_of
+from swimnomad.scenario.facts.close_calls import CloseCall, CloseCalls
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.fault_log import CRASH, PAUSE, Fault, FaultKind
+from swimnomad.scenario.results.result import Detection, Spread, detection_of, spread_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.sim.model.arrays import Mask, select
 from swimnomad.sim.model.claims import ViewChanges

@@ -1,4 +1,4 @@
-"""Flaps on the model, by the definition in `scenario/runtime/flaps.py`, with observers as masks."""
+"""Flaps on the model, by the definition in `scenario/facts/flaps.py`, with observers as masks."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ import numpy as np
 
 from swimnomad.scenario.backends.model.nodes import MaskedNames, NodeNumbers
 from swimnomad.scenario.backends.model.reports import ReportBatch
-from swimnomad.scenario.runtime.fault_log import FaultLog
-from swimnomad.scenario.runtime.flaps import FlapEpisode, FlapLog
+from swimnomad.scenario.facts.fault_log import FaultLog
+from swimnomad.scenario.facts.flaps import FlapEpisode, FlapLog
 from swimnomad.sim.model.arrays import Ints, Mask, Times, select
 from swimnomad.sim.model.cluster import ModelCluster
 

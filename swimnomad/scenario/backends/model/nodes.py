@@ -9,8 +9,8 @@ from functools import cached_property
 import numpy as np
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.runtime.check_context import EXAMPLES_SHOWN_MAX
 from swimnomad.scenario.spec.targets import Places, matching, of_step, random_pick
+from swimnomad.scenario.steps.base.check_context import EXAMPLES_SHOWN_MAX
 from swimnomad.sim.model.arrays import Ints, Mask, where
 
 SEARCHED_MAX = 8

@@ -13,12 +13,12 @@ from msgspec.structs import replace
 from swimnomad.scenario.backends.model.backend import ModelBackend
 from swimnomad.scenario.backends.model.checks import modelled
 from swimnomad.scenario.backends.model.steps import ModelSteps
-from swimnomad.scenario.runner import Run
-from swimnomad.scenario.runtime.backend import Backend
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
-from swimnomad.scenario.runtime.result import Load, Result
-from swimnomad.scenario.runtime.step_context import Args, StepContext
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.results.result import Load, Result
+from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.steps.base.backend import Backend
+from swimnomad.scenario.steps.base.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.steps.base.step_context import Args, StepContext
 from swimnomad.scenario.steps.loops import RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
 

@@ -12,9 +12,9 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.model.facts import ModelFacts
 from swimnomad.scenario.backends.model.network import delay_of
 from swimnomad.scenario.backends.model.stalls import stall_fault
-from swimnomad.scenario.runtime.agenda import Agenda
-from swimnomad.scenario.runtime.fault_log import Fault
-from swimnomad.scenario.runtime.kinds import StepKind
+from swimnomad.scenario.facts.fault_log import Fault
+from swimnomad.scenario.steps.base.agenda import Agenda
+from swimnomad.scenario.steps.base.kinds import StepKind
 from swimnomad.scenario.steps.links import HealStep, LinkStep, PartitionStep, StallStep
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep
 from swimnomad.sim.model.arrays import Mask, where

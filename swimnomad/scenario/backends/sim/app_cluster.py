@@ -23,11 +23,10 @@ from swimnomad.scenario.backends.sim.app_views import AppViews
 from swimnomad.scenario.backends.sim.application import Application, NodeStart
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.backends.sim.program_members import MemberReader
-from swimnomad.scenario.runtime.app_failures import app_check
-from swimnomad.scenario.runtime.caught import never_awaited
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import AppLogged, CheckDecided
-from swimnomad.scenario.runtime.result import AppError
+from swimnomad.scenario.facts.caught import AppError, never_awaited
+from swimnomad.scenario.facts.events import AppLogged, CheckDecided
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.results.app_failures import app_check
 from swimnomad.sim.app.function.session import Bind
 from swimnomad.sim.app.member_list import MembersListed
 from swimnomad.sim.app.net.messages import SocketEffect

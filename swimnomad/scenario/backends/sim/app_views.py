@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from swimnomad.errors import UsageError
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import MemberEntry
-from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.sim.app.member_list import ListedStatus
 
 _KEPT: Mapping[str, ListedStatus] = {"alive": "alive", "failed": "failed", "left": "left"}

@@ -33,14 +33,14 @@ from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
+from swimnomad.scenario.facts.events import StartedConverged
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.tokens import Then, TokenRequest
 from swimnomad.scenario.files.capacity import guard_memory
-from swimnomad.scenario.runtime.backend import Backend, Usage, Work, run_to_end
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import StartedConverged
-from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.bounds import bound_of
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
+from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
 from swimnomad.sim.cluster import BOOT_SPACING, CoreFactory, GossipCore, NodeSpec, SimCluster
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.converged import converge

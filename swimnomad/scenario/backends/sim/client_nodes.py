@@ -11,7 +11,7 @@ from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import ProposalDone
-from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.host import Host
 from swimnomad.sim.nomad_clients import SimClient

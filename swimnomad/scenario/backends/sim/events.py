@@ -19,8 +19,8 @@ from swimnomad.protocol.swim.remarks import (
     StreamOnlyContact,
     SuspicionEnded,
 )
-from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import LeavingChanged
+from swimnomad.scenario.facts.events import LeavingChanged
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.sim.world import World
 
 Handler = Callable[[float, str, Any], None]

@@ -23,7 +23,7 @@ from swimnomad.scenario.backends.shared.packets import (
     PacketDescriber,
 )
 from swimnomad.scenario.backends.sim.socket_messages import SocketMessages, is_from_app
-from swimnomad.scenario.runtime.observer import (
+from swimnomad.scenario.facts.events import (
     AppMessage,
     AppMessagesCaptured,
     PacketsCaptured,

@@ -13,7 +13,7 @@ from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
-from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cluster import CoreFactory, SimCluster
 from swimnomad.sim.host import Host

@@ -31,7 +31,7 @@ from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Core, Event
 from swimnomad.protocol.swim.remarks import Remark, SuspicionEnded
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.runner import Run
+from swimnomad.scenario.running.runner import Run
 from swimnomad.sim.cores import nomad_core_of
 from swimnomad.sim.host import Host
 from swimnomad.sim.nomad_clients import SimClient

@@ -14,7 +14,7 @@ from swimnomad.nomad.config.blocks import Ports
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.remarks import Remark
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.runner import Run
+from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.host import Host
 from swimnomad.tools.served.api.agent import SimAgent

@@ -23,7 +23,7 @@ from swimnomad.nomad.telemetry.metrics import Readings
 from swimnomad.protocol.serf.inputs import SerfInput
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.runner import Run
+from swimnomad.scenario.running.runner import Run
 from swimnomad.sim.host import Host
 from swimnomad.sim.servers.waits import Wait
 from swimnomad.sim.world import World

@@ -12,7 +12,7 @@ from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.protocol.swim.inputs import JoinTarget
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_cores import NodeCores
-from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.tools.served.gossip.admission import Admission
 from swimnomad.tools.served.gossip.cores import ServedCores

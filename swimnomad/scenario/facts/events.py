@@ -1,0 +1,187 @@
+"""The events that only the run of a scenario publishes; see also `cluster_events.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+from swimnomad.base.faults import Transport
+from swimnomad.base.names import Value
+from swimnomad.protocol.cluster_events import RunEvent
+from swimnomad.protocol.cluster_views import RaftInfo
+from swimnomad.scenario.spec.units import show_seconds
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.facts.linearizability import KeyAccess
+    from swimnomad.scenario.spec.cluster import Setup
+
+ShownPacket = tuple[float, str, str, Transport, float | None, tuple[str, ...]]
+"""Send time, source, target, transport, arrival time (None if lost) and contents of a packet."""
+
+
+class AppMessage(NamedTuple):
+    """A UDP packet or TCP write of an application. `arrived` is None if it was lost."""
+
+    sent: float
+    source: str
+    target: str
+    transport: Transport
+    arrived: float | None
+    size: int
+    """Size of the payload in bytes."""
+    text: str
+    """The start of the payload, printable and with secrets masked."""
+
+
+class CheckResult(Value, frozen=True):
+    """The result of one check. `expected` and `measured` are human-readable text.
+
+    `after_s`: seconds from its step (or from the start of the step's processes) until it passed;
+    null unless it passed within a time limit. `limit_s`: that limit, or null. `step`: the ID of
+    its step, or null. `late_s`: seconds by which it missed its limit, if it passed later.
+    """
+
+    name: str
+    passed: bool
+    expected: str
+    measured: str
+    after_s: float | None = None
+    limit_s: float | None = None
+    step: str | None = None
+    late_s: float | None = None
+
+
+ObservedState = Literal["members", "raft"]
+
+
+class Unobserved(Value, frozen=True):
+    """A period in which the member list or the Raft state of a running agent was not known."""
+
+    node: str
+    state: ObservedState
+    start_s: float
+    end_s: float
+
+    @property
+    def text(self) -> str:
+        """The period as part of a sentence."""
+        what = "Raft state" if self.state == "raft" else "member list"
+        start, end = show_seconds(self.start_s), show_seconds(self.end_s)
+        return f"the {what} of {self.node} could not be observed from {start} to {end}"
+
+
+class RunStarted(RunEvent, frozen=True):
+    """The first event, and the only one for which an observer may raise to abort the run."""
+
+    scenario: Setup
+    backend: str
+    seed: int
+
+
+class RunClosed(RunEvent, frozen=True):
+    """The last event, sent whether the run finished or was aborted."""
+
+
+class ApiListening(RunEvent, frozen=True):
+    """A real agent serves its HTTP API at `url`."""
+
+    node: str
+    url: str
+
+
+class StepStarted(RunEvent, frozen=True):
+    """A step is about to run. `StepDone` follows with the details."""
+
+    time: float
+    word: str
+    text: str
+
+
+class RaftViewChanged(RunEvent, frozen=True):
+    """A server's leader or peers changed. `view` is None if it has stopped responding."""
+
+    time: float
+    server: str
+    view: RaftInfo | None
+
+
+class LeavingChanged(RunEvent, frozen=True):
+    """A simulated node started or stopped listing a member as `leaving`."""
+
+    time: float
+    observer: str
+    subject: str
+    is_leaving: bool
+
+
+class NetworkStalled(RunEvent, frozen=True):
+    """A stall configured in the `network` section started. The fields match `StepDone`."""
+
+    time: float
+    name: str
+    text: str
+    nodes: Sequence[str]
+    until: float
+
+
+class NetworkLossSet(RunEvent, frozen=True):
+    """The `network` section causes packet loss on these nodes' links for the whole run."""
+
+    time: float
+    name: str
+    text: str
+    nodes: Sequence[str]
+
+
+class CheckDecided(RunEvent, frozen=True):
+    """A check passed or failed."""
+
+    time: float
+    result: CheckResult
+
+
+class OperationEnded(RunEvent, frozen=True):
+    """A client read or write on `server` ended with `access.outcome`."""
+
+    time: float
+    server: str
+    access: KeyAccess
+
+
+class AppLogged(RunEvent, frozen=True):
+    """The application on a node logged a line."""
+
+    time: float
+    node: str
+    level: str
+    text: str
+
+
+class StartedConverged(RunEvent, frozen=True):
+    """The cluster starts with each of these nodes listing all the others as alive."""
+
+    time: float
+    nodes: Sequence[str]
+
+
+class PacketsCaptured(RunEvent, frozen=True):
+    """Packets that explain a suspicion or refutation, reported some time after they were sent."""
+
+    packets: Sequence[ShownPacket]
+
+
+class AppMessagesCaptured(RunEvent, frozen=True):
+    """An application's messages, reported some time after they were sent.
+
+    `omitted` more were sent from `omitted_from` to `omitted_until`, but exceed the limits.
+    """
+
+    describe: Callable[[], Sequence[AppMessage]]
+    """Returns the messages. Masking their secrets takes time, so call it only to show them."""
+    omitted: int
+    omitted_from: float
+    omitted_until: float
+
+
+OnProgress = Callable[[str], None]
+"""Callback that receives a status line whenever the run enters a new phase."""

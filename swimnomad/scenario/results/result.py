@@ -1,0 +1,307 @@
+"""The result of a run, which `run --json` writes as one JSON object."""
+
+from __future__ import annotations
+
+import builtins
+import math
+from collections.abc import Sequence
+
+import msgspec
+
+from swimnomad.base.names import Value
+from swimnomad.protocol.cluster_events import RunEvent
+from swimnomad.protocol.cluster_views import OutsideReport
+from swimnomad.scenario.facts.caught import AppError
+from swimnomad.scenario.facts.close_calls import CloseCall
+from swimnomad.scenario.facts.events import CheckResult, Unobserved
+from swimnomad.scenario.facts.flaps import Flap
+from swimnomad.scenario.facts.nomad_clients import ClientDown
+
+SHORTENED_FAULT = "timing"
+"""The name of the failure for a fault that a late start has cut to less than half."""
+NOT_REACHED = "the run ended before its step ran"
+NOT_SET_UP = "the run ended before its first step"
+"""The `measured` texts of the checks that a failed step has prevented."""
+SPREAD_FIELDS = ("event_spread", "failure_spread")
+"""The fields of a result that hold a `Spread`."""
+SPREAD_STEPS = 20
+"""Number of points on the curve of a `Spread`."""
+
+
+class Detection(Value, frozen=True):
+    """The times from a kill to each surviving peer's failure event.
+
+    Percentiles use the nearest rank, and are null if nothing was detected.
+    """
+
+    count: int
+    p50_s: float | None
+    p90_s: float | None
+    p99_s: float | None
+    max_s: float | None
+
+
+class Spread(Value, frozen=True):
+    """How fast one piece of news spread. A time is null if that many nodes never knew.
+
+    Attributes:
+        nodes: The nodes that learned of it, or were still running at the end without it.
+        half_s: Seconds until half of them knew.
+        all_s: Seconds until all of them knew.
+        times_s: Seconds until 5%, 10%, … and 100% of them knew.
+    """
+
+    nodes: int
+    half_s: float | None
+    all_s: float | None
+    times_s: tuple[float | None, ...]
+
+
+class Load(Value, frozen=True):
+    """The mean traffic per node per second, over the nodes that ran the whole time.
+
+    `messages` counts UDP packets and TCP connections, and is null if the backend cannot count them.
+    On `sim`, `added_bytes` is the part of `bytes` that corrects for the product's message sizes.
+    """
+
+    nodes: int
+    messages: float | None
+    bytes: float
+    added_bytes: float = 0.0
+
+
+class WriteOutage(Value, frozen=True):
+    """The longest time without a successful write for the clients of one `write` step.
+
+    Attributes:
+        step: The step's position in the file.
+        source: The step's `from`, such as a zone; null without one.
+        is_lower_bound: Whether the clients stopped during the outage, or another step delayed them.
+        reason: What hindered the writes; null if the outage was brief or no cause was observed.
+        lost_quorum: Whether the reason is that too few voters were available.
+    """
+
+    step: str
+    source: str | None
+    outage_s: float
+    start_s: float
+    is_lower_bound: bool
+    reason: str | None = None
+    lost_quorum: bool = False
+
+
+class FaultCost(Value, frozen=True):
+    """What one fault of a drill cost, until the next fault. Null means not observed.
+
+    Attributes:
+        detection_s: Seconds from its start until all peers had marked its nodes failed or left.
+        recovery_s: Seconds from its end until membership had converged and, with Raft, all servers
+            followed a leader that had the earlier voters.
+        leaderless_s: The longest time without a leader.
+        voters_lost: The servers that were demoted or removed, even if only for a while.
+        write_outage_s: The longest time from a write request until any write succeeded.
+    """
+
+    fault: str
+    nodes: tuple[str, ...]
+    detection_s: float | None
+    recovery_s: float | None
+    leader_before: str | None = None
+    leader_after: str | None = None
+    leaderless_s: float | None = None
+    voters_lost: tuple[str, ...] | None = None
+    write_outage_s: float | None = None
+
+
+class MtuTraffic(Value, frozen=True):
+    """The UDP packets on the links with one MTU. Sizes include the IP and UDP headers.
+
+    Only the exact simulator counts them; elsewhere all fields but the MTU are null.
+    """
+
+    mtu_bytes: int
+    packets: int | None = None
+    largest_packet_bytes: int | None = None
+    dropped: int | None = None
+
+
+class SkippedTime(Value, frozen=True):
+    """The idle time that a run with `skip-idle` skipped. Traffic in that time is computed.
+
+    `reason` says why nothing was skipped, and is null otherwise. `expected_missed` is a high
+    estimate of the suspicions and elections that packet loss would have caused in that time.
+    `expected_in_run` is the same for the whole run, if it limited skipping.
+    """
+
+    seconds: float
+    jumps: int
+    reason: str | None
+    expected_missed: float = 0.0
+    expected_in_run: float | None = None
+
+
+class LateStep(Value, frozen=True):
+    """A step that started `late_s` seconds after its `at`.
+
+    `waited_for` is the earlier step that had not finished; null if there is another `reason`.
+    """
+
+    step: str
+    at_s: float
+    late_s: float
+    reason: str
+    waited_for: str | None = None
+
+
+class Result(Value, frozen=True):
+    """The result of one run of one scenario.
+
+    Attributes:
+        cluster_seconds: The length of the run, in simulated or elapsed time.
+        nodes: The largest number of nodes.
+        journal_sha256: Null on a backend that is not deterministic.
+        messages: Messages sent by all nodes; null if unknown, as is `bytes`.
+        load: Null unless it was requested.
+        busy_seconds: How long all CPUs were saturated, delaying real agents; null if simulated.
+        close_calls: Refuted suspicions of live members; null if the nodes do not report them.
+        closest_call: The close call with the least time left, if any.
+        convergence_s: Seconds from the last step until membership converged for good; 0 if it
+            already had, and null if it never did.
+        excused_reports: Failure events about live members that are not false positives, because
+            the member was recently paused, partitioned or restarted.
+        reserve_s: The least time left at a refutation if each confirmed suspicion had 2n + 1
+            confirmations instead of n. Negative if a member would then have been marked failed.
+        flaps: The number of `flap_episodes` that are not across a partition.
+        warnings: The number of agent warnings by kind; null on the model.
+        summary: The `headline`, the `facts` and the `notes`, as sentences.
+        leader_changes: Elections after each region's first; null without Raft.
+        leaderless_s: The longest time that a region had no leader after its first election, or the
+            length of the run if none was elected; null without Raft.
+        write_outage_s: The longest of the `write_outages`; null if no client wrote.
+        failed_members: Members that a running node lists as failed at the end.
+        mtu: One entry for each MTU in the `network` section.
+        skipped: Null without `skip-idle`.
+        settings: Every setting that differs from the product's default, under the product's name
+            for it; null without a product.
+        clients_down: Nomad clients that were marked down at least once; null without clients.
+        running_clients_down: Those among them that were running or paused at that time.
+        client_down_periods: Every such period, in order of its start.
+        app_errors: The exceptions in the user's code that fail the run, in order.
+        logged_errors: The number of other exceptions that it logged; null unless it was simulated.
+        first_logged_error: The first of those, if any.
+        app_messages: UDP packets and TCP connections from the sockets of the `app` to other nodes,
+            which `messages` does not include; null without an `app`, as is `app_bytes`.
+        headline: One sentence with the worst thing that happened.
+        facts: Further findings, by label.
+        notes: Sentences on what was run and assumed.
+        fault_costs: In a drill, what each fault cost.
+        lost_data: Whether a check found a lost or duplicated write, or a stale read.
+        recovered: Whether the run ended with a leader in each region, and with writes succeeding.
+            Null without Raft.
+        lost_quorum: Whether too few voters were the cause of an outage; null without Raft.
+        write_outage_count: The number of write outages of at least a second; null if no client
+            wrote, as is `write_outage_total_s`. Overlapping ones count once.
+        write_outage_total_s: The sum of their lengths.
+        write_outage_is_lower_bound: Whether the end of one of them was not observed.
+        leaderless_is_lower_bound: Whether a region had no leader when the run ended.
+        has_membership: False if the nodes ran the user's code, and had no member lists.
+        event_spread: The first user event, from when it was sent; null without one.
+        failure_spread: The first crash, from its first failure event; null without one.
+        outside: The real members of a simulated cluster; null unless its gossip ports are open.
+        late_steps: The steps that started after their `at`.
+        unobserved: The periods in which running agents could not be observed.
+    """
+
+    scenario: str
+    backend: str
+    seed: int
+    passed: bool
+    checks: tuple[CheckResult, ...]
+    wall_seconds: float
+    cluster_seconds: float
+    nodes: int
+    journal_sha256: str | None
+    detection: Detection
+    false_positives: int
+    messages: int | None
+    bytes: int | None
+    load: Load | None = None
+    busy_seconds: float | None = None
+    close_calls: int | None = None
+    closest_call: CloseCall | None = None
+    convergence_s: float | None = None
+    excused_reports: int = 0
+    reserve_s: float | None = None
+    flaps: int = 0
+    flap_episodes: tuple[Flap, ...] = ()
+    warnings: dict[str, int] | None = None
+    summary: tuple[str, ...] = ()
+    leader_changes: int | None = None
+    leaderless_s: float | None = None
+    write_outage_s: float | None = None
+    write_outages: tuple[WriteOutage, ...] = ()
+    failed_members: int | None = None
+    mtu: tuple[MtuTraffic, ...] = ()
+    skipped: SkippedTime | None = None
+    settings: dict[str, str] | None = None
+    clients_down: int | None = None
+    running_clients_down: int | None = None
+    client_down_periods: tuple[ClientDown, ...] = ()
+    app_errors: tuple[AppError, ...] = ()
+    headline: str = ""
+    facts: dict[str, str] | None = None
+    notes: tuple[str, ...] = ()
+    fault_costs: tuple[FaultCost, ...] = ()
+    app_messages: int | None = None
+    app_bytes: int | None = None
+    logged_errors: int | None = None
+    first_logged_error: AppError | None = None
+    lost_data: bool = False
+    recovered: bool | None = None
+    lost_quorum: bool | None = None
+    write_outage_count: int | None = None
+    write_outage_total_s: float | None = None
+    write_outage_is_lower_bound: bool = False
+    leaderless_is_lower_bound: bool = False
+    has_membership: bool = True
+    event_spread: Spread | None = None
+    failure_spread: Spread | None = None
+    outside: OutsideReport | None = None
+    late_steps: tuple[LateStep, ...] = ()
+    unobserved: tuple[Unobserved, ...] = ()
+
+    def to_json(self) -> builtins.bytes:
+        """Encode the result as JSON, with the fields in declaration order."""
+        return msgspec.json.encode(self)
+
+
+def detection_of(times: Sequence[float]) -> Detection:
+    """Return the count and percentiles of detection times in seconds."""
+    ordered = sorted(times)
+    if not ordered:
+        return Detection(0, None, None, None, None)
+
+    def rank(share: float) -> float:
+        return round(ordered[math.ceil(share * len(ordered)) - 1], 6)
+
+    return Detection(len(ordered), rank(0.5), rank(0.9), rank(0.99), rank(1.0))
+
+
+def spread_of(times: Sequence[float], nodes: int, start: float | None = None) -> Spread | None:
+    """Summarize when some of `nodes` learned the news. `start` defaults to the first such time."""
+    ordered = sorted(times)
+    if not ordered:
+        return None
+    origin = ordered[0] if start is None else start
+    counts = (math.ceil(nodes * step / SPREAD_STEPS) for step in range(1, SPREAD_STEPS + 1))
+    curve = tuple(
+        round(ordered[count - 1] - origin, 6) if count <= len(ordered) else None for count in counts
+    )
+    return Spread(nodes, curve[SPREAD_STEPS // 2 - 1], curve[-1], curve)
+
+
+class RunEnded(RunEvent, frozen=True):
+    """The run finished with a result."""
+
+    time: float
+    result: Result

@@ -1,0 +1,314 @@
+"""Turns the steps of a run and the changes of its facts into the inputs of its checks.
+
+The facts announce each change before they make it. The first announcement with a later timestamp
+shows that the previous state was complete, and how long it lasted. Checks are evaluated on that
+interval, with its times, so they see every state and need no polling.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from copy import copy
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from swimnomad.errors import OperationError
+from swimnomad.scenario.expect.nodes import LoadCheck
+from swimnomad.scenario.facts.events import CheckDecided, CheckResult
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.timeline import Topic
+from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP
+from swimnomad.scenario.running.pending import (
+    Disturbance,
+    Interval,
+    Moment,
+    Pending,
+    Phase,
+    StepPhase,
+)
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
+from swimnomad.scenario.steps.base.backend import Backend, Inspection, Usage, Work
+from swimnomad.scenario.steps.base.check_context import Counts, Scene
+from swimnomad.scenario.steps.base.kinds import Expectation, Scenario, TimedStep
+from swimnomad.scenario.steps.links import HealStep
+
+
+class _Unexpired(NamedTuple):
+    """A step whose faults last until `end`."""
+
+    end: float
+    step: TimedStep
+    place: str
+
+
+class Checker:
+    """The expectations of one run.
+
+    `node_count` returns the size of the cluster, and `converged_since` the time since which its
+    membership has been converged, or None.
+    """
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        backend: Backend,
+        facts: Facts,
+        node_count: Callable[[], int],
+        converged_since: Callable[[], float | None],
+    ) -> None:
+        self._scenario, self._backend, self._facts = scenario, backend, facts
+        self._node_count, self._converged_since = node_count, converged_since
+        self._violations = backend.violations if isinstance(backend, Inspection) else tuple
+        self._origin = scenario.settle
+        self._pending = [Pending(one, self._origin, node_count) for one in scenario.expect]
+        self._watching: list[Pending] = []
+        self._unexpired: list[_Unexpired] = []
+        self._time = 0.0
+        """The start of the current interval."""
+        self._topics: set[Topic] = set()
+        """What has changed at that time."""
+        self._was_converged = False
+
+    def results(self) -> list[CheckResult]:
+        """Return the results so far, in file order."""
+        return [pending.result for pending in self._pending if pending.result]
+
+    def undecided(self) -> list[str]:
+        """Return the names of the running checks that must finish before the run ends."""
+        return [pending.expectation.word for pending in self._watching if pending.is_open]
+
+    @property
+    def last(self) -> Pending:
+        """The state of the scenario's last check."""
+        return self._pending[-1]
+
+    @property
+    def awaits_faults(self) -> bool:
+        """Whether a check may still start when the faults of its step end."""
+        return bool(self._unexpired)
+
+    # --- time -------------------------------------------------------------------------------------
+
+    def next_time(self) -> float:
+        """Return when the loop should next call `take_turn`, so that no result is held back."""
+        time = self._time + POLL if self._topics else math.inf
+        for pending in self._watching:
+            time = min(time, pending.due)
+        for unexpired in self._unexpired:
+            time = min(time, unexpired.end)
+        return time
+
+    def take_turn(self, has_reached: Callable[[float], bool]) -> list[Work]:
+        """Decide the checks that are due, and return the tasks for those that need a sample.
+
+        `has_reached` returns whether the faults that expire by a time have ended.
+        """
+        now = self._backend.now
+        if not self._topics and self.next_time() > now + EPSILON:
+            return []
+        self._end_steps(lambda unexpired: has_reached(unexpired.end))
+        self._evaluate(Moment)
+        due = (pending for pending in self._watching if pending.due <= now + EPSILON)
+        return [partial(self._sample, pending) for pending in due]
+
+    def before_disturbance(self) -> None:
+        """Decide the checks of earlier steps where possible, before a fault starts or ends."""
+        self._evaluate(Disturbance)
+        self._topics.add("nodes")
+
+    def _on_change(self, now: float, topic: Topic) -> None:
+        self._advance(now)
+        self._topics.add(topic)
+
+    def _advance(self, now: float) -> None:
+        """End the current interval, unless it starts at `now`, or later on a real agent's clock."""
+        if now <= self._time + EPSILON:
+            return
+        is_converged = self._converged_since() is not None
+        if is_converged != self._was_converged:
+            self._topics.add("nodes")
+        interval = Interval(self._time, is_converged, now, tuple(self._topics))
+        self._time, self._was_converged = now, is_converged
+        self._topics.clear()
+        self._publish(interval)
+
+    def _evaluate(self, kind: type[Moment]) -> None:
+        self._advance(self._backend.now)
+        self._publish(kind(self._time, self._converged_since() is not None))
+
+    def _publish(self, moment: Moment) -> None:
+        self._facts.timeline.add(moment)
+        for pending in self._watching:
+            pending.take(moment)
+            if not pending.is_watching:
+                self._update_watching()
+
+    def _update_watching(self) -> None:
+        self._watching = [pending for pending in self._pending if pending.is_watching]
+
+    async def _sample(self, pending: Pending) -> None:
+        moment = Moment(self._backend.now, self._converged_since() is not None)
+        pending.due = math.inf
+        try:
+            await pending.sample()
+        except OperationError:
+            pending.stop()  # Otherwise the run would wait for it forever.
+            raise
+        else:
+            if pending.is_watching:
+                pending.evaluate(moment)
+        finally:
+            self._update_watching()
+
+    # --- steps ------------------------------------------------------------------------------------
+
+    async def open(self, origin: float) -> None:
+        """Start the checks that are not tied to a step. The scenario's time starts at `origin`."""
+        self._origin = origin
+        scene = replace(self.scene(origin), usage=await self._usage_for(self._pending))
+        self._facts.before_change = self._on_change
+        self._on_change(self._backend.now, "nodes")
+        for pending in self._pending:
+            pending.origin, expectation = origin, pending.expectation
+            if not expectation.of and (expectation.within is None or not self._scenario.steps):
+                pending.begin(scene)
+        self._update_watching()
+
+    async def before_step(self, step: TimedStep, place: str) -> None:
+        """Start the checks that are tied to a step, unless they wait for the end of its faults."""
+        usage = await self._usage_for(self._tied_to(step))
+        self._evaluate(Moment)  # A check at the time of a step comes first.
+        if step.args.DISTURBS:
+            self.before_disturbance()
+        self.note_phase("started", step, place, usage)
+
+    def after_step(self, step: TimedStep, place: str, end: float) -> None:
+        """Note that a step has returned, and that its faults last until `end`."""
+        self.note_phase("returned", step, place)
+        if step.args.RUNS_STEPS:
+            self.note_phase("ended", step, place)
+        elif self._needs_end_of(step):
+            self._unexpired.append(_Unexpired(end, step, place))
+        if isinstance(heal := step.args, HealStep):
+            self._end_steps(lambda unexpired: heal.ends(unexpired.step))
+
+    def after_faults(self, end: float) -> None:
+        """Start the checks whose time limit counts from the end of the last step or fault."""
+        self._on_change(self._backend.now, "nodes")
+        for pending in self._pending:
+            if pending.check is None and _follows_faults(pending.expectation):
+                pending.begin(self.scene(end))
+        self._update_watching()
+
+    def note_phase(
+        self, phase: Phase, step: TimedStep, place: str, usage: dict[str, Usage] | None = None
+    ) -> StepPhase:
+        """Pass a phase of a step to the checks that are tied to it, and return it."""
+        now, nodes = self._backend.now, step.args.DETECTED_NODES
+        self._on_change(now, "nodes")
+        scene = replace(self.scene(now), usage=usage, detected_nodes=nodes, place=place)
+        event = StepPhase(phase, step, scene, tuple(self._facts.faults.recent(now)))
+        for pending in self._tied_to(step):
+            pending.follow_step(event)
+        self._update_watching()
+        return event
+
+    def scene(self, start: float) -> Scene:
+        """Return the context for a check with this start time."""
+        facts = self._facts
+        before = Counts(
+            flaps=facts.flaps.count,
+            false_positives=len(facts.false_positives),
+            errors=facts.error_count,
+            violations=len(self._violations()),
+            leader_changes=facts.leadership.changes,
+        )
+        return Scene(facts, self._backend, self._scenario.cluster, start, before)
+
+    def _tied_to(self, step: TimedStep) -> list[Pending]:
+        """Return the undecided checks that count from a step; the default is the last step."""
+        is_last = any(step is last for last in self._scenario.steps[-1:])
+
+        def is_tied(expectation: Expectation) -> bool:
+            if expectation.of:
+                return expectation.of == step.id
+            return is_last and not _follows_faults(expectation)
+
+        return [one for one in self._pending if one.result is None and is_tied(one.expectation)]
+
+    def _needs_end_of(self, step: TimedStep) -> bool:
+        return any(pending.check is None for pending in self._tied_to(step))
+
+    def _end_steps(self, has_ended: Callable[[_Unexpired], bool]) -> None:
+        for unexpired in list(filter(has_ended, self._unexpired)):
+            self._unexpired.remove(unexpired)
+            self.note_phase("ended", unexpired.step, unexpired.place)
+
+    async def _usage_for(self, checks: list[Pending]) -> dict[str, Usage] | None:
+        """Read the traffic counters if one of these checks needs them to start."""
+        waiting = (pending.expectation.args for pending in checks if pending.check is None)
+        is_needed = any(isinstance(check, LoadCheck) for check in waiting)
+        return await self._backend.usage() if is_needed else None
+
+    # --- results ----------------------------------------------------------------------------------
+
+    async def finish(self, calm_since: float, *, is_set_up: bool = True) -> None:
+        """Finalize the remaining checks. `calm_since` is the time of the run's last step."""
+        for pending in self._pending:
+            result = await self.result_of(pending, calm_since)
+            if not (is_set_up or result.passed):  # It would repeat the step's failure.
+                result = replace(result, measured=NOT_SET_UP)
+            self._finalize(pending, result)
+
+    async def finish_passing(self, calm_since: float) -> None:
+        """Like `finish`, but leave open the checks that would fail, which may only need time."""
+        for pending in self._pending:
+            if (result := await self.result_of(pending, calm_since)).passed:
+                self._finalize(pending, result)
+
+    async def preview(self, calm_since: float) -> list[CheckResult]:
+        """Return every check's result as if the run ended now, without finalizing any."""
+        return [await self.result_of(pending, calm_since) for pending in self._pending]
+
+    async def result_of(self, pending: Pending, calm_since: float) -> CheckResult:
+        """Return one check's result as if the run ended now."""
+        if pending.result is None:
+            await pending.sample()
+        self._advance(self._backend.now)
+        if pending.result is not None:
+            return pending.result
+        if pending.check is None:
+            return CheckResult(pending.expectation.word, False, "the check runs", NOT_REACHED)
+        hint = self._why_too_soon(pending.expectation, calm_since)
+        return copy(pending).final_result(self._backend.now, hint)
+
+    def _finalize(self, pending: Pending, result: CheckResult) -> None:
+        if pending.result is None:
+            pending.result = result
+            self._facts.observer(CheckDecided(self._backend.now, result))
+        pending.stop()
+        self._update_watching()
+
+    def _why_too_soon(self, expectation: Expectation, calm_since: float) -> str:
+        """Return advice for a check that failed only because the run ended too soon."""
+        word, steps, now = expectation.word, self._scenario.steps, self._backend.now
+        needed = expectation.args.time_needed(self._scenario.cluster, self._node_count())
+        kind, passed = expectation.args.KIND, now - calm_since
+        if kind not in ("state", "news", "story") or passed >= needed:
+            return ""
+        since = "its last step" if steps else "the cluster was started"
+        duration = f"`duration: {math.ceil(now - self._origin + needed)}s` at the top"
+        ways = duration
+        # `within` counts from the last step, so it cannot help a check of earlier events.
+        if kind == "state" and (not steps or expectation.of in ("", steps[-1].id)):
+            within = "bound" if expectation.args.HAS_BOUND else f"{math.ceil(needed)}s"
+            ways = f"`within: {within}` next to {word}, or {duration}"
+        return f"the run ended {show_seconds(passed)} after {since}, possibly too soon; add {ways}"
+
+
+def _follows_faults(expectation: Expectation) -> bool:
+    return expectation.args.FOLLOWS_FAULTS and expectation.within is not None and not expectation.of

@@ -1,0 +1,126 @@
+"""Samples the voters' states after each fault, while there is no leader and while clients write."""
+
+from __future__ import annotations
+
+from swimnomad.scenario.facts.outage_causes import OutageCause
+from swimnomad.scenario.facts.tokens import Workload
+from swimnomad.scenario.running.voter_states import VoterStates
+from swimnomad.scenario.spec.targets import matching
+from swimnomad.scenario.steps.base.backend import RaftAccess, ability
+from swimnomad.scenario.steps.base.step_context import StepContext
+
+INTERVAL = 0.5
+"""Seconds between two samples after a change."""
+BACKOFF = 0.25
+"""Later, that time is this fraction of the time since the change."""
+QUORUM_WAIT = 15.0
+"""Seconds without a leader after which the quorum counts as lost, if that is the cause so far."""
+
+
+class OutageWatch:
+    """Fills the logs of causes in a run's facts. It does not delay the run's steps."""
+
+    def __init__(self, run: StepContext) -> None:
+        self._run, self._backend, self._facts = run, run.backend, run.facts
+        self._is_watching = self._is_repeating = self._is_sample_pending = False
+        self._situation: object = None
+        self._changed_at = self._next_sample_at = 0.0
+
+    def start(self) -> None:
+        """Watch the running cluster, if it has Raft."""
+        self._is_watching = self._run.cluster.raft
+        self._facts.faults.on_added = self._on_fault
+
+    def stop(self) -> None:
+        """Schedule no further samples."""
+        self._is_watching = False
+
+    def poll(self, delay: float = 0.0) -> None:
+        """Start sampling regularly if an outage may be in progress."""
+        if not self._is_watching or self._is_repeating:
+            return
+        regions = self._facts.leadership.regions.values()
+        if self._workloads() or any(region.leaderless_since is not None for region in regions):
+            self._is_repeating = True
+            self._backend.do_at(self._backend.now + delay, self._repeat)
+
+    async def leaderless_causes(self) -> dict[str, OutageCause]:
+        """Return the cause for each region that has no leader now."""
+        causes = {}
+        for pool, servers in self._pools().items():
+            if self._leader_of(pool) is not None:
+                continue
+            cause = (await self._states(servers)).election_cause()
+            region = self._facts.leadership.regions.get(pool)
+            if not cause.lost_quorum and region and region.leaderless_since is not None:
+                # The quorum may have returned only just now.
+                log = self._facts.election_causes[pool]
+                cause = log.main_cause(region.leaderless_since, self._backend.now) or cause
+            causes[pool] = cause
+        return causes
+
+    def _on_fault(self) -> None:
+        if self._is_watching and not self._is_sample_pending:
+            self._is_sample_pending = True
+            self._backend.do_at(self._backend.now, self._sample)
+
+    async def _repeat(self) -> None:
+        facts, now = self._facts, self._backend.now
+        situation = (
+            [fault.end for fault in facts.faults.recent(now)],
+            [self._leader_of(pool) for pool in facts.leadership.regions],
+            facts.converged.holds_since,
+            len(facts.history.workloads),
+        )
+        if situation != self._situation:
+            self._situation, self._changed_at, self._next_sample_at = situation, now, now
+        if now >= self._next_sample_at:
+            self._next_sample_at = now + BACKOFF * (now - self._changed_at)
+            await self._sample()
+        self._check_quorum()
+        self._is_repeating = False
+        self.poll(INTERVAL)
+
+    def _check_quorum(self) -> None:
+        facts, now = self._facts, self._backend.now
+        for pool, region in facts.leadership.regions.items():
+            since = region.leaderless_since
+            if since is not None and now - since >= QUORUM_WAIT:
+                cause = facts.election_causes[pool].main_cause(since, now)
+                facts.lost_quorum |= cause is not None and cause.lost_quorum
+
+    async def _sample(self) -> None:
+        self._is_sample_pending = False
+        regions = {pool: await self._states(servers) for pool, servers in self._pools().items()}
+        facts, now = self._facts, self._backend.now
+        for pool, states in regions.items():
+            # Also with a leader: a partitioned one turns out only later to have been deposed.
+            facts.election_causes[pool].add(now, states.election_cause())
+        for workload in self._workloads():
+            causes = (
+                regions[pool].write_cause(self._leader_of(pool), agents)
+                for agents in facts.groups(self._agents_of(workload))
+                if (pool := facts.pool_of(agents[0])) in regions
+            )
+            facts.write_causes[workload.step].add(now, next(filter(None, causes), None))
+
+    async def _states(self, servers: list[str]) -> VoterStates:
+        running = [name for name in servers if self._facts.lives[name] == "running"]
+        views = await ability(self._backend, RaftAccess).raft_views(running)
+        return VoterStates(self._run, servers, views)
+
+    def _pools(self) -> dict[str, list[str]]:
+        facts = self._facts
+        groups = facts.groups(name for name in facts.lives if name in facts.places.servers)
+        return {facts.pool_of(servers[0]): servers for servers in groups}
+
+    def _leader_of(self, pool: str) -> str | None:
+        region = self._facts.leadership.regions.get(pool)
+        return region.claimant if region and region.leaderless_since is None else None
+
+    def _workloads(self) -> list[Workload]:
+        return [one for one in self._facts.history.workloads if self._backend.now < one.end]
+
+    def _agents_of(self, workload: Workload) -> list[str]:
+        nodes, places = self._facts.current, self._facts.places
+        return [name for target in workload.agents for name in matching(target, nodes, places)]

@@ -1,0 +1,315 @@
+"""The active faults of a run, which last until a `heal` or for a set time.
+
+Link faults add up: each step has its own, which a `heal` with its ID removes. They belong to the
+links rather than to a process, so they survive a restart. A node has at most one fault of each
+other kind: a later step replaces the earlier one, along with its scheduled end.
+
+In a `repeat`, a link fault without `for` replaces that of the previous round. With `for`, each
+round's fault ends on its own schedule.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from msgspec.structs import replace
+
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST, Value
+from swimnomad.errors import OperationError
+from swimnomad.scenario.facts.events import NetworkLossSet
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.fault_log import Fault, FaultKind
+from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.steps.base.agenda import Agenda
+from swimnomad.scenario.steps.base.backend import Backend
+from swimnomad.scenario.steps.base.links import LinkRule, lossy_links, standing_rules
+
+Undo = Callable[[str], Awaitable[None]]
+TURN = 0.01
+"""Polling interval in seconds while waiting for a concurrent fault update."""
+
+
+class StepIdentity(Value, frozen=True):
+    """The step that injects a fault."""
+
+    name: str = ""
+    """Its ID, or a name derived from its position."""
+    title: str = ""
+    """Its name in error messages."""
+    kind: FaultKind = FaultKind("")
+
+
+class Cause(Value, frozen=True):
+    """One execution of a step: the step, and a sequence number."""
+
+    step: StepIdentity
+    turn: int
+
+
+class _NodeFault(Value, frozen=True):
+    cause: Cause
+    order: int
+    undo: Undo
+
+
+@dataclass(eq=False, repr=False)
+class LastingFaults:
+    """The active faults of one run."""
+
+    cluster: ScenarioCluster
+    backend: Backend
+    facts: Facts
+    agenda: Agenda
+
+    def __post_init__(self) -> None:
+        self._turns = 0
+        self._logged: dict[Cause, Fault] = {}
+        """The fault log entry for each active fault."""
+        self._rules: dict[str, LinkRule] = {}
+        """The rule of each link fault, by name."""
+        self._causes: dict[str, Cause] = {}
+        """The step that injected each link fault, by the same names as `_rules`."""
+        self._standing: dict[str, LinkRule] = {}
+        """The rules from the `network` section, which no step heals."""
+        self._node_faults: dict[tuple[str, str], _NodeFault] = {}
+        """The other faults, by their name and their node."""
+        self._installed: dict[tuple[str, str], LinkFault] = {}
+        self._wanted: dict[tuple[str, str], LinkFault] = {}
+        self._updating: set[str] = set()
+        """The nodes on which a link fault is being changed."""
+
+    async def install_network(self, network: NetworkSpec) -> None:
+        """Install the rules of the `network` section on the running nodes."""
+        names = self.cluster.all_places
+        has_links = capabilities(self.backend.name).simulates_links
+        self._standing = standing_rules(network, names, has_links=has_links)
+        for number, (text, nodes) in enumerate(lossy_links(network, names), 1):
+            self.facts.observer(NetworkLossSet(self.backend.now, f"network-{number}", text, nodes))
+        await self.install()
+
+    async def set_standing(self, name: str, rule: LinkRule | None) -> None:
+        """Add a rule that belongs to the network rather than to a step; None removes it."""
+        if rule is not None:
+            self._standing[name] = rule
+        else:
+            self._standing.pop(name, None)
+        await self.install()
+
+    async def add(
+        self, step: StepIdentity, rule: LinkRule, lasting: float | None, part: int = 0
+    ) -> None:
+        """Add a link fault, which ends after `lasting` seconds unless that is None.
+
+        `part` numbers the rules of a step that has several.
+        """
+        if rule.fault.blocked and not rule.is_stall:
+            self.facts.excuse(rule.targets + rule.peers)
+        cause = self._next_cause(step)
+        name = f"{cause.step.name}~part{part}" if part else cause.step.name
+        if lasting is not None and name in self._rules:
+            name = f"{name}~{cause.turn}"  # The previous round's fault ends on its own schedule.
+        self._rules[name] = rule
+        self._causes[name] = cause
+        self._log(cause, rule.faulty, frozenset(rule.peers) if rule.is_cut else None)
+        await self.install()
+        self._end_later(lasting, cause)
+
+    def add_node_fault(
+        self,
+        step: StepIdentity,
+        names: Sequence[str],
+        lasting: float | None,
+        order: int,
+        undo: Undo,
+    ) -> None:
+        """Record a fault of a step, which `undo` ends on one node."""
+        cause, word = self._next_cause(step), step.kind.word
+        for name in names:
+            self._node_faults.pop((word, name), None)
+            self._node_faults[word, name] = _NodeFault(cause, order, undo)
+        self._log(cause, names)
+        self._end_later(lasting, cause)
+
+    async def heal(self, steps: Sequence[str]) -> tuple[str, ...]:
+        """End the faults of these steps, or of all steps; return the nodes whose links healed."""
+        rules = [
+            name
+            for step in dict.fromkeys(steps or (cause.step.name for cause in self._causes.values()))
+            for name, cause in self._causes.items()
+            if cause.step.name == step
+        ]
+        healed = await self._clear_link_faults(rules)
+        await self._clear_node_faults(lambda cause: not steps or cause.step.name in steps)
+        self._log_ends()
+        return healed
+
+    async def install(self) -> None:
+        """Update the link faults on all running nodes to match the active rules.
+
+        A paused node cannot take commands, so `resume` calls this again.
+
+        Raises:
+            OperationError: If a node could not be updated. The other nodes were.
+        """
+        lives, installed = self.facts.link_ends, self._installed
+        all_nodes = tuple(lives)
+        self._wanted = wanted = {
+            (node, f"{rule_name}.{suffix}"): fault
+            for rule_name, rule in (*self._standing.items(), *self._rules.items())
+            for (node, suffix), fault in rule.faults(self._host_of, all_nodes).items()
+            if lives[node] == "running"
+        }
+        obsolete = [key for key in installed if key not in wanted]
+        changed = [key for key, fault in wanted.items() if installed.get(key) != fault]
+        await self.backend.for_each(self._update, obsolete + changed)
+
+    async def _update(self, key: tuple[str, str]) -> None:
+        """Set or clear one fault of a node. On real agents, the rules may change meanwhile."""
+        node, name = key
+        while node in self._updating:
+            await self.backend.wait_until(self.backend.now + TURN)
+        self._updating.add(node)
+        try:
+            while self._is_running(node) and self._wanted.get(key) != self._installed.get(key):
+                if fault := self._wanted.get(key):
+                    await self.backend.set_fault(node, name, fault)
+                    self._installed[key] = fault
+                else:
+                    await self.backend.clear_fault(node, name)
+                    self._installed.pop(key, None)
+        except OperationError:
+            if self._is_running(node):
+                raise
+        finally:
+            self._updating.remove(node)
+
+    def _is_running(self, node: str) -> bool:
+        return node not in self.facts.life_faults
+
+    def _host_of(self, name: str) -> str:
+        is_outside = name == OUTSIDE and self.facts.has_outside
+        return OUTSIDE_HOST if is_outside else self.backend.host_of(name)
+
+    async def node_runs(self, node: str) -> None:
+        """Install the active link faults on a node that has started or resumed."""
+        if node in self.cut_off():
+            self.facts.excuse((node,))
+        await self.install()
+
+    def inherit(self, old: str, new: str) -> None:
+        """Extend the link faults of a node to the node that replaces it."""
+
+        def extended(names: Collection[str]) -> tuple[str, ...]:
+            return (*names, new) if old in names else tuple(names)
+
+        for rules in (self._standing, self._rules):
+            for name, rule in rules.items():
+                rules[name] = replace(
+                    rule, targets=extended(rule.targets), peers=extended(rule.peers)
+                )
+        for cause in self._causes.values():
+            fault = self._logged[cause]
+            fault.nodes = fault.nodes and frozenset(extended(fault.nodes))
+            fault.other_side = fault.other_side and frozenset(extended(fault.other_side))
+
+    def forget(self, node: str) -> None:
+        """Forget the faults that were installed in a node's process, which has exited."""
+        self._installed = {key: fault for key, fault in self._installed.items() if key[0] != node}
+
+    def _log(
+        self, cause: Cause, nodes: Sequence[str] | None, other_side: Collection[str] | None = None
+    ) -> None:
+        self._log_ends()  # The new fault may have replaced an earlier one.
+        faulty = None if nodes is None else frozenset(nodes)
+        fault = Fault(cause.step.kind, self.backend.now, faulty, other_side)
+        self._logged[cause] = self.facts.faults.add(fault)
+
+    def _log_ends(self) -> None:
+        self.facts.before_change(self.backend.now, "nodes")
+        active = set(self._active_causes())
+        for cause in [one for one in self._logged if one not in active]:
+            self._logged.pop(cause).end = self.backend.now
+
+    def _next_cause(self, step: StepIdentity) -> Cause:
+        self._turns += 1
+        return Cause(step, self._turns)
+
+    def _end_later(self, lasting: float | None, cause: Cause) -> None:
+        if lasting is not None:
+            end = self.backend.now + lasting
+            self.agenda.add(end, cause.step.title, partial(self._end, cause))
+
+    async def _end(self, cause: Cause) -> None:
+        """End the faults of one execution of a step, if they are still active."""
+        if rules := [name for name, one in self._causes.items() if one == cause]:
+            await self._clear_link_faults(rules)
+        await self._clear_node_faults(lambda one: one == cause)
+        self._log_ends()
+
+    async def _clear_link_faults(self, rules: Sequence[str]) -> tuple[str, ...]:
+        """Remove link rules, and return the nodes that they affected."""
+        healed = [self._rules.pop(rule) for rule in rules]
+        for rule in rules:
+            del self._causes[rule]
+        still_cut = self.cut_off()
+        await self.install()
+        names = {name: None for rule in healed for name in rule.targets + rule.peers}
+        lives = self.facts.link_ends
+        free = [name for name in names if name not in still_cut]
+        for name in free:
+            self.facts.outages.end(name, "partition")
+        running = [name for name in free if lives[name] != "paused"]
+        self.facts.end_excuse(self.backend.now, running)
+        return tuple(names)
+
+    async def _clear_node_faults(self, has_ended: Callable[[Cause], bool]) -> None:
+        faults = self._node_faults
+        ended = [key for key, fault in faults.items() if has_ended(fault.cause)]
+        ended.sort(key=lambda key: faults[key].order)
+        undos = [partial(faults.pop((word, name)).undo, name) for word, name in ended]
+        await self.backend.for_each(lambda undo: undo(), undos)
+
+    def _active_causes(self) -> list[Cause]:
+        return [*self._causes.values(), *(fault.cause for fault in self._node_faults.values())]
+
+    def steps_in_force(self) -> dict[str, None]:
+        """Return the IDs, or generated names, of the steps that have active faults."""
+        return {cause.step.name: None for cause in self._active_causes()}
+
+    def isolated(self) -> dict[str, None]:
+        """Return the members that cannot reach most of the others.
+
+        For a partition, that is the smaller side. A node that still has UDP or TCP is not isolated.
+        """
+        members = self.facts.lives
+        most = (len(members) - 1) / 2
+        found: dict[str, None] = {}
+        for rule in self._rules.values():
+            if not rule.fault.blocked or rule.fault.transport != "both" or rule.is_stall:
+                continue
+            for names, others in ((rule.targets, rule.peers), (rule.peers, rule.targets)):
+                apart, near = members.keys() & others, filter(members.__contains__, names)
+                found |= {name: None for name in near if len(apart) - (name in apart) > most}
+        return found
+
+    def blocks_tcp(self, one: str, other: str) -> bool:
+        """Return whether an active fault stops TCP between two nodes."""
+        rules = (*self._standing.values(), *self._rules.values())
+        return any(rule.blocks_tcp(one, other) for rule in rules)
+
+    def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
+        """Return the two sides of each active partition."""
+        return [(rule.targets, rule.peers) for rule in self._rules.values() if rule.is_partition]
+
+    def cut_off(self) -> dict[str, None]:
+        """Return the nodes at either end of any blocked link."""
+        return {
+            name: None
+            for rule in self._rules.values()
+            if rule.fault.blocked and not rule.is_stall
+            for name in rule.targets + rule.peers
+        }

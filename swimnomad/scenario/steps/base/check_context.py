@@ -1,0 +1,171 @@
+"""The input and output of a check, and helpers for wording its result."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+
+from swimnomad.base.names import Value
+from swimnomad.base.prose import some_names
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.pair_watch import PairWatch
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.targets import Names, OfStep, of_step
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.backend import Backend, Usage
+
+EXAMPLES_SHOWN_MAX = 3
+
+
+class Judgement(Value, frozen=True):
+    """The result of evaluating a check once.
+
+    `since`: when it started to pass, if that is known exactly. `broken`: when it first failed since
+    it started, for `always`. `looked`: whether there was anything to check; a check that never had
+    anything fails regardless of `holds`. `breach`: what happened at `broken`, if that is known.
+    `still_fails`: a quick test that one cause of the failure remains, given the same nodes. It
+    spares a large cluster a whole evaluation after each change.
+    """
+
+    holds: bool
+    since: float | None = None
+    broken: float | None = None
+    looked: bool = True
+    breach: str = ""
+    still_fails: Callable[[], bool] | None = None
+
+
+class Counts(Value, frozen=True):
+    """The counters of a run at one time."""
+
+    flaps: int
+    false_positives: int
+    errors: int
+    violations: int
+    leader_changes: int
+
+
+class Scene(Value, frozen=True):
+    """The context in which a check starts."""
+
+    facts: Facts
+    backend: Backend
+    cluster: ScenarioCluster
+    start: float
+    """The check's start time: its step's start time, or 0."""
+    before: Counts
+    """The counters at the start of the check."""
+    usage: Mapping[str, Usage] | None = None
+    """The traffic of each node at the start of the check."""
+    detected_nodes: str = ""
+    """The `DETECTED_NODES` of the step that the check is tied to."""
+    place: str = ""
+    """The position of that step in the scenario file."""
+
+
+def some(items: Sequence[str], between: str = ", ") -> str:
+    """Join the first few items, followed by a count of the rest."""
+    more = len(items) - EXAMPLES_SHOWN_MAX
+    if more <= 1:
+        return between.join(items)
+    return f"{between.join(items[:EXAMPLES_SHOWN_MAX])} and {more} more"
+
+
+def grouped(claims: Iterable[tuple[str, str, str]], form: str, plural: str = "") -> str:
+    """Describe the views that nodes have of each other, in as few phrases as possible.
+
+    Args:
+        claims: Triples of observer, subject and a detail, which may be empty.
+        form: The template of a phrase, such as `{} lists {}{}`.
+        plural: The template for several observers, such as `{} list {}{}`; defaults to `form`.
+    """
+    observers: dict[tuple[str, str], list[str]] = {}
+    for observer, subject, what in claims:
+        observers.setdefault((subject, what), []).append(observer)
+    subjects: dict[tuple[tuple[str, ...], str], list[str]] = {}
+    for (subject, what), names in observers.items():
+        subjects.setdefault((tuple(names), what), []).append(subject)
+    phrases = [
+        (plural or form if len(names) > 1 else form).format(some(names), some(about), what)
+        for (names, what), about in subjects.items()
+    ]
+    return some(phrases, "; ")
+
+
+class TargetNodes:
+    """The nodes that targets currently select. `of STEP` is empty until that step has run."""
+
+    def __init__(self, targets: Sequence[str], facts: Facts) -> None:
+        self.targets = tuple(targets)
+        self._facts = facts
+        self._names = Names([one for one in targets if of_step(one) is None], facts.places)
+        self._steps = [step for one in targets if (step := of_step(one)) is not None]
+        self._hits: dict[OfStep, tuple[tuple[str, ...], frozenset[str]]] = {}
+
+    @property
+    def follows_steps(self) -> bool:
+        """Whether the selection depends on the nodes of a step."""
+        return bool(self._steps)
+
+    def may_be(self, name: str) -> bool:
+        """Return whether a node is selected, or could be once a step has run."""
+        return self.follows_steps or name in self
+
+    def __contains__(self, name: str) -> bool:
+        return name in self._names or any(self._is_hit(name, step) for step in self._steps)
+
+    def _is_hit(self, name: str, step: OfStep) -> bool:
+        hits = self._facts.hits.get(step.step)
+        if hits is None:
+            return False
+        known = self._hits.get(step)
+        if known is None or known[0] is not hits:
+            known = self._hits[step] = hits, frozenset(hits)
+        return (name in known[1]) != step.others
+
+
+def since_text(time: float, scene: Scene) -> str:
+    """Say when a check started to pass: `after 4.87 s` from its step, or else `at 66.1 s`."""
+    if time <= scene.start:
+        return "throughout"
+    return f"{'after' if scene.place else 'at'} {show_seconds(time - scene.start)}"
+
+
+def wrong_views(watch: PairWatch, facts: Facts, *, alive: str = "alive") -> str:
+    """Describe the first few views that a watch does not allow. `alive` names that status."""
+    wrong = [
+        (observer, _with_life(subject, facts), _status_text(observer, subject, seen, facts, alive))
+        for observer, subject, seen in watch.differences(facts.lives)
+    ]
+    listed = grouped([one for one in wrong if one[2]], "{} lists {}{}", "{} list {}{}")
+    missing = [one for one in wrong if not one[2]]
+    absent = grouped(missing, "{} does not list {}{}", "{} do not list {}{}")
+    return "; ".join(filter(None, (listed, absent)))
+
+
+def _with_life(name: str, facts: Facts) -> str:
+    life = facts.lives[name]
+    return name if life == "running" else f"{name} ({life})"
+
+
+def _status_text(observer: str, subject: str, seen: str, facts: Facts, alive: str) -> str:
+    if seen == "none":
+        return ""
+    if facts.has_wrong_address(observer, subject):
+        return f" as {seen} at an outdated address"
+    return f" as {alive if seen == 'alive' else seen}"
+
+
+def named(targets: Sequence[str], facts: Facts, everyone: str = "all nodes") -> str:
+    """Return targets as part of a sentence, with the names of the nodes if there are few."""
+    if tuple(targets) == ("*",):
+        return everyone
+    selected = TargetNodes(targets, facts)
+    names = [name for name in facts.lives if name in selected]
+    return some_names(names) if names else ", ".join(map(target_text, targets))
+
+
+def target_text(target: str) -> str:
+    """Return one unresolved target as part of a sentence."""
+    if (step := of_step(target)) is None:
+        return target
+    return f"all but the nodes of {step.step}" if step.others else f"the nodes of {step.step}"

@@ -1,0 +1,213 @@
+"""The context in which steps run: the backend, the facts, and the scheduled actions."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Container, Sequence
+from copy import copy
+from dataclasses import dataclass
+from typing import Self, TypeVar
+
+import msgspec
+
+from swimnomad.base.names import OUTSIDE
+from swimnomad.errors import UsageError
+from swimnomad.protocol.cluster_events import Life
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.targets import TARGET_FIELDS, of_step, raft_role, resolve
+from swimnomad.scenario.steps.base.active_faults import LastingFaults, StepIdentity
+from swimnomad.scenario.steps.base.agenda import Agenda
+from swimnomad.scenario.steps.base.backend import Backend, Growth, RaftAccess, ability
+
+Args = TypeVar("Args", bound=msgspec.Struct)
+ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
+JOIN_SEEDS_MAX = 3
+"""Maximum number of running nodes that a started or restarted node joins."""
+
+
+def _targets_in(args: msgspec.Struct, field: str) -> Sequence[str]:
+    targets = getattr(args, field, ())
+    return (targets,) if isinstance(targets, str) else targets
+
+
+class _SettingsByNode(dict[str, NodeSettings]):
+    def __init__(self, cluster: ScenarioCluster) -> None:
+        self._cluster = cluster
+        self.key = cluster.key_of(True)
+        """The current gossip key, if the cluster is encrypted."""
+
+    def __missing__(self, name: str) -> NodeSettings:
+        return self._cluster.node_settings(name)
+
+
+@dataclass(eq=False, repr=False)
+class StepContext:
+    """The interface through which a step accesses the cluster. Each execution has its own."""
+
+    cluster: ScenarioCluster
+    backend: Backend
+    facts: Facts
+    agenda: Agenda
+    rng: random.Random
+
+    def __post_init__(self) -> None:
+        self.lasting = LastingFaults(self.cluster, self.backend, self.facts, self.agenda)
+        """The active faults."""
+        self.settings = _SettingsByNode(self.cluster)
+        """The settings of each node's latest start."""
+        self.step, self._step_id = StepIdentity(), ""
+
+    def for_step(self, step: StepIdentity, step_id: str = "") -> Self:
+        """Return the context of a step. With an ID, `of ID` selects the nodes that it chooses."""
+        context = copy(self)
+        context.step, context._step_id = step, step_id
+        return context
+
+    def note_hit(self, names: Sequence[str]) -> None:
+        """Record the step's nodes early, since running checks may refer to them."""
+        if self._step_id:
+            self.facts.set_hits(self.backend.now, self._step_id, tuple(names))
+
+    def choose(
+        self,
+        targets: Sequence[str],
+        *lives: Life,
+        among: Container[str] | None = None,
+        has_clients: bool = False,
+    ) -> tuple[str, ...]:
+        """Return the selected nodes, which must be in one of the given states (default: any).
+
+        With `among`, globs and random picks select only those nodes. Nomad's clients are
+        included only if `has_clients`.
+
+        Raises:
+            UsageError: If a target matches no node, or a node in another state.
+        """
+        facts, lives = self.facts, lives or ANY_LIFE
+        known = facts.processes if has_clients else facts.lives
+        eligible = [name for name in known if name not in facts.successors and known[name] in lives]
+        if facts.tests:
+            eligible = [name for name in eligible if name not in facts.tests]
+        if among is not None:
+            eligible = [name for name in eligible if name in among]
+        names = resolve(targets, list(known), eligible, self.rng, facts.places)
+        for name in names:
+            if name in facts.successors and lives is not ANY_LIFE:
+                raise UsageError(f"{name} has been replaced by {facts.successor(name)}")
+            if known[name] not in lives:
+                allowed = " or ".join(lives)
+                raise UsageError(f"{name} is {known[name]}; it must be {allowed}")
+        self.note_hit(names)
+        return tuple(names)
+
+    def draw(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
+        """Resolve targets, limiting globs and random picks to the eligible nodes."""
+        return resolve(targets, list(self.facts.processes), eligible, self.rng, self.facts.places)
+
+    def draw_ends(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
+        """Like `draw`, among `Facts.link_ends`. Only its name and `*` select the outside."""
+        if not self.facts.has_outside:
+            return self.draw(targets, eligible)
+        nodes = [name for name in eligible if name != OUTSIDE]
+        drawn = self.draw([target for target in targets if target != OUTSIDE], nodes)
+        has_outside = OUTSIDE in targets or ("*" in targets and OUTSIDE in eligible)
+        return [*drawn, OUTSIDE] if has_outside else drawn
+
+    def seeds(self, name: str) -> list[str]:
+        """Return the nodes that a booting node joins: the first few running in its cluster."""
+        return self.facts.running_with(name)[:JOIN_SEEDS_MAX]
+
+    async def boot(
+        self,
+        name: str,
+        settings: NodeSettings,
+        region: str,
+        *,
+        joins: bool = True,
+        copy_of: str = "",
+        replaces: str = "",
+    ) -> None:
+        """Start a new node. It takes the place of the node that it replaces, if any."""
+        facts, settings = self.facts, msgspec.structs.replace(settings, joins=joins)
+        await self.backend.prepare(name, settings)
+        if replaces:
+            facts.replace(replaces, name)
+            self.lasting.inherit(replaces, name)
+        self.settings[name] = settings
+        facts.set_label(self.backend.now, name, settings.label)
+        facts.place(name, region, is_server=settings.is_server)
+        seeds = self.seeds(name) if joins else []
+        facts.set_lives(self.backend.now, {name: "running"})
+        await ability(self.backend, Growth).start(name, settings, region, seeds, copy_of)
+        await self.lasting.node_runs(name)
+
+    async def settled(self, args: Args) -> Args:
+        """Return the arguments with Raft roles and `of STEP` replaced by nodes or zones.
+
+        Raises:
+            UsageError: If there is no leader, or the step acted on no node.
+        """
+        changes: dict[str, object] = {}
+        for field in TARGET_FIELDS:
+            value, targets = getattr(args, field, ()), _targets_in(args, field)
+            if not any(of_step(target) or raft_role(target) for target in targets):
+                continue
+            names: dict[str, None] = {}
+            for target in targets:
+                names.update(dict.fromkeys(await self._resolve_target(target, names)))
+            changes[field] = next(iter(names)) if isinstance(value, str) else tuple(names)
+        return msgspec.structs.replace(args, **changes)
+
+    async def lacks_leader(self, args: msgspec.Struct) -> bool:
+        """Return whether the arguments name a Raft role while running servers have no leader."""
+        if not any(
+            raft_role(target) for field in TARGET_FIELDS for target in _targets_in(args, field)
+        ):
+            return False
+        groups = self.facts.groups(self.facts.running_servers)
+        return None in [await leading(self.backend, servers) for servers in groups]
+
+    async def _resolve_target(self, target: str, taken: Container[str]) -> Sequence[str]:
+        """Resolve a Raft role or `of STEP`; return any other target unchanged."""
+        facts = self.facts
+        if (step := of_step(target)) is not None:
+            if not (names := facts.hit_by(step)):
+                raise UsageError(f"{target}: no matching node at this point of the run")
+            return names
+        if (role := raft_role(target, facts.places)) is None:
+            return (target,)
+        chosen: list[str] = []
+        for servers in facts.groups(facts.running_servers):
+            if role.region not in ("", facts.regions.get(servers[0])):
+                continue
+            if (leader := await leading(self.backend, servers)) is None:
+                raise UsageError(f"{target}: there is no leader at this point of the run")
+            place_of = {name: facts.places[name] if role.selects_zone else name for name in servers}
+            leaders_place = place_of[leader]
+            others = [
+                place
+                for place in place_of.values()
+                if place != leaders_place and place not in taken
+            ]
+            if not role.is_leader and not others:
+                raise UsageError(f"{target}: no matching node at this point of the run")
+            chosen.append(leaders_place if role.is_leader else self.rng.choice(others))
+        if not chosen:
+            raise UsageError(f"{target}: no server is running in that region")
+        return chosen
+
+
+async def leading(backend: Backend, names: Sequence[str]) -> str | None:
+    """Return the leader among some running servers, or None.
+
+    A partitioned leader may briefly still claim to lead, so the highest term wins. A real leader
+    that is too busy to reply counts if its followers name it.
+    """
+    views = await ability(backend, RaftAccess).raft_views(names)
+    claims = [(view.term, name) for name, view in views.items() if view.leader == name]
+    silent = set(names) - views.keys()
+    claims += [
+        (view.term, name) for view in views.values() for name in silent if view.leader == name
+    ]
+    return max(claims)[1] if claims else None

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from swimnomad.base.node_names import RaftRoles
 from swimnomad.protocol.cluster_events import Life, RunEvent
 from swimnomad.protocol.cluster_views import OutsideMember
-from swimnomad.scenario.facts.caught import AppError
+from swimnomad.scenario.facts.applications import AppError
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
 from swimnomad.scenario.results.app_failures import APP_PASSED, NO_MEMBER_LIST, lacks_member_lists
 from swimnomad.scenario.results.result import Result

@@ -4,7 +4,7 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_events import StepDone
-from swimnomad.scenario.facts.outage_causes import ELECTION
+from swimnomad.scenario.facts.raft import ELECTION
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 

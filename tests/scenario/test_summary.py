@@ -7,7 +7,7 @@ import re
 import pytest
 
 from swimnomad.cli.simulate.run_summary import summary_lines
-from swimnomad.scenario.facts.close_calls import CloseCalls
+from swimnomad.scenario.facts.failures import CloseCalls
 from swimnomad.scenario.facts.leadership import Leadership
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import library_folder

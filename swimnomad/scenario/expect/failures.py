@@ -9,8 +9,8 @@ from typing import ClassVar, Literal
 from swimnomad.base.prose import all_of, plural, some_names
 from swimnomad.scenario.expect.flap_text import describe_flaps
 from swimnomad.scenario.expect.views import one_node
+from swimnomad.scenario.facts.detection import Outage
 from swimnomad.scenario.facts.nomad_clients import clients_in
-from swimnomad.scenario.facts.outages import Outage
 from swimnomad.scenario.facts.timeline import Report
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems

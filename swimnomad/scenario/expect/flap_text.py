@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 
 from swimnomad.base.prose import all_of, plural, some_names, times
-from swimnomad.scenario.facts.fault_log import NETWORK_LOSS, NETWORK_STALL
+from swimnomad.scenario.facts.faults import NETWORK_LOSS, NETWORK_STALL
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps import STEPS

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import listed, plural
 from swimnomad.protocol.cluster_views import RaftInfo
+from swimnomad.scenario.facts.history import ANSWER_TIME, TokenAnswer, TokenRequest
 from swimnomad.scenario.facts.linearizability import (
     AccessOutcome,
     HistoryStatus,
@@ -18,7 +19,6 @@ from swimnomad.scenario.facts.linearizability import (
     judge_registers,
     take_census,
 )
-from swimnomad.scenario.facts.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.bounds import election_bound, peers_bound
 from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
 from swimnomad.scenario.spec.problem import Problem, Problems

@@ -41,17 +41,18 @@ from swimnomad.protocol.cluster_events import (
 )
 from swimnomad.protocol.cluster_views import RaftInfo, Seen
 from swimnomad.protocol.swim.remarks import SuspicionEnded
-from swimnomad.scenario.facts.agent_warnings import AgentWarnings
-from swimnomad.scenario.facts.caught import AppError, CaughtErrors
-from swimnomad.scenario.facts.close_calls import CloseCall, CloseCalls
+from swimnomad.scenario.facts.applications import AppError, CaughtErrors
+from swimnomad.scenario.facts.detection import Cause, Outage, Outages
 from swimnomad.scenario.facts.events import OnProgress, RaftViewChanged, Unobserved
-from swimnomad.scenario.facts.fault_log import CRASH, LEAVE, PAUSE, Fault, FaultKind, FaultLog
+from swimnomad.scenario.facts.failures import CloseCall, CloseCalls
+from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE, Fault, FaultKind, FaultLog
 from swimnomad.scenario.facts.flaps import FlapLog, FlapTracker
+from swimnomad.scenario.facts.history import History
 from swimnomad.scenario.facts.leadership import Leadership
+from swimnomad.scenario.facts.messages import AgentWarnings
 from swimnomad.scenario.facts.nomad_clients import NomadClients
-from swimnomad.scenario.facts.outage_causes import CauseLog
-from swimnomad.scenario.facts.outages import Cause, Outage, Outages
 from swimnomad.scenario.facts.pair_watch import Allowed, KindOf, PairWatch
+from swimnomad.scenario.facts.raft import CauseLog
 from swimnomad.scenario.facts.timeline import (
     LivesChanged,
     LivesChanging,
@@ -62,7 +63,6 @@ from swimnomad.scenario.facts.timeline import (
     Topic,
     ViewReported,
 )
-from swimnomad.scenario.facts.tokens import History
 from swimnomad.scenario.spec.targets import NodePlaces, OfStep
 from swimnomad.sim.traffic import MtuCounts, Traffic
 

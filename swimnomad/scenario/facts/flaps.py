@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from swimnomad.base.names import Value
-from swimnomad.scenario.facts.fault_log import CRASH, LEAVE, Blame, FaultLog
+from swimnomad.scenario.facts.faults import CRASH, LEAVE, Blame, FaultLog
 
 
 class Flap(Value, frozen=True):

@@ -13,7 +13,7 @@ from typing import Any, Literal, NamedTuple, TypeVar
 
 from swimnomad.base.names import Value
 from swimnomad.protocol.cluster_views import Seen
-from swimnomad.scenario.facts.outages import Outage
+from swimnomad.scenario.facts.detection import Outage
 from swimnomad.scenario.facts.pair_watch import PairWatch
 
 V = TypeVar("V")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swimnomad.scenario.facts.caught import AppError
+from swimnomad.scenario.facts.applications import AppError
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.spec.units import show_seconds

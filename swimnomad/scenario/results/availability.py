@@ -10,7 +10,7 @@ from swimnomad.base.prose import listed, plural, some_names, times
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
 from swimnomad.scenario.facts.leadership import RegionLeadership
 from swimnomad.scenario.facts.linearizability import AccessOutcome
-from swimnomad.scenario.facts.outage_causes import ELECTION, OutageCause
+from swimnomad.scenario.facts.raft import ELECTION, OutageCause
 from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
 from swimnomad.scenario.results.result import MtuTraffic, Result, WriteOutage

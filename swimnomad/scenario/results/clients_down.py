@@ -10,7 +10,7 @@ from swimnomad.base.prose import some_names
 from swimnomad.nomad.timings import TICK_INTERVAL
 from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.fault_log import CRASH, PAUSE, Fault
+from swimnomad.scenario.facts.faults import CRASH, PAUSE, Fault
 from swimnomad.scenario.facts.nomad_clients import ClientDown, clients_in
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clauses, Topic

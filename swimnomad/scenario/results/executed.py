@@ -18,8 +18,8 @@ from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.expect.nodes import EventDeliveredCheck
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.fault_log import Fault
-from swimnomad.scenario.facts.outage_causes import OutageCause
+from swimnomad.scenario.facts.faults import Fault
+from swimnomad.scenario.facts.raft import OutageCause
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of

@@ -16,9 +16,9 @@ from swimnomad.scenario.expect.flap_text import (
 )
 from swimnomad.scenario.expect.nodes import HealthScoreCheck
 from swimnomad.scenario.expect.servers import PeersCheck
-from swimnomad.scenario.facts.agent_warnings import WARNING_TEXTS
-from swimnomad.scenario.facts.fault_log import CRASH, LEAVE, NEGLIGIBLE, PAUSE, Fault, FaultKind
+from swimnomad.scenario.facts.faults import CRASH, LEAVE, NEGLIGIBLE, PAUSE, Fault, FaultKind
 from swimnomad.scenario.facts.flaps import Flap
+from swimnomad.scenario.facts.messages import WARNING_TEXTS
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clause, Clauses, Topic
 from swimnomad.scenario.spec.capabilities import capabilities

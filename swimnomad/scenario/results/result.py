@@ -11,9 +11,9 @@ import msgspec
 from swimnomad.base.names import Value
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.protocol.cluster_views import OutsideReport
-from swimnomad.scenario.facts.caught import AppError
-from swimnomad.scenario.facts.close_calls import CloseCall
+from swimnomad.scenario.facts.applications import AppError
 from swimnomad.scenario.facts.events import CheckResult, Unobserved
+from swimnomad.scenario.facts.failures import CloseCall
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.facts.nomad_clients import ClientDown
 

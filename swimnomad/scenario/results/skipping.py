@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import plural
 from swimnomad.protocol.gossip_settings import gossip_settings
-from swimnomad.scenario.facts.fault_log import CRASH
+from swimnomad.scenario.facts.faults import CRASH
 from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.results.result import Result, SkippedTime
 from swimnomad.scenario.spec.units import show_seconds

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.flap_text import flap_rows
-from swimnomad.scenario.facts.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.facts.messages import WARNING_TEXTS
 from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP, Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.units import show_seconds

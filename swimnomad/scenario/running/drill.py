@@ -13,11 +13,11 @@ from swimnomad.base.texts import printable
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.fault_log import Fault
+from swimnomad.scenario.facts.faults import Fault
+from swimnomad.scenario.facts.history import TokenAnswer, TokenRequest
 from swimnomad.scenario.facts.linearizability import AccessOutcome
-from swimnomad.scenario.facts.outage_causes import OutageCause
+from swimnomad.scenario.facts.raft import OutageCause
 from swimnomad.scenario.facts.timeline import Report
-from swimnomad.scenario.facts.tokens import TokenAnswer, TokenRequest
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.results.result import FaultCost, Result
 from swimnomad.scenario.results.summary import with_notes

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from swimnomad.protocol.cluster_events import RunObserver
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
-from swimnomad.scenario.facts.fault_log import Fault
+from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.results.executed import ExecutedStep
 from swimnomad.scenario.results.result import SHORTENED_FAULT, LateStep
 from swimnomad.scenario.spec.units import show_seconds

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from swimnomad.scenario.facts.outage_causes import OutageCause
-from swimnomad.scenario.facts.tokens import Workload
+from swimnomad.scenario.facts.history import Workload
+from swimnomad.scenario.facts.raft import OutageCause
 from swimnomad.scenario.running.voter_states import VoterStates
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.steps.base.backend import RaftAccess, ability

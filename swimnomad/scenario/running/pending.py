@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
-from swimnomad.scenario.facts.fault_log import CRASH, LEAVE, NETWORK_STALL, Fault
+from swimnomad.scenario.facts.faults import CRASH, LEAVE, NETWORK_STALL, Fault
 from swimnomad.scenario.facts.timeline import Subscriptions, Topic
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import OperationError
-from swimnomad.scenario.facts.tokens import Workload
+from swimnomad.scenario.facts.history import Workload
 from swimnomad.scenario.running.loop_driver import StepRunner
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.backend import RaftAccess, ability

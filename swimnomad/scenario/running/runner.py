@@ -20,8 +20,8 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.expect.programs import with_test_check
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult, StepStarted
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.fault_log import NETWORK_LOSS, Fault
-from swimnomad.scenario.facts.outage_causes import OutageCause
+from swimnomad.scenario.facts.faults import NETWORK_LOSS, Fault
+from swimnomad.scenario.facts.raft import OutageCause
 from swimnomad.scenario.results.app_failures import (
     APP_PASSED,
     app_checks,

@@ -13,7 +13,7 @@ from swimnomad.base.prose import some_names
 from swimnomad.errors import OperationError
 from swimnomad.protocol.cluster_events import ErrorOccurred
 from swimnomad.scenario.facts.events import NetworkStalled
-from swimnomad.scenario.facts.fault_log import NETWORK_STALL, Fault
+from swimnomad.scenario.facts.faults import NETWORK_STALL, Fault
 from swimnomad.scenario.spec.cluster import NetworkSpec
 from swimnomad.scenario.spec.wiring import nodes_at, places_of
 from swimnomad.scenario.steps.base.active_faults import LastingFaults

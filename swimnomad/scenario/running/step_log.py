@@ -7,7 +7,7 @@ from typing import NoReturn
 
 from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, StepDone, ignore
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
-from swimnomad.scenario.facts.fault_log import Fault
+from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.results.executed import ExecutedStep
 from swimnomad.scenario.steps.base.kinds import StepKind, TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext

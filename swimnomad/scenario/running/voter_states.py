@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from swimnomad.base.prose import listed, natural_order, plural, some_names
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
-from swimnomad.scenario.facts.fault_log import LEAVE, NETWORK_LOSS
-from swimnomad.scenario.facts.outage_causes import ELECTION, OutageCause
+from swimnomad.scenario.facts.faults import LEAVE, NETWORK_LOSS
+from swimnomad.scenario.facts.raft import ELECTION, OutageCause
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.step_context import StepContext
 

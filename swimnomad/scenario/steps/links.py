@@ -10,7 +10,7 @@ from typing import ClassVar, Literal
 from swimnomad.base.faults import Latency, LinkFault, Transport, carriers_part
 from swimnomad.base.prose import some_names
 from swimnomad.base.suggestions import choices
-from swimnomad.scenario.facts.fault_log import FaultKind
+from swimnomad.scenario.facts.faults import FaultKind
 from swimnomad.scenario.spec.cluster import LinkFields, Stalled, Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share

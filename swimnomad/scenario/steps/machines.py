@@ -11,7 +11,7 @@ from swimnomad.base.cpu_quotas import SHARE_MIN
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.products.program import OWN_AGENT, Program
-from swimnomad.scenario.facts.fault_log import Fault, FaultKind
+from swimnomad.scenario.facts.faults import Fault, FaultKind
 from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
 from swimnomad.scenario.spec.cluster import DiskCrash
 from swimnomad.scenario.spec.problem import Problem, Problems

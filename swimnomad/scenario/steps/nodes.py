@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import UsageError
-from swimnomad.scenario.facts.fault_log import CRASH, LEAVE, PAUSE, Fault
+from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE, Fault
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration

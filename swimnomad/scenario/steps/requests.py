@@ -13,8 +13,8 @@ from swimnomad.base.prose import plural
 from swimnomad.errors import OperationError
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
-from swimnomad.scenario.facts.fault_log import Fault
-from swimnomad.scenario.facts.tokens import ANSWER_TIME, Workload
+from swimnomad.scenario.facts.faults import Fault
+from swimnomad.scenario.facts.history import ANSWER_TIME, Workload
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration

@@ -21,7 +21,7 @@ import msgspec
 from swimnomad.base.texts import printable
 from swimnomad.base.web import COMMON_STYLE, FOLDER
 from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
-from swimnomad.scenario.facts.agent_warnings import WARNING_TEXTS
+from swimnomad.scenario.facts.messages import WARNING_TEXTS
 from swimnomad.tools.report.reader import read_record, read_record_bytes
 from swimnomad.tools.report.record import (
     Ending,

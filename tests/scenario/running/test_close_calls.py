@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from swimnomad.protocol.swim.remarks import SuspicionEnded
-from swimnomad.scenario.facts.close_calls import CloseCall
 from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.failures import CloseCall
 from swimnomad.scenario.results.result import Result, detection_of
 from swimnomad.scenario.results.terminal import report_lines
 

@@ -6,7 +6,7 @@ import pytest
 
 from swimnomad.scenario.expect.flap_text import describe_flaps, flap_rows
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.fault_log import Fault, FaultKind
+from swimnomad.scenario.facts.faults import Fault, FaultKind
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.results.terminal import report_lines

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from swimnomad.scenario.facts.close_calls import CloseCall
 from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.facts.failures import CloseCall
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.results.result import Result, detection_of
 

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from swimnomad.scenario.facts.tokens import ANSWER_TIME
+from swimnomad.scenario.facts.history import ANSWER_TIME
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.report.reader import read_record

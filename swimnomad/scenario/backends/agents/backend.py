@@ -34,7 +34,7 @@ from swimnomad.scenario.backends.agents.token_calls import (
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
 from swimnomad.scenario.backends.shared.junk import junk
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.tokens import Then, TokenAnswer, TokenRequest
+from swimnomad.scenario.facts.history import Then, TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 

@@ -42,7 +42,7 @@ from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for
 from swimnomad.scenario.backends.attach.added import AddedMembers
 from swimnomad.scenario.facts.events import CheckResult, OnProgress
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.tokens import TokenAnswer, TokenRequest
+from swimnomad.scenario.facts.history import TokenAnswer, TokenRequest
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.spec.capabilities import ATTACHED

@@ -33,7 +33,7 @@ from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBacken
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.node import check_executables
-from swimnomad.scenario.facts.caught import AppError
+from swimnomad.scenario.facts.applications import AppError
 from swimnomad.scenario.facts.events import OnProgress
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.programs import programs_of, requirements_of

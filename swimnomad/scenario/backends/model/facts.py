@@ -10,9 +10,9 @@ import numpy as np
 from swimnomad.scenario.backends.model.flaps import ModelFlaps
 from swimnomad.scenario.backends.model.nodes import MaskedNames, NodeNumbers
 from swimnomad.scenario.backends.model.reports import ModelOutage, ReportBatch, ViewWatch, Wanted
-from swimnomad.scenario.facts.close_calls import CloseCall, CloseCalls
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.fault_log import CRASH, PAUSE, Fault, FaultKind
+from swimnomad.scenario.facts.failures import CloseCall, CloseCalls
+from swimnomad.scenario.facts.faults import CRASH, PAUSE, Fault, FaultKind
 from swimnomad.scenario.results.result import Detection, Spread, detection_of, spread_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.sim.model.arrays import Mask, select

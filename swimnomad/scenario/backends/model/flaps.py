@@ -8,7 +8,7 @@ import numpy as np
 
 from swimnomad.scenario.backends.model.nodes import MaskedNames, NodeNumbers
 from swimnomad.scenario.backends.model.reports import ReportBatch
-from swimnomad.scenario.facts.fault_log import FaultLog
+from swimnomad.scenario.facts.faults import FaultLog
 from swimnomad.scenario.facts.flaps import FlapEpisode, FlapLog
 from swimnomad.sim.model.arrays import Ints, Mask, Times, select
 from swimnomad.sim.model.cluster import ModelCluster

@@ -55,7 +55,7 @@ class FirstReports:
 
 
 class ModelOutage:
-    """A period in which `observers` cannot reach `subjects`. See `facts/outages.py`."""
+    """A period in which `observers` cannot reach `subjects`. See `facts/detection.py`."""
 
     def __init__(
         self, cluster: ModelCluster, cause: str, place: str, subjects: Mask, observers: Mask

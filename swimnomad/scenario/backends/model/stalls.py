@@ -8,7 +8,7 @@ from collections.abc import Mapping
 import numpy as np
 
 from swimnomad.scenario.backends.model.facts import ModelFacts
-from swimnomad.scenario.facts.fault_log import NETWORK_STALL
+from swimnomad.scenario.facts.faults import NETWORK_STALL
 from swimnomad.scenario.spec.cluster import NetworkSpec, Stalled
 from swimnomad.scenario.spec.wiring import places_of
 from swimnomad.sim.model.arrays import Mask, where

@@ -12,7 +12,7 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.model.facts import ModelFacts
 from swimnomad.scenario.backends.model.network import delay_of
 from swimnomad.scenario.backends.model.stalls import stall_fault
-from swimnomad.scenario.facts.fault_log import Fault
+from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.kinds import StepKind
 from swimnomad.scenario.steps.links import HealStep, LinkStep, PartitionStep, StallStep

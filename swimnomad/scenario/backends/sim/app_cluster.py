@@ -23,7 +23,7 @@ from swimnomad.scenario.backends.sim.app_views import AppViews
 from swimnomad.scenario.backends.sim.application import Application, NodeStart
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.backends.sim.program_members import MemberReader
-from swimnomad.scenario.facts.caught import AppError, never_awaited
+from swimnomad.scenario.facts.applications import AppError, never_awaited
 from swimnomad.scenario.facts.events import AppLogged, CheckDecided
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.results.app_failures import app_check

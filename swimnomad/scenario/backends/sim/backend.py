@@ -35,7 +35,7 @@ from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
 from swimnomad.scenario.facts.events import StartedConverged
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.tokens import Then, TokenRequest
+from swimnomad.scenario.facts.history import Then, TokenRequest
 from swimnomad.scenario.files.capacity import guard_memory
 from swimnomad.scenario.spec.bounds import bound_of
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster

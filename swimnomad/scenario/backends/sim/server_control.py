@@ -11,7 +11,7 @@ from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, ConfigurationChanged, ElectionStarted
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.tokens import ANSWER_TIME
+from swimnomad.scenario.facts.history import ANSWER_TIME
 from swimnomad.scenario.steps.servers import RaftEvent
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.servers.recovery import recovery_problem

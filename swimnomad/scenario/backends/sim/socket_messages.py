@@ -17,7 +17,7 @@ from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.protocol.cluster_events import RunEvent, ViewChanged
 from swimnomad.scenario.facts.events import AppMessage, AppMessagesCaptured
-from swimnomad.scenario.facts.fault_log import FaultLog
+from swimnomad.scenario.facts.faults import FaultLog
 from swimnomad.sim.packet_log import PacketLog, SentPacket, Way
 from swimnomad.sim.world import GOSSIP_PORT
 

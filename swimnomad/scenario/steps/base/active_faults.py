@@ -21,7 +21,7 @@ from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST, Value
 from swimnomad.errors import OperationError
 from swimnomad.scenario.facts.events import NetworkLossSet
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.fault_log import Fault, FaultKind
+from swimnomad.scenario.facts.faults import Fault, FaultKind
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.base.agenda import Agenda

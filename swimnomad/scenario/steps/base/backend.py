@@ -17,7 +17,7 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.protocol.cluster_views import OutsideReport, RaftInfo
 from swimnomad.protocol.serf.inputs import KeyAction
-from swimnomad.scenario.facts.tokens import Then, TokenRequest
+from swimnomad.scenario.facts.history import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 
 if TYPE_CHECKING:

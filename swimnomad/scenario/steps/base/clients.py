@@ -18,8 +18,8 @@ import msgspec
 
 from swimnomad.scenario.facts.events import OperationEnded
 from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.history import Then, TokenAnswer, TokenRequest
 from swimnomad.scenario.facts.linearizability import AccessKind, AccessOutcome, KeyAccess
-from swimnomad.scenario.facts.tokens import Then, TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.targets import Names
 from swimnomad.scenario.steps.base.backend import Backend, RaftAccess, ability
 

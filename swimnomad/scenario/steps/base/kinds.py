@@ -18,7 +18,7 @@ from swimnomad.base.prose import some_names
 from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.facts.events import Unobserved
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.fault_log import LEAVE, FaultKind
+from swimnomad.scenario.facts.faults import LEAVE, FaultKind
 from swimnomad.scenario.facts.timeline import Topic
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster, Setup, Targets
 from swimnomad.scenario.spec.problem import Problems

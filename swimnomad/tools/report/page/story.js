@@ -69,7 +69,7 @@ function addEndings(run, episodes) {
   for (const { at, subject, confirmations, left, outcome, isCloseCall } of endings) {
     const own = of.get(subject) ?? [];
     const one = lastAt(own, at, "from") ?? own[0];
-    // Only run records mark which suspicions are close calls; see scenario/facts/close_calls.py.
+    // Only run records mark which suspicions are close calls; see scenario/facts/failures.py.
     if (!one || !(isCloseCall ?? (outcome === "refuted" && one.isLiving))) continue;
     one.closeCalls++;
     if (left !== null && left < (one.left ?? Infinity)) Object.assign(one, { left, confirmations });

@@ -13,7 +13,7 @@ STAGE_PATHS = {
     # The protocol, the simulator, convergence, and every command end to end.
     "quick": (
         *("protocol", "vectors", "nomad", "journal", "sim", "clusters", "cli"),
-        *("scenario/builtin", "scenario/running", "tools/*/test_*command.py"),
+        *("scenario/builtin", "scenario/facts", "scenario/running", "tools/*/test_*command.py"),
         *("properties/test_*_cluster.py", "properties/test_convergence.py"),
         "properties/test_serf_pool.py",
     ),

@@ -22,12 +22,16 @@ class RunEvent(Value, frozen=True, gc=False):
 
 
 class LifeChanged(RunEvent, frozen=True):
-    """A node's process changed state. The first such event introduces the node."""
+    """A node's process changed state. The first such event introduces the node.
+
+    `place` is the position of the responsible step in its scenario, if there is one.
+    """
 
     time: float
     node: str
     region: str
     life: Life
+    place: str = ""
 
 
 class IsolationChanged(RunEvent, frozen=True):
@@ -73,7 +77,10 @@ class ErrorOccurred(RunEvent, frozen=True):
 
 
 class ViewChanged(RunEvent, frozen=True):
-    """A node now lists a member as `alive`, `suspect`, `failed`, `left` or `none` (removed)."""
+    """A node now lists a member as `alive`, `suspect`, `failed`, `left` or `none` (removed).
+
+    The `accuser` of a suspicion is the subject itself if it came from a state exchange.
+    """
 
     time: float
     observer: str

@@ -17,10 +17,12 @@ from swimnomad.base.names import Value
 from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
+from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.facts.events import CheckDecided, OnProgress, RunClosed, RunStarted
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.faults import ProbeTiming
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.loader import load_attached, load_scenario
 from swimnomad.scenario.files.programs import (
     as_configured,
@@ -32,6 +34,7 @@ from swimnomad.scenario.files.programs import (
 from swimnomad.scenario.results.result import Result, RunEnded
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.running.checker import Checker
+from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import B_co, Run
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.quantities import LARGE
@@ -173,20 +176,16 @@ def run_scenario(scenario: Scenario, seed: int = 1, options: RunOptions = DEFAUL
 
 
 def build_run(
-    scenario: Scenario, seed: int, options: RunOptions, make_backend: Callable[[Facts], B_co]
+    scenario: Scenario, seed: int, options: RunOptions, make_backend: Callable[[EventStream], B_co]
 ) -> Run[B_co]:
     """Return a run whose cluster has not been started yet."""
-    facts = Facts(excuse_grace(scenario))
-    facts.observer, facts.on_progress = options.watched_by, options.on_progress
-    facts.on_app_effect = options.trace.add if options.trace else None
+    stream = EventStream(probe_timing(scenario), options.watched_by, options.on_progress)
     kind: type[Run[B_co]] = Run
     if scenario.drill:
         from swimnomad.scenario.running.drill import DrillRun
 
         kind = DrillRun
-    run = kind(scenario, make_backend(facts), facts, seed, options.checker)
-    run.stops_without_quorum = options.stops_without_quorum
-    return run
+    return kind(scenario, make_backend(stream), stream, seed, options.checker)
 
 
 def simulated_run(scenario: Scenario, seed: int, options: RunOptions = DEFAULTS) -> Run[SimBackend]:
@@ -204,6 +203,7 @@ def simulated_run(scenario: Scenario, seed: int, options: RunOptions = DEFAULTS)
         has_invariants=options.has_invariants or expects_invariants(scenario),
         logs=options.logs,
         app=options.app,
+        on_app_effect=options.trace.add if options.trace else None,
     )
     return build_run(scenario, seed, options, make_backend)
 
@@ -216,7 +216,7 @@ async def real_run(
     from swimnomad.clusters.api import open_client
 
     async with open_client() as (client, nursery):
-        yield build_run(scenario, seed, options, lambda facts: agents(facts, client, nursery))
+        yield build_run(scenario, seed, options, lambda stream: agents(stream, client, nursery))
 
 
 def real_agents(scenario: Scenario, options: RunOptions) -> AbstractContextManager[MakeBackend]:
@@ -273,7 +273,8 @@ def _run_twice(scenario: Scenario, seed: int, options: RunOptions) -> Result:
 def _run_simulated(scenario: Scenario, seed: int, options: RunOptions) -> Result:
     try:
         run = simulated_run(scenario, seed, options)
-        return run.backend.complete(run.run())
+        player = Player(run, stops_without_quorum=options.stops_without_quorum)
+        return run.backend.complete(player.play())
     except OSError as error:  # A simulation touches no other file.
         if options.journal_path is None:
             raise
@@ -287,7 +288,7 @@ def _journal_error(options: RunOptions, error: OSError) -> str:
 def _run_modelled(scenario: Scenario, seed: int) -> Result:
     from swimnomad.scenario.backends.model.runner import ModelRun
 
-    result = ModelRun(scenario, seed, excuse_grace(scenario)).complete()
+    result = ModelRun(scenario, seed, EventStream(probe_timing(scenario))).complete()
     if result.nodes > LARGE:
         gc.collect()  # The collector counts objects, not bytes, so large arrays would pile up.
     return result
@@ -311,7 +312,7 @@ def _run_on(
     async def main() -> Result:
         options = RunOptions(watched_by=observer, on_progress=progress)
         async with real_run(scenario, seed, options, agents) as run:
-            return await run.run()
+            return await Player(run).play()
 
     return run_interruptible(main)
 
@@ -349,7 +350,9 @@ def expects_invariants(scenario: Scenario) -> bool:
     return any(CHECKS[check.word] is InvariantsCheck for check in scenario.expect)
 
 
-def excuse_grace(scenario: Scenario) -> float:
-    """Return how long after a fault ends it can still cause a failure event, in seconds."""
-    bound = scenario.cluster.bound(sum(scenario.cluster.sizes.values()))
-    return bound.suspicion_max + bound.spread
+def probe_timing(scenario: Scenario) -> ProbeTiming:
+    """Return the times by which a run decides whether a fault can have caused a suspicion."""
+    cluster = scenario.cluster
+    swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
+    bound = cluster.bound(sum(cluster.sizes.values()))
+    return ProbeTiming(swim.probe_interval, swim.probe_timeout, bound.suspicion_max + bound.spread)

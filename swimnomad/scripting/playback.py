@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -16,6 +17,8 @@ from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, with_context
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.late_checker import LateChecker
+from swimnomad.scenario.running.playing import wait_for_crashed_tasks
+from swimnomad.scenario.running.reporting import preview
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.base.backend import Backend
@@ -69,26 +72,39 @@ class Playback:
 
     async def wait_until(self, time: float) -> None:
         """Advance to a time, or until the application fails."""
-        errors, known = self.run.facts.app_errors, len(self.run.facts.app_errors)
+        errors, known = self.run.facts.apps.errors, len(self.run.facts.apps.errors)
         await self.run.loop.wait_until(time, lambda: len(errors) > known)
 
     async def wait_for_crashed_tasks(self) -> None:
         """Advance until each task that has raised an exception is awaited, or fails the run."""
-        await self.run.wait_for_crashed_tasks()
+        await wait_for_crashed_tasks(self.run)
 
     async def wait_for(self, condition: Condition, timeout: float) -> CheckResult | None:
         """Advance until a condition holds; return the failure if it does not in time."""
         return await self.run.wait_for_condition(condition, timeout)
 
     async def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
-        """Add a check, and return its result; see `Run.add_check` and `last_check`."""
-        self.run.add_check(expectation)
+        """Add a check, and return its result; see `LateChecker.add` and `last_check`."""
+        run = self.run
+        assert isinstance(run.checker, LateChecker)
+        run.checker.add(expectation)
+        run.loop.wake()
+        run.scenario = replace(run.scenario, expect=(*run.scenario.expect, expectation))
         return await self.last_check(earliest)
 
     async def last_check(self, earliest: float) -> CheckResult:
         """Advance to `earliest` at least, and return the result of the last check."""
-        run = self.run
-        result = await run.wait_for_last_check(earliest)
+        run, last = self.run, self.run.checker.last
+
+        def is_settled() -> bool:
+            if last.check is not None:
+                return not (last.is_open and last.is_watching)
+            may_start = any(action.ended == math.inf for action in run.actions)
+            return not (last.is_open and (may_start or run.checker.awaits_faults))
+
+        await run.loop.wait_until(math.inf, is_settled)
+        await run.wait_until(earliest)
+        result = await run.checker.result_of(last, run.loop.calm_since)
         needs_lists = run.scenario.expect[-1].args.NEEDS_LISTS
         lacks_lists = needs_lists and lacks_member_lists(run.scenario, run.facts)
         return NO_MEMBER_LIST if lacks_lists else result
@@ -101,21 +117,21 @@ class Playback:
 
     def lives(self) -> dict[str, Life]:
         """Return the state of each member's process."""
-        return dict(self.run.facts.lives)
+        return dict(self.run.facts.nodes.lives)
 
     def nodes(self) -> dict[str, NodeInfo]:
         """Return the members and the Nomad clients."""
         backend = self.run.backend
         return {
             name: NodeInfo(name, backend.api_name_of(name), backend.host_of(name), life)
-            for name, life in self.run.facts.processes.items()
+            for name, life in self.run.facts.nodes.processes.items()
         }
 
     def roles(self) -> dict[str, RaftRoles]:
         """Return the roles in each region whose latest leader is running and still claims to be."""
         facts, roles = self.run.facts, {}
-        for servers in facts.groups(facts.running_servers):
-            pool = facts.pool_of(servers[0])
+        for servers in facts.nodes.groups(facts.nodes.running_servers):
+            pool = facts.nodes.pool_of(servers[0])
             region = facts.leadership.regions.get(pool)
             if region and (leader := region.claimant) in servers:
                 roles[pool] = RaftRoles(leader, [name for name in servers if name != leader])
@@ -132,7 +148,7 @@ class Playback:
 
     def app_errors(self) -> list[tuple[AppError, BaseException | None]]:
         """Return the application's errors, each with its exception if that still exists."""
-        return list(self.run.facts.app_errors.items())
+        return list(self.run.facts.apps.errors.items())
 
     def lines(self) -> list[RecordLine]:
         """Return the lines of the run's record so far."""
@@ -141,11 +157,11 @@ class Playback:
 
     def events(self) -> list[EventRecord]:
         """Return the events so far, in chronological order."""
-        return event_records(self.lines(), self.run.facts.deliveries)
+        return event_records(self.lines(), self.run.facts.messages.deliveries)
 
     async def result(self) -> Result:
         """Return the result so far."""
-        return with_context(await self.run.preview(), self.scenario, self.options)
+        return with_context(await preview(self.run), self.scenario, self.options)
 
     def _observe(self, event: RunEvent) -> None:
         self._line_maker(event)

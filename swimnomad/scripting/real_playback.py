@@ -133,7 +133,7 @@ class RealPlayback(RealTimePlayback):
 
     async def members(self, name: str) -> list[MemberView]:
         facts, roster = self.run.facts, self.run.backend.fleet.roster
-        if facts.lives[name] != "running":
+        if facts.nodes.lives[name] != "running":
             raise UsageError(f"{name} has no member list, because it is not running")
         try:
             entries = await roster.nodes[name].members()
@@ -148,11 +148,11 @@ class RealPlayback(RealTimePlayback):
         for entry in entries:
             member, status = roster.node_of(entry) or entry.name, entry.status
             if status == "gone":  # The list does not say why, so go by what the step did.
-                status = "left" if facts.lives.get(member) == "left" else "failed"
+                status = "left" if facts.nodes.lives.get(member) == "left" else "failed"
             suspected = status == "alive" and observed.get(member) == "suspect"
             member_tags = tags.get(entry.name, {})
             views.append(MemberView(member, entry.address, status, suspected, member_tags))
-        order = {node: rank for rank, node in enumerate(facts.lives)}
+        order = {node: rank for rank, node in enumerate(facts.nodes.lives)}
         return sorted(views, key=lambda view: order.get(view.name, len(order)))
 
     async def logs(self) -> dict[str, str]:

@@ -40,7 +40,7 @@ class SimPlayback(Playback):
 
 def member_list(run: Run[SimBackend], node: str) -> list[MemberView]:
     """Return a simulated node's member list."""
-    lives, cluster = run.facts.lives, run.backend.cluster
+    lives, cluster = run.facts.nodes.lives, run.backend.cluster
     if node in cluster.app_lists:
         statuses = {**cluster.app_lists[node], node: "alive"}
         return [

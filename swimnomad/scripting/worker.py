@@ -29,6 +29,7 @@ from swimnomad.scenario.backends.agents.backend import MakeBackend
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, real_agents, with_context
+from swimnomad.scenario.running.reporting import preview, result_so_far
 from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scripting.attached import fitted_setup
 from swimnomad.scripting.playback import Playback
@@ -156,9 +157,9 @@ async def _play(playback: RealTimePlayback, script: Connection, ended: Ended) ->
 
 async def _keep_answers(playback: RealTimePlayback, ended: Ended) -> None:
     """Store what the script can still ask for when the agents are gone."""
-    ended.result = playback.run.summary()  # In case the agents do not reply.
+    ended.result = result_so_far(playback.run)  # In case the agents do not reply.
     with trio.move_on_after(RESULT_TIME), suppress(OperationError):
-        ended.result = await playback.complete(playback.run.preview())
+        ended.result = await playback.complete(preview(playback.run))
     ended.answers = {query: query(playback) for query in QUERIES}
     playback.run.loop.raise_error()
 

@@ -13,10 +13,9 @@ from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
 from swimnomad.protocol.serf.events import Status
-from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.run import RunOptions, simulated_run
+from swimnomad.scenario.running.playing import Player
 from tests.properties.random_scenarios import DELAY_MAX, scenarios
 
 DEEP_NODES_MAX = 30
@@ -43,9 +42,9 @@ def check_convergence(document, seed):
     """Inject the faults, then wait for members and tags to converge on every node."""
     text = yaml.safe_dump(document, sort_keys=False, default_flow_style=None)
     note(f"# To reproduce: swimnomad run FILE --seed {seed}\n{text}")
-    scenario, facts = load_text(text), Facts(0.0)
-    backend = SimBackend(facts, seed, has_journal=False, has_invariants=True)
-    result = backend.complete(Run(scenario, backend, facts, seed).run())
+    run = simulated_run(load_text(text), seed, RunOptions(has_journal=False, has_invariants=True))
+    backend = run.backend
+    result = backend.complete(Player(run).play())
     failed = [f"{check.name}: {check.measured}" for check in result.checks if not check.passed]
     assert not failed, failed[0]
 

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 TEXT = """
 cluster: {nodes: 3, profile: local}
@@ -20,10 +18,7 @@ expect:
 
 def test_steps_waits_and_checks_are_reported_in_order() -> None:
     reports: list[str] = []
-    facts = Facts(30.0)
-    facts.on_progress = reports.append
-    runner = Run(load_text(TEXT), SimBackend(facts, 1), facts, 1)
-    assert runner.backend.complete(runner.run()).passed
+    assert run_scenario(load_text(TEXT), 1, RunOptions(on_progress=reports.append)).passed
     assert reports == [
         "starting 3 nodes",
         "step 1 (pause) waits up to 60 s for converged",

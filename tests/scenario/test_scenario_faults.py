@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.results.result import Result
@@ -17,6 +16,7 @@ from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.spec.bounds import convergence_bound
 from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.world import World
+from tests.scenario.feed import Feed, Rule
 
 
 def run_with_journal(text: str, directory: Path) -> tuple[Result, list[dict[str, Any]]]:
@@ -295,10 +295,8 @@ expect:
 
 def test_watch_update_is_linear_in_cluster_size() -> None:
     """A state change of one node must not re-evaluate every pair of nodes."""
-    facts = Facts(10.0)
     names = [f"node-{number}" for number in range(300)]
-    facts.set_lives(0.0, dict.fromkeys(names, "running"))
-    facts.all_see_all(0.0)
+    feed = Feed(names)
     asked = 0
 
     def allowed(observer: str, subject: str) -> frozenset[str] | None:
@@ -306,9 +304,9 @@ def test_watch_update_is_linear_in_cluster_size() -> None:
         asked += 1
         return frozenset(("alive",)) if observer != subject else None
 
-    watch = facts.watch(allowed, 0.0)
+    watch = feed.watch(Rule(allowed), 0.0)
     assert (watch.pairs, watch.wrong, asked) == (89_700, 0, 90_000)
-    facts.set_lives(1.0, {"node-5": "killed"})
-    facts.saw(2.0, "node-1", "node-5", "failed")
+    feed.set_life(1.0, "node-5", "killed")
+    feed.see(2.0, ["node-1"], "node-5", "failed")
     assert watch.wrong == 1
     assert asked < 91_500

@@ -10,14 +10,16 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec as LocalSpec
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.nodes import LabelChanged
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario
-from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.run import NO_JOURNAL, run_file, run_scenario, simulated_run
+from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.boots import RestartStep
+from tests.scenario.feed import Feed
 
 EXPECT = "duration: 30s\nexpect: [{false-positives: 0, always: true}]\n"
 TWO = "nodes: [a-1, a-2, b-1, b-2], labels: {red: a-*, blue: b-*}"
@@ -136,7 +138,7 @@ expect:
 """)
     result = run_scenario(scenario, options=NO_JOURNAL)
     assert result.passed, result.checks
-    assert SimBackend(Facts(0.0), 1).patience(5) < 6 * 60 - 45
+    assert SimBackend(EventStream(), 1).patience(5) < 6 * 60 - 45
 
 
 @pytest.mark.parametrize("start", ["empty", "converged"])
@@ -195,12 +197,13 @@ expect:{APART}
   - converged:
   - agree:
 """)
-    facts = Facts(0.0)
-    backend = SimBackend(facts, 1)
-    result = backend.complete(Run(scenario, backend, facts, 1).run())
+    run = simulated_run(scenario, 1, NO_JOURNAL)
+    backend, facts = run.backend, run.facts
+    result = backend.complete(Player(run).play())
     assert result.passed, result.checks
     assert any(
-        node == "a-2" and "label b'red' is not ours" in error for _, node, error in facts.errors
+        node == "a-2" and "label b'red' is not ours" in error
+        for _, node, error in facts.messages.errors
     )
 
 
@@ -250,28 +253,26 @@ def test_joining_a_cluster_with_another_label_fails() -> None:
 
 
 def test_failure_of_a_relabelled_member_is_not_a_false_positive() -> None:
-    facts = Facts(0.0)
-    facts.labels.update(a="red", b="red", c="blue")
-    facts.set_lives(0.0, dict.fromkeys("abc", "running"))
-    facts.all_see_all(0.0)
-    assert facts.views == {"a": {"b": "alive"}, "b": {"a": "alive"}, "c": {}}
-    assert facts.converged.wrong == 0
-    assert facts.running_with("a") == ["a", "b"]
-    facts.set_lives(1.0, {"b": "killed"})
-    assert facts.outages.of("b")[0].observers == ("a",)
-    facts.set_label(1.0, "b", "blue")
-    facts.set_lives(2.0, {"b": "running"})
-    assert [(o, s) for o, s, _ in facts.converged.differences("abc")] == [
+    feed = Feed("abc", labels={"a": "red", "b": "red", "c": "blue"})
+    facts = feed.facts
+    assert facts.lists.views == {"a": {"b": "alive"}, "b": {"a": "alive"}, "c": {}}
+    assert facts.lists.converged.wrong == 0
+    assert facts.nodes.running_with("a") == ["a", "b"]
+    feed.lives(1.0, "b", "killed")
+    assert facts.detection.observers(facts.detection.kills[0]) == ["a"]
+    feed.emit(LabelChanged(1.0, "b", "blue"))
+    feed.lives(2.0, "b", "running")
+    assert [(o, s) for o, s, _ in facts.lists.converged.differences("abc")] == [
         ("a", "b"),
         ("b", "c"),
         ("c", "b"),
     ]
-    facts.saw(3.0, "a", "b", "failed")
-    facts.saw(3.0, "c", "b", "alive")
-    facts.saw(3.0, "b", "c", "alive")
-    assert facts.converged.wrong == 0
-    facts.saw(4.0, "c", "b", "failed")
-    assert [report.observer for report in facts.false_positives] == ["c"]
+    feed.see(3.0, "a", "b", "failed")
+    feed.see(3.0, "c", "b", "alive")
+    feed.see(3.0, "b", "c", "alive")
+    assert facts.lists.converged.wrong == 0
+    feed.see(14.0, "c", "b", "failed")
+    assert [report.observer for report in facts.failures.false_positives] == ["c"]
 
 
 def test_local_cluster_needs_labels_for_all_nodes_or_none(tmp_path: Path) -> None:

@@ -8,14 +8,13 @@ import pytest
 
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.history import OperationStarted
 from swimnomad.scenario.facts.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
-from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
+from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.steps.base.backend import run_to_end
 from swimnomad.scenario.steps.base.step_context import leading
 from swimnomad.scenario.steps.links import PartitionStep
@@ -113,16 +112,16 @@ steps:
 expect: [{leader: {none: true}, within: 5s, of: others}]
 """
     )
-    facts = Facts(0.0)
-    backend = SimBackend(facts, 1)
-    result = backend.complete(Run(scenario, backend, facts, 1).run())
+    run = simulated_run(scenario, 1, NO_JOURNAL)
+    backend, facts = run.backend, run.facts
+    result = backend.complete(Player(run).play())
     assert (
         "there was nothing to check" in result.checks[0].measured
     )  # Every running node is paused.
-    ((first,), (second,)) = facts.hits["first"], facts.hits["second"]
+    ((first,), (second,)) = facts.nodes.hits["first"], facts.nodes.hits["second"]
     assert first != second
-    assert facts.hits["others"] == tuple(name for name in facts.lives if name != second)
-    assert facts.lives == {**dict.fromkeys(facts.lives, "killed"), second: "paused"}
+    assert facts.nodes.hits["others"] == tuple(name for name in facts.nodes.lives if name != second)
+    assert facts.nodes.lives == {**dict.fromkeys(facts.nodes.lives, "killed"), second: "paused"}
 
 
 def test_leader_that_steps_down_during_a_slow_step_counts_as_changed(monkeypatch) -> None:
@@ -260,12 +259,9 @@ def access(
     ],
 )
 def test_stale_read_is_not_linearizable(read: str, passed: bool, found: str) -> None:
-    facts = Facts(0.0)
-    for number, (action, value) in enumerate(
-        [(AccessKind.WRITE, "old"), (AccessKind.WRITE, "new"), (AccessKind.READ, read)]
-    ):
-        facts.history.begin(access(action, value, float(number)), is_kept=False)
-    check = run_check(facts, "linearizable")
+    operations = [(AccessKind.WRITE, "old"), (AccessKind.WRITE, "new"), (AccessKind.READ, read)]
+    history = [access(*operation, float(time)) for time, operation in enumerate(operations)]
+    check = run_check(history, "linearizable")
     assert check.passed is passed
     assert found in check.measured
 
@@ -275,19 +271,19 @@ def test_stale_read_is_not_linearizable(read: str, passed: bool, found: str) -> 
     [(AccessOutcome.DONE, "lost: kept-invented"), (AccessOutcome.UNKNOWN, "")],
 )
 def test_missing_acknowledged_write_is_reported_as_lost(outcome: AccessOutcome, found: str) -> None:
-    facts = Facts(0.0)
     written = KeyAccess("client", "x", AccessKind.WRITE, "kept-invented", 0.0, 1.0, outcome)
-    facts.history.begin(written, is_kept=True)
-    check = run_check(facts, "no-lost-writes")
+    check = run_check([written], "no-lost-writes")
     assert check.passed is (found == "")
     assert found in check.measured
 
 
-def run_check(facts: Facts, word: str) -> CheckResult:
+def run_check(history: list[KeyAccess], word: str) -> CheckResult:
     """Return a check's result for a run with a fabricated client history."""
     text = f"{THREE}steps: [{{after: leader, write: {{rate: 10, for: 1s}}}}]\nexpect: [{word}: ]\n"
-    backend = SimBackend(facts, 1)
-    result = backend.complete(Run(load_text(text), backend, facts, 1).run())
+    run = simulated_run(load_text(text), 1)
+    for number, one in enumerate(history, 1):
+        run.stream.emit(OperationStarted(one.invoked, number, one, word == "no-lost-writes"))
+    result = run.backend.complete(Player(run).play())
     (check,) = result.checks
     return check
 

@@ -7,13 +7,13 @@ import re
 import pytest
 
 from swimnomad.cli.simulate.run_summary import summary_lines
-from swimnomad.scenario.facts.failures import CloseCalls
-from swimnomad.scenario.facts.leadership import Leadership
+from swimnomad.scenario.facts.lists import MemberLists
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.scenario.spec.units import show_seconds
+from tests.scenario.feed import Feed
 
 
 def run(text):
@@ -60,7 +60,7 @@ def test_terminal_starts_with_the_headline_and_states_the_detection_time_once():
 
 def test_close_call_has_no_count_if_some_nodes_do_not_report_them(monkeypatch):
     never = property(lambda _: False, lambda *_: None)
-    monkeypatch.setattr(CloseCalls, "is_followed", never, raising=False)
+    monkeypatch.setattr(MemberLists, "show_suspicions", never, raising=False)
     result = run_file(library_folder() / "short-freeze.yaml")
     assert result.close_calls is None
     assert f"{result.closest_call.member} refuted a suspicion with" in result.headline
@@ -97,13 +97,13 @@ expect: [{leader: , within: 5s}]
 
 
 def test_paused_leader_resuming_too_late_does_not_end_the_leaderless_period():
-    leadership = Leadership()
-    leadership.elected(1.0, "a", "eu")
-    leadership.set_paused(2.0, "a", is_paused=True)
-    leadership.elected(3.5, "b", "eu")
-    leadership.stepped_down(4.0, "b")
-    leadership.set_paused(5.0, "a", is_paused=False)
-    region = leadership.regions["eu"]
+    feed = Feed("ab")
+    feed.claim(1.0, "a")
+    feed.lives(2.0, "a", "paused")
+    feed.claim(3.5, "b")
+    feed.claim(4.0, "b", is_leader=False)
+    feed.lives(5.0, "a", "running")
+    region = feed.facts.leadership.regions["eu"]
     assert (region.leaders, region.gaps, region.leaderless_since) == (["a", "b"], [1.5], 4.0)
 
 

@@ -26,8 +26,6 @@ from swimnomad.protocol.swim.remarks import SuspicionEnded
 
 EXPIRY_MARGIN = 3.0
 """Seconds by which a logged suspicion outlasts its timeout, so that the failure is logged first."""
-EndSuspicion = Callable[[float, str, SuspicionEnded], None]
-"""Receives the time, the observing node and the end of a suspicion."""
 _VIEW_BY_EVENT = {**SEEN_BY_EVENT, "node-suspected": "suspect", "node-recovered": "alive"}
 
 
@@ -37,18 +35,11 @@ class ClusterObserver:
     Args:
         publish: Receives the events.
         region_of: Returns a node's region.
-        end_suspicion: Receives the ends of suspicions in place of `publish`.
     """
 
-    def __init__(
-        self,
-        publish: RunObserver,
-        region_of: Callable[[str], str],
-        end_suspicion: EndSuspicion | None = None,
-    ) -> None:
+    def __init__(self, publish: RunObserver, region_of: Callable[[str], str]) -> None:
         self._publish = publish
         self._region_of = region_of
-        self._end_suspicion = end_suspicion or self._publish_suspicion_end
         self._leaders = Leaders(publish)
         self._traffic = TrafficCounter()
         self._views: defaultdict[str, dict[str, str]] = defaultdict(dict)
@@ -154,8 +145,11 @@ class ClusterObserver:
         subject = event.node
         if event.event == "suspicion-ended":
             ended = SuspicionEnded(subject, event.confirmations, event.left, event.outcome)
-            self._end_suspicion(now, agent, ended)
+            self._publish(SuspicionResolved(now, agent, ended))
         elif view := _VIEW_BY_EVENT.get(event.event):
+            is_listed = self._views[agent].get(subject) not in ("none", "left", "failed")
+            if event.event not in SEEN_BY_EVENT and not is_listed:
+                return  # Serf has removed the member, although memberlist still probes it.
             self._views[agent][subject] = view
             if view != "suspect":
                 self._logged_suspicions[agent].pop(subject, None)
@@ -164,9 +158,6 @@ class ClusterObserver:
     def _end_logged_suspicion(self, now: float, agent: str, subject: str) -> None:
         del self._logged_suspicions[agent][subject]
         self._set_view(now, agent, subject, "alive")
-
-    def _publish_suspicion_end(self, now: float, agent: str, ended: SuspicionEnded) -> None:
-        self._publish(SuspicionResolved(now, agent, ended))
 
 
 class Leaders:

@@ -25,7 +25,7 @@ from swimnomad.scenario.backends.agents.kept_files import (
     number_journal,
     run_folder,
 )
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps.base.kinds import Scenario
@@ -38,9 +38,11 @@ def live_agents(
     """Yield the function that creates a backend of local processes; see `run_folder`."""
     with run_folder(list(scenario.cluster.node_regions), keep_in) as directory:
 
-        def make(facts: Facts, client: httpx.AsyncClient, nursery: trio.Nursery) -> AgentsBackend:
+        def make(
+            stream: EventStream, client: httpx.AsyncClient, nursery: trio.Nursery
+        ) -> AgentsBackend:
             fleet = ProcessFleet(client, nursery, directory, base, has_journals=keep_in is not None)
-            return AgentsBackend(facts, fleet, nursery)
+            return AgentsBackend(stream, fleet, nursery)
 
         yield make
 

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import math
 from itertools import islice
 from typing import ClassVar, Literal
 
 from swimnomad.base.prose import all_of, plural, some_names
 from swimnomad.scenario.expect.flap_text import describe_flaps
 from swimnomad.scenario.expect.views import one_node
-from swimnomad.scenario.facts.detection import Outage
+from swimnomad.scenario.facts.detection import Outage, OutagesStarted
 from swimnomad.scenario.facts.nomad_clients import clients_in
-from swimnomad.scenario.facts.timeline import Report
+from swimnomad.scenario.facts.pair_watch import Report
+from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
@@ -33,9 +33,10 @@ NO_FALSE_POSITIVES = "no false positives"
 
 
 class DetectedCheck(CheckKind, tag="detected"):
-    """Every peer that has been running since the step marks the step's nodes failed.
+    """Every running peer marks the step's nodes failed.
 
-    These are the killed, paused or partitioned nodes, or those among them that `of` selects.
+    These are the killed, paused or partitioned nodes, or those among them that `of` selects. A peer
+    that has started since the step counts only if it has listed the node as alive.
     Requires `within`. In `after`, it refers to the latest such fault that is still active.
     """
 
@@ -81,42 +82,29 @@ class DetectedCheck(CheckKind, tag="detected"):
         self._of = TargetNodes(self.of, scene.facts)
         self._outages: dict[str, Outage] = {}
         """The first outage of each node, since a `repeat` may kill a node again."""
-        self._before: set[tuple[str, str]] = set()
-        """(observer, node) pairs where the node was already marked failed before the outage."""
         # As a step's condition, it takes the ongoing outages of the latest step that has any.
-        ongoing = [] if scene.place else scene.facts.outages.ongoing()
+        ongoing = [] if scene.place else scene.facts.detection.ongoing()
         self._place = ongoing[-1].place if ongoing else scene.place
-        for outage in ongoing:
-            self._follow(outage)
-        scene.facts.outages.followers.append(self._follow)
+        self.follow = self._follow
+        self._follow(OutagesStarted(ongoing))
 
-    def _follow(self, outage: Outage) -> None:
-        """Record an outage only if this check's step caused it."""
-        subject, views = outage.subject, self.scene.facts.views
-        if outage.place == self._place and subject not in self._outages:
-            self._outages[subject] = outage
-            gave_up = [one for one in outage.observers if views[one].get(subject) == "failed"]
-            self._before.update((one, subject) for one in gave_up)
+    def _follow(self, change: Change) -> None:
+        """Record the outages that this check's step has caused."""
+        for outage in change.outages if type(change) is OutagesStarted else ():
+            if outage.place == self._place:
+                self._outages.setdefault(outage.subject, outage)
 
     def _selected(self) -> list[Outage]:
         return [one for one in self._outages.values() if not self.of or one.subject in self._of]
 
     def _observers(self) -> list[tuple[Outage, str]]:
-        """Return each outage with each of its observers whose process is still running."""
-        facts = self.scene.facts
-        # A restarted peer may never learn of a member that is already gone.
-        exits = facts.ended
-        return [
-            (outage, observer)
-            for outage in self._selected()
-            for observer in outage.observers
-            if facts.lives[observer] == "running"
-            and (exits.get(observer, -math.inf) <= outage.time or self._knows(outage, observer))
-        ]
+        """Return each outage with each of its running observers."""
+        observers = self.scene.facts.detection.observers
+        return [(outage, peer) for outage in self._selected() for peer in observers(outage)]
 
     def _knows(self, outage: Outage, observer: str) -> bool:
         """Return whether an observer has marked the node failed, during or before the outage."""
-        return observer in outage.reported or (observer, outage.subject) in self._before
+        return observer in outage.reported or outage.given_up.get(observer) == "failed"
 
     def _times(self) -> list[tuple[Outage, float]]:
         return [(one, seconds) for one in self._selected() for seconds in one.reported.values()]
@@ -181,7 +169,7 @@ class FlapsCheck(CheckKind, tag="flaps"):
 class FalsePositivesCheck(CheckKind, tag="false-positives"):
     """At most `max` failure events about a running node; each observer's event counts.
 
-    A node that was recently paused, partitioned, blocked or restarted does not count: use `flaps`.
+    An event does not count if a pause, crash, partition or block can have caused it: use `flaps`.
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True
@@ -197,14 +185,14 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
     def judge(self) -> Judgement:
         """Compare the number of false positives with the limit."""
         facts = self.scene.facts
-        running = (name for name, life in facts.lives.items() if life == "running")
+        running = (name for name, life in facts.nodes.lives.items() if life == "running")
         looked = self.scene.backend.now > self.scene.start and len([*islice(running, 2)]) == 2
-        count = len(facts.false_positives) - self.scene.before.false_positives
+        count = len(facts.failures.false_positives) - self.scene.before.false_positives
         return Judgement(count <= self.max, looked=looked)
 
     def measured(self) -> str:
         """Return the number of false positives, and the first few."""
-        found = self.scene.facts.false_positives[self.scene.before.false_positives :]
+        found = self.scene.facts.failures.false_positives[self.scene.before.false_positives :]
         shown = [f"{r.observer} about {r.subject} at {show_seconds(r.time)}" for r in found]
         if not found:
             return NO_FALSE_POSITIVES
@@ -277,17 +265,17 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         self._of = TargetNodes((self.of,), scene.facts)
         self._times: dict[str, dict[str, float]] = {}
         """The time at which each observer first reported the status, by node."""
-        scene.facts.listeners.append(self._listen)
+        self.follow = self._follow
 
     def _subjects(self) -> list[str]:
-        return [name for name in self.scene.facts.lives if name in self._of]
+        return [name for name in self.scene.facts.nodes.lives if name in self._of]
 
     def _missing(self) -> list[tuple[str, str, str]]:
         """Return the pairs whose status is still missing, as input for `grouped`."""
         return [
             (observer, subject, self.seen)
             for subject in self._subjects()
-            for observer in self.scene.facts.running_with(subject)
+            for observer in self.scene.facts.nodes.running_with(subject)
             if observer != subject and observer not in self._times.get(subject, {})
         ]
 
@@ -322,6 +310,6 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         """Return how long the status of a node took to reach all peers."""
         return f"the status {self.seen} of {node} reached all peers in {show_seconds(seconds)}"
 
-    def _listen(self, report: Report) -> None:
-        if report.seen == self.seen and self._of.may_be(report.subject):
-            self._times.setdefault(report.subject, {}).setdefault(report.observer, report.time)
+    def _follow(self, change: Change) -> None:
+        if type(change) is Report and change.seen == self.seen and self._of.may_be(change.subject):
+            self._times.setdefault(change.subject, {}).setdefault(change.observer, change.time)

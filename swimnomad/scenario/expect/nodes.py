@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import ClassVar
 
 from swimnomad.base.prose import plural
@@ -112,8 +112,8 @@ class ArrivalCheck(CheckKind):
     VERB: ClassVar[tuple[str, str]] = ("reach", "reached")
     name: str
 
-    def arrivals(self) -> tuple[Targets, Mapping[str, Mapping[str, Sequence[float]]]]:
-        """Return the expected nodes, and the arrival times by name and node."""
+    def targets(self) -> Targets:
+        """Return the nodes that must receive the event, or reply to the query."""
         raise NotImplementedError
 
     def problems(self, survey: Survey, key: str) -> Problems:
@@ -127,20 +127,23 @@ class ArrivalCheck(CheckKind):
 
     def waits_from(self, facts: Facts, now: float) -> float:
         """Return the send time, so that deliveries before the wait are also counted."""
-        return facts.asked.get((self.SENT_BY, self.name), now)
+        return facts.messages.sent.get((self.SENT_BY.KIND, self.name), now)
 
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
-        targets, self._arrivals = self.arrivals()
-        self._nodes = TargetNodes(targets, scene.facts)
+        self._nodes = TargetNodes(self.targets(), scene.facts)
 
     def _first(self, node: str) -> float:
         """Return the first arrival time at a node; infinity if there is none yet."""
-        times = self._arrivals.get(self.name, {}).get(node, ())
+        times = self.scene.facts.messages.arrivals(self.SENT_BY.KIND, self.name).get(node, ())
         return min((time for time in times if time >= self.scene.start), default=math.inf)
 
     def _firsts(self) -> dict[str, float]:
-        return {name: self._first(name) for name in self.scene.facts.running if name in self._nodes}
+        return {
+            name: self._first(name)
+            for name in self.scene.facts.nodes.running
+            if name in self._nodes
+        }
 
     def judge(self) -> Judgement:
         firsts = self._firsts()
@@ -165,8 +168,8 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
     SENT_BY: ClassVar = EventStep
     to: Targets = ("*",)
 
-    def arrivals(self) -> tuple[Targets, Mapping[str, Mapping[str, Sequence[float]]]]:
-        return self.to, self.scene.facts.deliveries
+    def targets(self) -> Targets:
+        return self.to
 
     def expected(self) -> str:
         return f"event {self.name} reaches {named(self.to, self.scene.facts)}"
@@ -180,8 +183,8 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
     VERB: ClassVar[tuple[str, str]] = ("get replies from", "got replies from")
     by: Targets = ("*",)
 
-    def arrivals(self) -> tuple[Targets, Mapping[str, Mapping[str, Sequence[float]]]]:
-        return self.by, self.scene.facts.replies
+    def targets(self) -> Targets:
+        return self.by
 
     def expected(self) -> str:
         return f"query {self.name} gets replies from {named(self.by, self.scene.facts)}"
@@ -199,15 +202,15 @@ class NoErrorsCheck(CheckKind, tag="no-errors"):
     def judge(self) -> Judgement:
         """Evaluate the check against the current count."""
         facts = self.scene.facts
-        looked = self.scene.backend.now > self.scene.start and bool(facts.running)
-        return Judgement(facts.error_count == self.scene.before.errors, looked=looked)
+        looked = self.scene.backend.now > self.scene.start and bool(facts.nodes.running)
+        return Judgement(facts.messages.error_count == self.scene.before.errors, looked=looked)
 
     def measured(self) -> str:
         """Return the number of errors, and the first few."""
         facts = self.scene.facts
-        errors = facts.errors[self.scene.before.errors :]
+        errors = facts.messages.errors[self.scene.before.errors :]
         shown = [f"{node} at {show_seconds(time)}: {text}" for time, node, text in errors]
-        count = facts.error_count - self.scene.before.errors
+        count = facts.messages.error_count - self.scene.before.errors
         found = plural(count, "error") if count else "no errors"
         return f"{found}: {some(shown)}" if shown else found
 
@@ -236,7 +239,7 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
             yield Problem(f"{key}.health-score.max", text)
 
     def judge(self) -> Judgement:
-        health, lives = self.scene.facts.health, self.scene.facts.lives
+        health, lives = self.scene.facts.lists.health, self.scene.facts.nodes.lives
         self._scores = {name: health[name] for name in health if lives.get(name) == "running"}
         worst = max(self._scores.values(), default=0)
         return Judgement(worst <= self.max, looked="running" in lives.values())

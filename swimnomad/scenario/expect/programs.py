@@ -68,7 +68,7 @@ class FinishedCheck(CheckKind, tag="finished"):
         return f"{some_names(self._nodes)} {'finishes' if len(self._nodes) == 1 else 'finish'}"
 
     def _last_exit(self) -> float | None:
-        times = [self.scene.facts.finished.get(name) for name in self._nodes]
+        times = [self.scene.facts.apps.finished.get(name) for name in self._nodes]
         return None if None in times else max(time or 0.0 for time in times)
 
     def judge(self) -> Judgement:
@@ -85,14 +85,15 @@ class FinishedCheck(CheckKind, tag="finished"):
             return f"{names} had already finished"
         states = {"running": "is still running", "paused": "is paused"}
         return "; ".join(
-            f"{name} {states.get(facts.lives[name], 'was stopped by a step')}"
+            f"{name} {states.get(facts.nodes.lives[name], 'was stopped by a step')}"
             + self._output_of(name)
             for name in self._nodes
-            if name not in facts.finished
+            if name not in facts.apps.finished
         )
 
     def _output_of(self, name: str) -> str:
-        lines = [repr(line[:OUTPUT_WIDTH]) for line in self.scene.facts.last_output[name] if line]
+        output = self.scene.facts.apps.last_output.get(name, ())
+        lines = [repr(line[:OUTPUT_WIDTH]) for line in output if line]
         return f" (its last output: {', '.join(lines)})" if lines else ""
 
 

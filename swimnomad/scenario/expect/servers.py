@@ -78,9 +78,9 @@ class LeaderCheck(CheckKind, tag="leader"):
 
     def _servers(self) -> str:
         facts = self.scene.facts
-        if self.by == ("*",) or facts.places.servers.issuperset(facts.lives):
+        if self.by == ("*",) or facts.nodes.places.servers.issuperset(facts.nodes.lives):
             return named(self.by, facts, "all servers")
-        servers = [name for name in facts.lives if name in facts.places.servers]
+        servers = [name for name in facts.nodes.lives if name in facts.nodes.places.servers]
         return named([name for name in servers if name in self._by] or self.by, facts)
 
     def begin(self, scene: Scene) -> None:
@@ -92,10 +92,10 @@ class LeaderCheck(CheckKind, tag="leader"):
 
     def judge(self) -> Judgement:
         facts = self.scene.facts
-        self._asked = asked = [name for name in facts.running_servers if name in self._by]
+        self._asked = asked = [name for name in facts.nodes.running_servers if name in self._by]
         self._leaders, self._wrong = [], []
-        for servers in facts.groups(asked):
-            self._look(servers, facts.raft)
+        for servers in facts.nodes.groups(asked):
+            self._look(servers, facts.raft.views)
         return Judgement(bool(asked) and not self._wrong, looked=bool(asked))
 
     def _look(self, servers: Sequence[str], views: Mapping[str, RaftInfo]) -> None:
@@ -112,7 +112,7 @@ class LeaderCheck(CheckKind, tag="leader"):
         for name, followed in wrong.items():
             is_outside = leader in peers and name not in peers
             detail = f" (not a Raft peer of {leader})" if is_outside else ""
-            life = self.scene.facts.lives.get(followed or "", "running")
+            life = self.scene.facts.nodes.lives.get(followed or "", "running")
             if life != "running":
                 detail = f" ({life}){detail}"
             self._wrong.append((name, followed or "no leader", detail))
@@ -179,16 +179,18 @@ class PeersCheck(CheckKind, tag="peers"):
         return peers_bound(cluster.bound(count), cluster.agent_values["raft_multiplier"])
 
     def judge(self) -> Judgement:
-        has_servers = bool(self.scene.facts.running_servers)
+        has_servers = bool(self.scene.facts.nodes.running_servers)
         return Judgement(has_servers and not any(self._wrong()), looked=has_servers)
 
     def _wrong(self) -> Iterator[tuple[str, str, str]]:
         """Yield the wrong entries of each server, as input for `grouped`."""
         facts = self.scene.facts
-        paused = {name for name, life in facts.lives.items() if life == "paused"}
-        for servers in facts.groups(facts.running_servers):
+        paused = {name for name, life in facts.nodes.lives.items() if life == "paused"}
+        for servers in facts.nodes.groups(facts.nodes.running_servers):
             for name in servers:
-                for text in self._differences(name, facts.raft.get(name), set(servers), paused):
+                for text in self._differences(
+                    name, facts.raft.views.get(name), set(servers), paused
+                ):
                     yield name, "", text
 
     def _differences(
@@ -199,9 +201,9 @@ class PeersCheck(CheckKind, tag="peers"):
             yield "no answer"
             return
         facts = self.scene.facts
-        region = facts.regions.get(name)
-        seen = facts.views.get(name, {})
-        near = (one for one in facts.places.servers if facts.regions.get(one) == region)
+        region = facts.nodes.regions.get(name)
+        seen = facts.lists.views.get(name, {})
+        near = (one for one in facts.nodes.places.servers if facts.nodes.regions.get(one) == region)
         alive = {one for one in near if seen.get(one) == "alive"}
         for what, names in (("Raft peers", set(view.peers)), ("live members", alive | {name})):
             if missing := sorted(servers - names):
@@ -211,7 +213,7 @@ class PeersCheck(CheckKind, tag="peers"):
 
     def measured(self) -> str:
         """Describe the first few differences, if there are any."""
-        if not self.scene.facts.running_servers:
+        if not self.scene.facts.nodes.running_servers:
             return "no server was available to query"
         return grouped(self._wrong(), "on {}, {}{}") or "the Raft peers matched the running servers"
 
@@ -254,10 +256,10 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
             self._found = f"{plural(count, 'operation')} on {plural(keys, 'key')} are linearizable"
         elif judgement.counterexamples:
             self._found = str(judgement.counterexamples[0])
-            self.scene.facts.lost_data = True
         else:
             self._found = f"the history of {some(judgement.undecided)} is too complex to check"
-        return Judgement(judgement.status is HistoryStatus.LINEARIZABLE, looked=count > 0)
+        holds = judgement.status is HistoryStatus.LINEARIZABLE
+        return Judgement(holds, looked=count > 0, shows_lost_data=bool(judgement.counterexamples))
 
 
 class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
@@ -291,14 +293,13 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
         wrong = {"lost": census.lost, "doubled": census.doubled, "refused": census.ghosts}
         found = [f"{what}: {some([*map(str, them)])}" for what, them in wrong.items() if them]
         self._found = f"{'; '.join(found) or 'no lost writes'} ({_fates(writes)})"
-        self.scene.facts.lost_data |= bool(found)
-        return Judgement(not found, looked=looked)
+        return Judgement(not found, looked=looked, shows_lost_data=bool(found))
 
     async def _all_tokens(self) -> TokenAnswer:
         backend = self.scene.backend
         # The run may have ended with a leader's death: the others need time for an election.
         limit = backend.now + election_bound(self.scene.cluster.agent_values["raft_multiplier"])
-        while (leader := await leading(backend, self.scene.facts.running_servers)) is None:
+        while (leader := await leading(backend, self.scene.facts.nodes.running_servers)) is None:
             if backend.now >= limit:
                 return TokenAnswer(AccessOutcome.NOT_DONE, why="there is no leader")
             await backend.wait_until(backend.now + LOOK_INTERVAL)

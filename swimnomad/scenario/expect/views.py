@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Hashable, Iterator, Sequence
 from copy import copy
 from functools import partial
 from itertools import chain
@@ -11,8 +11,8 @@ from typing import ClassVar, Literal
 from swimnomad.base.overlay import differing_keys
 from swimnomad.base.prose import plural
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.pair_watch import PairWatch
-from swimnomad.scenario.facts.timeline import Report
+from swimnomad.scenario.facts.pair_watch import PairWatch, Report
+from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.targets import is_late, of_step
@@ -49,7 +49,9 @@ class ConvergedCheck(CheckKind, tag="converged"):
     def begin(self, scene: Scene) -> None:
         """Start a separate watch, so that wrong views from before the step do not count."""
         super().begin(scene)
-        self._watch = scene.facts.watch(scene.facts.expected_view, scene.start, scene.facts.kind_of)
+        lists = scene.facts.lists
+        self._watch = PairWatch(scene.facts.nodes.lives, lists.views, lists, scene.start)
+        self.follow = self._watch.follow
 
     def judge(self) -> Judgement:
         return _judge_watch(self._watch)
@@ -80,7 +82,7 @@ class AgreeCheck(CheckKind, tag="agree"):
         """Compare each node with the first that has the same label."""
         facts, pools = self.scene.facts, self._pools()
         if outdated := next(self._outdated(), None):
-            return Judgement(False, still_fails=partial(facts.has_wrong_address, *outdated))
+            return Judgement(False, still_fails=partial(facts.lists.has_wrong_address, *outdated))
         for first, *others in pools:
             for other in others:
                 if member := self._difference(first, other):
@@ -115,22 +117,22 @@ class AgreeCheck(CheckKind, tag="agree"):
     def _pools(self) -> list[list[str]]:
         facts = self.scene.facts
         pools: dict[str, list[str]] = {}
-        for name in facts.running:
-            pools.setdefault(facts.labels.get(name, ""), []).append(name)
+        for name in facts.nodes.running:
+            pools.setdefault(facts.nodes.labels.get(name, ""), []).append(name)
         return list(pools.values())
 
     def _outdated(self) -> Iterator[Pair]:
         facts = self.scene.facts
-        for subject, observers in facts.wrong_addresses.items():
-            for observer in facts.running_with(subject) if observers else ():
-                if facts.has_wrong_address(observer, subject):
+        for subject, observers in facts.lists.wrong_addresses.items():
+            for observer in facts.nodes.running_with(subject) if observers else ():
+                if facts.lists.has_wrong_address(observer, subject):
                     yield observer, subject
 
     def _status(self, observer: str, member: str) -> str:
         facts = self.scene.facts
-        seen = "alive" if observer == member else facts.views[observer].get(member, "none")
-        status = facts.other_views.get(observer, {}).get(member, seen)
-        return status if facts.lists_keep_dead or status == "alive" else "not alive"
+        seen = "alive" if observer == member else facts.lists.views[observer].get(member, "none")
+        status = facts.lists.other_views.get(observer, {}).get(member, seen)
+        return status if facts.lists.keep_dead or status == "alive" else "not alive"
 
     def _differ(self, one: str, other: str, member: str) -> bool:
         return self._status(one, member) != self._status(other, member)
@@ -138,8 +140,8 @@ class AgreeCheck(CheckKind, tag="agree"):
     def _differences(self, one: str, other: str) -> list[str]:
         """Return the members that two nodes list differently, in no particular order."""
         facts = self.scene.facts
-        members = {one, other, *differing_keys(facts.views[one], facts.views[other])}
-        members.update(facts.other_views.get(one, ()), facts.other_views.get(other, ()))
+        members = {one, other, *differing_keys(facts.lists.views[one], facts.lists.views[other])}
+        members.update(facts.lists.other_views.get(one, ()), facts.lists.other_views.get(other, ()))
         return [member for member in members if self._differ(one, other, member)]
 
     def _difference(self, one: str, other: str) -> str:
@@ -186,20 +188,21 @@ class StatusCheck(CheckKind, tag="status"):
 
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
-        facts, allowed = scene.facts, frozenset[str](self.seen)
-        of, by = TargetNodes(self.of, facts), TargetNodes(self.by, facts)
+        facts, self._allowed = scene.facts, frozenset[str](self.seen)
+        self._of, self._by = TargetNodes(self.of, facts), TargetNodes(self.by, facts)
+        follows_steps = self._of.follows_steps or self._by.follows_steps
+        self._lives, views = facts.nodes.lives, facts.lists.views
+        self._watch = PairWatch(self._lives, views, self, scene.start, follows_steps=follows_steps)
+        self.follow = self._watch.follow
 
-        def wanted(observer: str, subject: str) -> frozenset[str] | None:
-            is_selected = (
-                subject in of
-                and observer in by
-                and observer != subject
-                and facts.lives.get(observer) == "running"
-            )
-            return allowed if is_selected else None
+    def allowed(self, observer: str, subject: str) -> Container[str] | None:
+        """Return the expected statuses, if the check selects this pair."""
+        is_selected = subject in self._of and observer in self._by and observer != subject
+        return self._allowed if is_selected and self._lives.get(observer) == "running" else None
 
-        follows_steps = of.follows_steps or by.follows_steps
-        self._watch = facts.watch(wanted, scene.start, of.__contains__, follows_steps=follows_steps)
+    def kind_of(self, subject: str) -> Hashable:
+        """Return whether the check selects a subject."""
+        return subject in self._of
 
     def judge(self) -> Judgement:
         return _judge_watch(self._watch)
@@ -253,10 +256,12 @@ class TransitionsCheck(CheckKind, tag="transitions"):
         self._of, self._by = TargetNodes((self.of,), facts), TargetNodes(self.by, facts)
         self._since: float | None = None
         # The nodes a step acts on are known once it is done: until then any node may be meant.
-        present = (name for name, life in facts.lives.items() if life in ("running", "paused"))
-        self._first = {name: copy(facts.views.get(name, {})) for name in present}
+        present = (
+            name for name, life in facts.nodes.lives.items() if life in ("running", "paused")
+        )
+        self._first = {name: copy(facts.lists.views.get(name, {})) for name in present}
         self._later: dict[Pair, list[str]] = {}
-        facts.listeners.append(self._listen)
+        self.follow = self._follow
 
     def _story(self, observer: str, subject: str) -> list[str]:
         first = self._first.get(observer, {}).get(subject)
@@ -265,8 +270,8 @@ class TransitionsCheck(CheckKind, tag="transitions"):
 
     def _pairs(self) -> list[Pair]:
         facts = self.scene.facts
-        observers = [name for name in facts.running if name in self._by]
-        subjects = [name for name in facts.lives if name in self._of]
+        observers = [name for name in facts.nodes.running if name in self._by]
+        subjects = [name for name in facts.nodes.lives if name in self._of]
         return [(one, other) for other in subjects for one in observers if one != other]
 
     def judge(self) -> Judgement:
@@ -296,11 +301,11 @@ class TransitionsCheck(CheckKind, tag="transitions"):
         ]
         return grouped(stories, "{} saw {}{}")
 
-    def _listen(self, report: Report) -> None:
-        if self._of.may_be(report.subject):
-            self._later.setdefault((report.observer, report.subject), []).append(report.seen)
-            if report.subject in self._of and report.observer in self._by:
-                self._since = report.time
+    def _follow(self, change: Change) -> None:
+        if type(change) is Report and self._of.may_be(change.subject):
+            self._later.setdefault((change.observer, change.subject), []).append(change.seen)
+            if change.subject in self._of and change.observer in self._by:
+                self._since = change.time
 
 
 def one_node(of: str, survey: Survey, where: str) -> Problems:
@@ -333,7 +338,7 @@ def converged_text(time: float, scene: Scene) -> str:
 
 def _lists(by: Targets, of: Targets, facts: Facts, verb: str) -> str:
     observers = named(by, facts, "all peers")
-    ending = "s" if verb == "list" and observers in facts.lives else ""
+    ending = "s" if verb == "list" and observers in facts.nodes.lives else ""
     return f"{observers} {verb}{ending} {named(of, facts, 'every node')}"
 
 

@@ -1,4 +1,4 @@
-"""The events of a run, and the state that follows from them.
+"""The events of a run, and the state that follows from them, in one module per topic.
 
-Start with `events.py`, then `facts.py`.
+Start with `stream.py`, then `facts.py`.
 """

@@ -1,4 +1,7 @@
-"""The events that only the run of a scenario publishes; see also `cluster_events.py`."""
+"""The events of a run that mainly its sinks use; see also `cluster_events.py`.
+
+An event that only one topic of the facts needs is defined next to that topic.
+"""
 
 from __future__ import annotations
 
@@ -78,6 +81,13 @@ class RunStarted(RunEvent, frozen=True):
     seed: int
 
 
+class ClusterReady(RunEvent, frozen=True):
+    """The cluster has started. The scenario's `at` counts from `origin`."""
+
+    time: float
+    origin: float
+
+
 class RunClosed(RunEvent, frozen=True):
     """The last event, sent whether the run finished or was aborted."""
 
@@ -141,20 +151,22 @@ class CheckDecided(RunEvent, frozen=True):
 
 
 class OperationEnded(RunEvent, frozen=True):
-    """A client read or write on `server` ended with `access.outcome`."""
+    """A client read or write on `server` ended with `access.outcome`; see `OperationStarted`."""
 
     time: float
     server: str
     access: KeyAccess
+    number: int = 0
 
 
 class AppLogged(RunEvent, frozen=True):
-    """The application on a node logged a line."""
+    """The application on a node logged a `line`. `text` also names its logger."""
 
     time: float
     node: str
     level: str
     text: str
+    line: str = ""
 
 
 class StartedConverged(RunEvent, frozen=True):

@@ -1,8 +1,8 @@
 """Flaps: episodes in which a node whose process exists is marked failed by at least one peer.
 
 The node may be running, paused, starved, behind a bad link or leaving gracefully. An episode starts
-with the first failure event and ends when no peer lists the node as failed any more. A peer that
-marks it failed a second time starts a new episode, even if another peer is still catching up.
+with the first failure event and ends when no running peer lists the node as failed any more. A peer
+that marks it failed a second time starts a new episode, even if another peer is still catching up.
 
 Two kinds of episode are not flaps. One that starts while the node is dead is the detection of a
 crash, even if it outlasts a restart; the same goes for stale news of a leave after a restart. One
@@ -12,11 +12,19 @@ across a partition is expected, and is listed separately.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from msgspec.structs import replace
+
 from swimnomad.base.names import Value
-from swimnomad.scenario.facts.faults import CRASH, LEAVE, Blame, FaultLog
+from swimnomad.protocol.cluster_events import RunEvent
+from swimnomad.scenario.facts.failures import LiveNodeFailed
+from swimnomad.scenario.facts.faults import LEAVE, Blame, FaultLog
+from swimnomad.scenario.facts.lists import MemberLists
+from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
+from swimnomad.scenario.facts.pair_watch import Report
+from swimnomad.scenario.facts.topic import on
 
 
 class Flap(Value, frozen=True):
@@ -34,7 +42,7 @@ class Flap(Value, frozen=True):
     fault: str | None = None
     """The step whose fault explains it, `network-loss`, `network-stall`, or null."""
     fault_node: str | None = None
-    """The node with that fault, `node` or `first_observer`; null if it affects many nodes."""
+    """The node with that fault, `node` or a peer that accused it; null if it affects many nodes."""
     fault_start_s: float | None = None
     fault_had_ended: bool = False
     """Whether the episode started after that fault had ended."""
@@ -42,131 +50,143 @@ class Flap(Value, frozen=True):
     """Whether a partition separated the node from its observers. Not counted as a flap."""
 
 
-@dataclass(eq=False)
-class FlapEpisode:
-    """A flap while it is being tracked; see `Flap` for the fields."""
-
-    node: str
-    start: float
-    peers: int
-    first_observer: str
-    blame: Blame
-    observers: int = 0
-    end: float | None = None
-
-    def to_flap(self) -> Flap:
-        """Return an immutable snapshot of the episode."""
-        fault = self.blame.fault
-        return Flap(
-            node=self.node,
-            start_s=round(self.start, 6),
-            end_s=None if self.end is None else round(self.end, 6),
-            observers=self.observers,
-            peers=self.peers,
-            first_observer=self.first_observer,
-            fault=None if fault is None else fault.kind.word,
-            fault_node=self.blame.node,
-            fault_start_s=round(fault.start, 6) if fault and fault.start > -math.inf else None,
-            fault_had_ended=fault is not None and fault.end <= self.start,
-            across_partition=self.blame.across_partition,
-        )
+def new_flap(now: float, node: str, observer: str, peers: int, blame: Blame) -> Flap:
+    """Return an episode that starts now, before its first observer is counted."""
+    fault = blame.fault
+    return Flap(
+        node=node,
+        start_s=round(now, 6),
+        end_s=None,
+        observers=0,
+        peers=peers,
+        first_observer=observer,
+        fault=None if fault is None else fault.kind.word,
+        fault_node=blame.node,
+        fault_start_s=round(fault.start, 6) if fault and fault.start > -math.inf else None,
+        fault_had_ended=fault is not None and fault.end <= now,
+        across_partition=blame.across_partition,
+    )
 
 
-class FlapLog:
-    """The episodes of a run."""
+class FlapModelled(RunEvent, frozen=True):
+    """The model has started or updated the episode with this index in `Flaps.episodes`."""
 
-    def __init__(self) -> None:
-        self.count = 0
-        """Number of flaps, which excludes episodes across a partition."""
-        self.then_left: dict[str, None] = {}
-        """The live nodes that a peer listed as failed, and then as left instead of alive."""
-        self._episodes: list[FlapEpisode] = []
+    time: float
+    number: int
+    flap: Flap
 
-    @property
-    def episodes(self) -> tuple[Flap, ...]:
-        """All episodes so far, in the order in which they started."""
-        return tuple(episode.to_flap() for episode in self._episodes)
 
-    def add(self, episode: FlapEpisode) -> FlapEpisode:
-        """Log an episode that starts now, and return it."""
-        self._episodes.append(episode)
-        self.count += not episode.blame.across_partition
-        return episode
+_Key = tuple[str, bool]
+"""A node, and whether its episode is across a partition."""
 
 
 @dataclass(eq=False)
 class _Open:
-    episode: FlapEpisode
+    number: int
     marked: set[str] = field(default_factory=set)
     """Peers that have marked the node failed in this episode."""
     listing: set[str] = field(default_factory=set)
-    """The subset of those peers that still list the node as failed."""
+    """The subset of those peers that are running, and still list the node as failed."""
 
 
-class FlapTracker:
-    """Groups failure events into the episodes of a `FlapLog`.
+class Flaps:
+    """Groups the failure events of a run into episodes."""
 
-    Args:
-        log: Receives the episodes.
-        faults: The faults of the run.
-        peer_views: Returns a node's current status as seen by each running peer.
-    """
+    def __init__(self, nodes: NodeTable, lists: MemberLists, faults: FaultLog) -> None:
+        self._nodes, self._lists, self._faults = nodes, lists, faults
+        self.episodes: list[Flap] = []
+        """All episodes so far, in the order in which they started."""
+        self.count = 0
+        """Number of flaps, which excludes episodes across a partition."""
+        self.then_left: dict[str, None] = {}
+        """The live nodes that a peer listed as failed, and then as left instead of alive."""
+        self._open: dict[_Key, _Open] = {}
+        self._paused: dict[str, tuple[float, dict[_Key, _Open]]] = {}
+        """When each paused peer was paused, and the episodes in which it listed the node then."""
 
-    def __init__(
-        self, log: FlapLog, faults: FaultLog, peer_views: Callable[[str], Sequence[str]]
-    ) -> None:
-        self._log = log
-        self._faults = faults
-        self._peer_views = peer_views
-        self._open: dict[tuple[str, bool], _Open] = {}
-        """Open episodes by node and by whether they are across a partition."""
-
-    def marked_failed(self, now: float, observer: str, subject: str) -> None:
-        """Note that `observer` is about to list a live node as failed."""
-        blame = self._faults.blame(now, observer, subject)
-        key = subject, blame.across_partition
-        if key not in self._open and self._is_stale(now, subject, blame):
+    @on(LiveNodeFailed)
+    def _on_failed(self, change: LiveNodeFailed) -> None:
+        report, blame = change.report, change.blame
+        now, observer, key = report.time, report.observer, (report.subject, blame.across_partition)
+        if key not in self._open and self._is_stale(report, blame):
             return
         if key in self._open and observer in self._open[key].marked:
             self._close(now, key)
         if key not in self._open:
-            peers = len(self._peer_views(subject))
-            self._open[key] = _Open(
-                self._log.add(FlapEpisode(subject, now, peers, observer, blame))
-            )
+            peers = len(self._lists.peer_views(report.subject))
+            self._open[key] = _Open(len(self.episodes))
+            self._add(new_flap(now, report.subject, observer, peers, blame))
         tracked = self._open[key]
         tracked.marked.add(observer)
         tracked.listing.add(observer)
-        tracked.episode.observers += 1
+        self._update(tracked, observers=len(tracked.marked))
 
-    def unmarked(self, now: float, observer: str, subject: str) -> None:
-        """Note that `observer` no longer lists a node as failed."""
-        for key in ((subject, False), (subject, True)):
-            if (tracked := self._open.get(key)) is not None:
-                tracked.listing.discard(observer)
-                if not tracked.listing:
-                    self._close(now, key)
+    @on(Report)
+    def _on_report(self, report: Report) -> None:
+        if report.before == "failed":
+            for key in ((report.subject, False), (report.subject, True)):
+                self._unmark(report.time, report.observer, key)
+            if report.seen == "left" and self._nodes.is_live(report.subject):
+                self.then_left[report.subject] = None
 
-    def paused(self, now: float, node: str) -> None:
-        """Close the node's flap, so that a peer that is slow to recover cannot hide the next."""
-        self._close(now, (node, False))
+    @on(ProcessChanged)
+    def _on_process(self, change: ProcessChanged) -> None:
+        now, name = change.time, change.node
+        paused_at, listed = self._paused.pop(name, (now, {}))
+        if change.life == "running":
+            self._resume(name, listed, is_brief=now - paused_at < self._faults.timing.timeout)
+            return
+        # A pause closes the node's flap, so that a peer that is slow to recover cannot hide the
+        # next one.
+        self._close(now, (name, False))
+        if change.is_exit:
+            self._close(now, (name, True))
+        listed = {key: tracked for key, tracked in self._open.items() if name in tracked.listing}
+        for key in listed:
+            self._unmark(now, name, key)
+        if change.life == "paused":
+            self._paused[name] = now, listed
 
-    def exited(self, now: float, node: str) -> None:
-        """Close the node's episodes and forget its member list."""
-        self._close(now, (node, False))
-        self._close(now, (node, True))
-        for subject in [subject for subject, _ in self._open]:
-            self.unmarked(now, node, subject)
+    @on(FlapModelled)
+    def _on_modelled(self, event: FlapModelled) -> None:
+        if event.number < len(self.episodes):
+            self.episodes[event.number] = event.flap
+        else:
+            self._add(event.flap)
 
-    def _is_stale(self, now: float, subject: str, blame: Blame) -> bool:
+    def _resume(self, peer: str, listed: Mapping[_Key, _Open], *, is_brief: bool) -> None:
+        """Let a peer take part in its episodes again. A brief pause has not ended them."""
+        for key, tracked in listed.items():
+            if self._lists.status(peer, key[0]) != "failed":
+                continue
+            if is_brief and key not in self._open and self._nodes.is_live(key[0]):
+                self._open[key] = tracked
+                self._update(tracked, end_s=None)
+            tracked.listing.add(peer)
+
+    def _is_stale(self, report: Report, blame: Blame) -> bool:
         """Return whether news of a restarted node's crash or leave is still spreading."""
         fault = blame.fault
-        if fault is None:
+        if fault is None or not fault.kind.ends_process:
             return False
-        if fault.kind == LEAVE and fault.end <= now:
-            return "left" in self._peer_views(subject)
-        return fault.kind == CRASH and "failed" in self._peer_views(subject)
+        views = self._lists.peer_views(report.subject)
+        if fault.kind == LEAVE:
+            return fault.end <= report.time and "left" in views
+        return views.count("failed") > 1
 
-    def _close(self, now: float, key: tuple[str, bool]) -> None:
+    def _add(self, flap: Flap) -> None:
+        self.episodes.append(flap)
+        self.count += not flap.across_partition
+
+    def _update(self, tracked: _Open, **changes: object) -> None:
+        self.episodes[tracked.number] = replace(self.episodes[tracked.number], **changes)
+
+    def _unmark(self, now: float, observer: str, key: _Key) -> None:
+        if (tracked := self._open.get(key)) is not None:
+            tracked.listing.discard(observer)
+            if not tracked.listing:
+                self._close(now, key)
+
+    def _close(self, now: float, key: _Key) -> None:
         if (tracked := self._open.pop(key, None)) is not None:
-            tracked.episode.end = now
+            self._update(tracked, end_s=round(now, 6))

@@ -1,15 +1,18 @@
-"""Client requests for reading and writing ACL tokens, and their responses."""
+"""Client requests for reading and writing ACL tokens, and the history of their outcomes."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from typing import Literal
 
-import msgspec
+from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.nomad.timings import HOLD_TIME
+from swimnomad.protocol.cluster_events import RunEvent
+from swimnomad.scenario.facts.events import OperationEnded
 from swimnomad.scenario.facts.linearizability import AccessOutcome, KeyAccess
+from swimnomad.scenario.facts.topic import on
 
 ANSWER_TIME = HOLD_TIME + 3.0
 """A client's timeout in seconds, which is longer than a server waits for a leader."""
@@ -52,6 +55,42 @@ class Workload(Value, frozen=True):
     """The targets through which its clients send their requests."""
 
 
+class WorkloadStarted(RunEvent, frozen=True):
+    """The clients of a step start to send requests."""
+
+    time: float
+    workload: Workload
+
+
+class WorkloadEnded(RunEvent, frozen=True):
+    """The workload with this index in `History.workloads` stops, which had no planned end."""
+
+    time: float
+    number: int
+
+
+class OperationStarted(RunEvent, frozen=True):
+    """A client sends a request.
+
+    Attributes:
+        number: Identifies the operation; see `History.next_number`.
+        is_kept: Whether it writes a token that is written only once.
+        is_misdirected: Whether it goes to a stopped node while another one is running.
+    """
+
+    time: float
+    number: int
+    access: KeyAccess
+    is_kept: bool
+    is_misdirected: bool = False
+
+
+class DataLossFound(RunEvent, frozen=True):
+    """A check has found a lost or duplicated write, or a stale read."""
+
+    time: float
+
+
 class History:
     """The operations of all clients, in order. In-flight operations count as indeterminate."""
 
@@ -61,7 +100,8 @@ class History:
         """The client and time of each request to a stopped node while another one was running."""
         self._registers: dict[int, KeyAccess] = {}
         self._kept: dict[int, KeyAccess] = {}
-        self._count = 0
+        self.next_number = 1
+        self.lost_data = False
 
     @property
     def registers(self) -> Sequence[KeyAccess]:
@@ -73,19 +113,29 @@ class History:
         """The writes of tokens that are written only once."""
         return tuple(self._kept.values())
 
-    def begin(self, access: KeyAccess, *, is_kept: bool) -> int:
-        """Record the start of an operation, and return its number."""
-        self._count += 1
-        (self._kept if is_kept else self._registers)[self._count] = access
-        return self._count
+    def next_name(self, prefix: str) -> str:
+        """Return an unused token name."""
+        return f"{prefix}-{self.next_number}"
 
-    def end(self, number: int, now: float, outcome: AccessOutcome, **changes: object) -> None:
-        """Record the outcome of an operation."""
-        kind = self._kept if number in self._kept else self._registers
-        kind[number] = msgspec.structs.replace(
-            kind[number], returned=now, outcome=outcome, **changes
-        )
+    @on(WorkloadStarted)
+    def _on_workload(self, event: WorkloadStarted) -> None:
+        self.workloads.append(event.workload)
 
-    def next_name(self, begin: str) -> str:
-        """Return an unused token name with this prefix."""
-        return f"{begin}-{self._count + 1}"
+    @on(WorkloadEnded)
+    def _on_workload_ended(self, event: WorkloadEnded) -> None:
+        self.workloads[event.number] = replace(self.workloads[event.number], end=event.time)
+
+    @on(OperationStarted)
+    def _on_started(self, event: OperationStarted) -> None:
+        self.next_number = event.number + 1
+        (self._kept if event.is_kept else self._registers)[event.number] = event.access
+        if event.is_misdirected:
+            self.misdirected.add((event.access.client, event.access.invoked))
+
+    @on(OperationEnded)
+    def _on_ended(self, event: OperationEnded) -> None:
+        (self._kept if event.number in self._kept else self._registers)[event.number] = event.access
+
+    @on(DataLossFound)
+    def _on_data_loss(self, event: DataLossFound) -> None:
+        self.lost_data = True

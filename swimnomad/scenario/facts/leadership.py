@@ -2,11 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, field
+
+from swimnomad.protocol.cluster_events import RunEvent
+from swimnomad.scenario.facts.faults import FaultLog
+from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
+from swimnomad.scenario.facts.topic import on
 
 STEP_DOWN_TIME = 0.5
 """Seconds within which a resumed leader is seen to step down, if its lease expired in the pause."""
+
+
+class LeadershipClaimed(RunEvent, frozen=True):
+    """A server claims to be the leader, or does not. Polling may repeat either."""
+
+    time: float
+    server: str
+    is_leader: bool
 
 
 @dataclass(eq=False)
@@ -33,6 +45,14 @@ class RegionLeadership:
         self.gaps.pop()
         self.leaderless_since = self.gap_starts.pop()
 
+    def time_led(self, start: float, end: float) -> float:
+        """Return the seconds of a period in which the region had a leader."""
+        gaps = [(0.0, self.elected_at[0])]
+        gaps += [(at, at + length) for at, length in zip(self.gap_starts, self.gaps, strict=True)]
+        if self.leaderless_since is not None:
+            gaps.append((self.leaderless_since, end))
+        return end - start - sum(max(min(end, to) - max(start, at), 0.0) for at, to in gaps)
+
     def longest_gap(self, now: float) -> float:
         """Return the longest leaderless period in seconds, including one that has not ended."""
         ongoing = 0.0 if self.leaderless_since is None else now - self.leaderless_since
@@ -45,15 +65,12 @@ class Leadership:
     A paused leader does not count, nor does one that resumes only to step down. A leader in a
     minority claims to lead until its lease expires, but commits nothing, so its region has been
     leaderless since the partition started.
-
-    Args:
-        cut_off_since: Returns when a server was partitioned from a quorum, or None if it is not.
     """
 
-    def __init__(self, cut_off_since: Callable[[str], float | None] = lambda _: None) -> None:
+    def __init__(self, nodes: NodeTable, faults: FaultLog) -> None:
         self.regions: dict[str, RegionLeadership] = {}
         self.first_election: float | None = None
-        self._cut_off_since = cut_off_since
+        self._nodes, self._faults = nodes, faults
         self._deposed: set[str] = set()
         """Former leaders that have not yet heard of their successors."""
         self._paused: set[str] = set()
@@ -63,14 +80,26 @@ class Leadership:
         """The number of elections after each region's first, including re-elections."""
         return sum(len(region.leaders) - 1 for region in self.regions.values())
 
-    def elected(self, now: float, node: str, region: str) -> None:
-        """Note that a server claims to be the leader. Polling may repeat a claim."""
+    @on(LeadershipClaimed, "raft")
+    def _on_claim(self, event: LeadershipClaimed) -> None:
+        if event.is_leader:
+            self._elected(event.time, event.server, self._nodes.pool_of(event.server))
+        else:
+            self._stepped_down(event.time, event.server)
+
+    @on(ProcessChanged)
+    def _on_process(self, change: ProcessChanged) -> None:
+        if change.life == "killed":  # A leader that leaves keeps leading until it has handed over.
+            self._stepped_down(change.time, change.node, was_killed=True)
+        self._set_paused(change.time, change.node, is_paused=change.life == "paused")
+
+    def _elected(self, now: float, node: str, region: str) -> None:
         its = self.regions.setdefault(region, RegionLeadership(led_since=now))
         if its.claimant == node or (its.claimant and node in self._deposed):
             return
         if predecessor := its.claimant:
             if self._cut_off_since(predecessor) is not None:
-                self.stepped_down(now, predecessor)
+                self._stepped_down(now, predecessor)
             self._deposed.add(predecessor)
         self._deposed.discard(node)
         its.claimant, its.has_resumed = node, False
@@ -80,7 +109,7 @@ class Leadership:
             self.first_election = now
         self._update(now, its)
 
-    def stepped_down(self, now: float, node: str, *, was_killed: bool = False) -> None:
+    def _stepped_down(self, now: float, node: str, *, was_killed: bool = False) -> None:
         """Record that a server is not the leader, or that its process has exited."""
         self._deposed.discard(node)
         for region in self.regions.values():
@@ -92,7 +121,7 @@ class Leadership:
                 since = self._cut_off_since(node)
                 self._update(now if since is None else max(since, region.led_since), region)
 
-    def set_paused(self, now: float, node: str, *, is_paused: bool) -> None:
+    def _set_paused(self, now: float, node: str, *, is_paused: bool) -> None:
         """Note whether a server's process is paused."""
         if is_paused:
             self._paused.add(node)
@@ -102,6 +131,18 @@ class Leadership:
             if region.claimant == node:
                 region.has_resumed = not is_paused and region.leaderless_since is not None
             self._update(now, region)
+
+    def _cut_off_since(self, server: str) -> float | None:
+        """Return since when active partitions have separated a server from a quorum, or None."""
+        # Dead servers are left out, since they may no longer be voters.
+        nodes, pool = self._nodes, self._nodes.pool_of(server)
+        reachable = {one for one in nodes.running_servers if nodes.pool_of(one) == pool} | {server}
+        quorum = len(reachable) // 2 + 1
+        for fault in self._faults.active_cuts():
+            reachable = {one for one in reachable if not fault.separates(server, one)}
+            if len(reachable | {server}) < quorum:
+                return fault.start
+        return None
 
     def _update(self, now: float, region: RegionLeadership) -> None:
         is_led = region.claimant is not None and region.claimant not in self._paused

@@ -1,10 +1,18 @@
-"""Counts of the warnings that agents log, or would log if they were not simulated."""
+"""The user events and queries of a run, and the errors and warnings of its agents.
+
+Simulated agents count the warnings that they would log.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Literal, NamedTuple
+
+from swimnomad.protocol.cluster_events import ClaimRefuted, ErrorOccurred, RunEvent
+from swimnomad.scenario.facts.timeline import Timeline
+from swimnomad.scenario.facts.topic import on
+from swimnomad.sim.traffic import MtuCounts
 
 WarningKind = Literal["tcp-only-probe", "refutation", "name-conflict", "dropped-message", "queue"]
 
@@ -37,21 +45,111 @@ WARNING_TEXTS: Mapping[str, WarningText] = {
 }
 
 
-class AgentWarnings:
-    """The warnings of one run."""
+ERRORS_KEPT_MAX = 1000
+NewsKind = Literal["event", "query"]
 
-    def __init__(self) -> None:
-        self.counts: Counter[str] = Counter()
-        self._common: dict[str, tuple[str, ...]] = {}
 
-    def add(self, kind: WarningKind, *nodes: str, count: int = 1) -> None:
-        """Count warnings against both the logging node and the node named in the message."""
-        if count:
-            self.counts[kind] += count
-            common = self._common.get(kind, nodes)
-            self._common[kind] = tuple(node for node in common if node in nodes)
+class MessageSent(RunEvent, frozen=True):
+    """A step sends a user event or a query."""
 
-    def common_node(self, kind: str) -> str | None:
+    time: float
+    kind: NewsKind
+    name: str
+
+
+class MessageArrived(RunEvent, frozen=True):
+    """A user event has reached `node`, or the reply of `node` has reached the sender of a query."""
+
+    time: float
+    kind: NewsKind
+    name: str
+    node: str
+
+
+class AgentWarned(RunEvent, frozen=True):
+    """Agents have logged `count` warnings. `nodes` are the logging node and the one it names."""
+
+    time: float
+    kind: WarningKind
+    nodes: tuple[str, ...] = ()
+    count: int = 1
+
+
+class ViolationFound(RunEvent, frozen=True):
+    """The backend is about to list another violation of an invariant."""
+
+    time: float
+
+
+class LinksCounted(RunEvent, frozen=True):
+    """The UDP packets so far on the links with each MTU."""
+
+    time: float
+    mtu_counts: Mapping[int, MtuCounts]
+
+
+class Messages:
+    """The deliveries, errors and warnings of one run."""
+
+    def __init__(self, timeline: Timeline) -> None:
+        self._timeline = timeline
+        self.sent: dict[tuple[NewsKind, str], float] = {}
+        """When each event or query was last sent, by its kind and name."""
+        self.errors: list[tuple[float, str, str]] = []
+        """The time, node and text of the first errors."""
+        self.error_count = self.violation_count = 0
+        self.warnings: Counter[str] = Counter()
+        self.mtu_counts: Mapping[int, MtuCounts] | None = None
+        """None if the backend cannot count packets."""
+        self._arrivals: dict[tuple[NewsKind, str], dict[str, list[float]]] = {}
+        self._warned_nodes: dict[str, tuple[str, ...]] = {}
+
+    def arrivals(self, kind: NewsKind, name: str) -> Mapping[str, Sequence[float]]:
+        """Return the arrival times of an event, or of the replies to a query, by node."""
+        return self._arrivals.get((kind, name), {})
+
+    @property
+    def deliveries(self) -> dict[str, dict[str, list[float]]]:
+        """The `arrivals` of all user events, by name."""
+        return {name: times for (kind, name), times in self._arrivals.items() if kind == "event"}
+
+    def warned_node(self, kind: str) -> str | None:
         """Return the only node that all warnings of a kind involve, if there is one."""
-        common = self._common.get(kind, ())
+        common = self._warned_nodes.get(kind, ())
         return common[0] if len(common) == 1 else None
+
+    @on(MessageSent)
+    def _on_sent(self, event: MessageSent) -> None:
+        self.sent[event.kind, event.name] = event.time
+
+    @on(MessageArrived, "news")
+    def _on_arrived(self, event: MessageArrived) -> None:
+        by_node = self._arrivals.setdefault((event.kind, event.name), {})
+        self._timeline.append(by_node.setdefault(event.node, []), event.time)
+
+    @on(ErrorOccurred, "errors")
+    def _on_error(self, event: ErrorOccurred) -> None:
+        if event.node is not None:  # Otherwise it is the run's own.
+            self.error_count += 1
+            if len(self.errors) < ERRORS_KEPT_MAX:
+                self.errors.append((event.time, event.node, event.text))
+
+    @on(AgentWarned)
+    def _on_warned(self, event: AgentWarned) -> None:
+        if event.count:
+            self.warnings[event.kind] += event.count
+            common = self._warned_nodes.get(event.kind, event.nodes)
+            self._warned_nodes[event.kind] = tuple(one for one in common if one in event.nodes)
+
+    @on(ClaimRefuted)
+    def _on_refuted(self, event: ClaimRefuted) -> None:
+        if event.claim != "alive":  # An outdated `alive` after a restart is not an accusation.
+            self._on_warned(AgentWarned(event.time, "refutation", (event.node,)))
+
+    @on(ViolationFound, "errors")
+    def _on_violation(self, event: ViolationFound) -> None:
+        self.violation_count += 1
+
+    @on(LinksCounted)
+    def _on_counted(self, event: LinksCounted) -> None:
+        self.mtu_counts = event.mtu_counts

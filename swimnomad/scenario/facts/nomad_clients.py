@@ -10,7 +10,9 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
-from swimnomad.protocol.cluster_events import Life
+from swimnomad.protocol.cluster_events import Life, RunEvent
+from swimnomad.scenario.facts.events import ClusterReady
+from swimnomad.scenario.facts.topic import on
 
 
 class ClientDown(Value, frozen=True):
@@ -28,6 +30,21 @@ class ClientDown(Value, frozen=True):
     end_s: float | None = None
 
 
+class ClientLifeChanged(RunEvent, frozen=True):
+    """The process of a client has changed state. The first such event introduces the client."""
+
+    time: float
+    node: str
+    life: Life
+
+
+class ClientsListed(RunEvent, frozen=True):
+    """A leader reports the status of these clients. Other names are ignored."""
+
+    time: float
+    statuses: Mapping[str, str]
+
+
 class NomadClients:
     """The processes of the clients, and their status on the leader."""
 
@@ -38,9 +55,14 @@ class NomadClients:
         self._open: dict[str, int] = {}
         """The index in `downs` of each client that is down."""
 
-    def saw(self, now: float, statuses: Mapping[str, str]) -> None:
-        """Record the status of clients, as a leader reports it. Other names are ignored."""
-        for name, status in statuses.items():
+    @on(ClientLifeChanged, "nodes")
+    def _on_life(self, event: ClientLifeChanged) -> None:
+        self.lives[event.node] = event.life
+
+    @on(ClientsListed, "errors")
+    def _on_listed(self, event: ClientsListed) -> None:
+        now = event.time
+        for name, status in event.statuses.items():
             if (life := self.lives.get(name)) is None:
                 continue
             if status == "ready":
@@ -52,7 +74,8 @@ class NomadClients:
                 self._open[name] = len(self.downs)
                 self.downs.append(ClientDown(name, round(now, 6), life in ("running", "paused")))
 
-    def begin(self) -> None:
+    @on(ClusterReady)
+    def _on_ready(self, event: ClusterReady) -> None:
         """Forget the start-up, in which the first heartbeat may come later than a short TTL."""
         if not self._open:
             self.downs.clear()

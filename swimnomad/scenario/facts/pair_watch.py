@@ -8,18 +8,40 @@ are therefore evaluated as a group. Only changed entries are visited one by one.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Collection, Container, Hashable, Iterable, Iterator, Mapping
+from typing import Protocol
 
 from swimnomad.base.overlay import Overlay
-
-Allowed = Callable[[str, str], Container[str] | None]
-"""Returns the allowed statuses for an observer and a subject; None if any status is valid."""
-KindOf = Callable[[str], Hashable]
-"""Returns equal values for subjects that a rule treats alike, except for the observer itself."""
+from swimnomad.protocol.cluster_views import Seen
+from swimnomad.scenario.facts.nodes import ProcessChanged, ProcessChanging, RulesChanged
+from swimnomad.scenario.facts.topic import Change
 
 _Groups = dict[tuple[Hashable, str], dict[str, None]]
 """Subjects grouped by their kind and their initial status."""
 _NO_VIEWS: Mapping[str, str] = {}
+
+
+class Report(Change, frozen=True):
+    """A member's status in an observer's list has changed from `before` to `seen`."""
+
+    time: float
+    observer: str
+    subject: str
+    seen: Seen
+    before: Seen
+    incarnation: int | None = None
+
+
+class PairRule(Protocol):
+    """The statuses that member lists may have."""
+
+    def allowed(self, observer: str, subject: str) -> Container[str] | None:
+        """Return the allowed statuses for an observer and a subject; None if any is valid."""
+        ...
+
+    def kind_of(self, subject: str) -> Hashable:
+        """Return equal values for subjects that are treated alike, except for the observer."""
+        ...
 
 
 class PairWatch:
@@ -28,9 +50,8 @@ class PairWatch:
     Args:
         nodes: The names of all nodes so far; the collection may grow.
         views: The status of each subject, by observer; the mapping may change.
-        allowed: The rule.
+        rule: The allowed statuses.
         now: The start time of the watch.
-        kind_of: Groups the subjects that the rule treats alike; None to evaluate each separately.
         follows_steps: Whether the rule depends on the nodes of a step.
     """
 
@@ -38,42 +59,55 @@ class PairWatch:
         self,
         nodes: Collection[str],
         views: Mapping[str, Mapping[str, str]],
-        allowed: Allowed,
+        rule: PairRule,
         now: float,
-        kind_of: KindOf | None = None,
         *,
         follows_steps: bool = False,
     ) -> None:
         self._nodes = nodes
         self._views = views
-        self._allowed = allowed
-        self._kind_of = kind_of
-        self.follows_steps = follows_steps
+        self._rule = rule
+        self._follows_steps = follows_steps
+        self._before = 0, 0
+        """The counts for the node whose process is changing."""
         self.pairs = 0
         """Number of pairs that the rule currently applies to."""
         self.wrong = 0
         self.holds_since: float | None = now
         """The time since which no entry has been wrong; None while one is."""
+        self.wrong_since = now
+        """The start of the latest period with wrong entries."""
         self.first_wrong: float | None = None
         self.first_entry: tuple[str, str, str] | None = None
         """The observer, subject and status of an entry that was wrong at `first_wrong`."""
-        self.recount(now)
+        self._recount(now)
 
-    def recount(self, now: float) -> None:
+    def follow(self, change: Change) -> None:
+        """Update the counts after a change of the facts."""
+        if type(change) is Report:
+            self._observe(change)
+        elif type(change) is ProcessChanging:
+            self._before = self._count_pairs_of(change.node)
+        elif type(change) is ProcessChanged:
+            self._add_pairs(change.time, self._count_pairs_of(change.node), self._before)
+        elif type(change) is RulesChanged and (self._follows_steps or not change.is_step):
+            self._recount(change.time)
+
+    def _recount(self, now: float) -> None:
         """Count all pairs from scratch."""
         self.pairs = self.wrong = 0
-        self.add_pairs(now, self._count(self._nodes, self._nodes))
+        self._add_pairs(now, self._count(self._nodes, self._nodes))
 
-    def count_pairs_of(self, names: Collection[str]) -> tuple[int, int]:
-        """Return the number of relevant pairs that involve these nodes, and how many are wrong."""
+    def _count_pairs_of(self, name: str) -> tuple[int, int]:
+        """Return the number of relevant pairs that involve a node, and how many are wrong."""
         # A check may name a node that does not exist yet, and that is in no pair until it does.
-        present = {name: None for name in names if name in self._nodes}
-        others = [name for name in self._nodes if name not in present]
-        pairs, wrong = self._count(present, self._nodes)
-        pairs_back, wrong_back = self._count(others, present)
+        if name not in self._nodes:
+            return 0, 0
+        pairs, wrong = self._count((name,), self._nodes)
+        pairs_back, wrong_back = self._count((one for one in self._nodes if one != name), (name,))
         return pairs + pairs_back, wrong + wrong_back
 
-    def add_pairs(
+    def _add_pairs(
         self, now: float, after: tuple[int, int], before: tuple[int, int] = (0, 0)
     ) -> None:
         """Update the totals for pairs whose counts have changed from `before` to `after`."""
@@ -82,13 +116,13 @@ class PairWatch:
         self.pairs += after[0] - before[0]
         self._set(now, self.wrong + after[1] - before[1])
 
-    def observe(self, now: float, observer: str, subject: str, before: str, seen: str) -> None:
-        """Update the count after a status change."""
-        allowed = self._allowed(observer, subject)
+    def _observe(self, report: Report) -> None:
+        allowed, seen = self._rule.allowed(report.observer, report.subject), report.seen
         if allowed is not None:
             if self.first_wrong is None and seen not in allowed:
-                self.first_entry = observer, subject, seen
-            self._set(now, self.wrong + (seen not in allowed) - (before not in allowed))
+                self.first_entry = report.observer, report.subject, seen
+            wrong = self.wrong + (seen not in allowed) - (report.before not in allowed)
+            self._set(report.time, wrong)
 
     def differences(self, observers: Iterable[str]) -> Iterator[tuple[str, str, str]]:
         """Yield the observer, subject and status of every wrong entry, in node order."""
@@ -130,13 +164,13 @@ class PairWatch:
         changed: Collection[str] = views
         if isinstance(views, Overlay):
             first, changed = views.base, views.changed_keys()
-        if self._kind_of is None or 2 * len(changed) >= len(subjects):
+        if 2 * len(changed) >= len(subjects):
             return subjects, {}
         groups = known.get(id(first))
         if groups is None:
             groups = known[id(first)] = {}
             for one in subjects:
-                groups.setdefault((self._kind_of(one), first.get(one, "none")), {})[one] = None
+                groups.setdefault((self._rule.kind_of(one), first.get(one, "none")), {})[one] = None
         return {one: None for one in (observer, *changed) if one in subjects}, groups
 
     def _is_group_wrong(
@@ -146,7 +180,7 @@ class PairWatch:
 
     def _is_wrong(self, observer: str, subject: str) -> bool | None:
         """Return whether an entry is wrong; None if the rule does not apply to the pair."""
-        allowed = self._allowed(observer, subject)
+        allowed = self._rule.allowed(observer, subject)
         if allowed is None:
             return None
         return self._views.get(observer, _NO_VIEWS).get(subject, "none") not in allowed
@@ -154,7 +188,8 @@ class PairWatch:
     def _set(self, now: float, wrong: int) -> None:
         self.wrong = wrong
         if wrong:
-            self.holds_since = None
+            if self.holds_since is not None:
+                self.holds_since, self.wrong_since = None, now
             if self.first_wrong is None:
                 self.first_wrong = now
         elif self.holds_since is None:

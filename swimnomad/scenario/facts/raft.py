@@ -1,13 +1,21 @@
-"""Records what hindered elections and writes over time, and picks the cause of an outage."""
+"""The Raft state of each server, and what hindered elections and writes over time."""
 
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections.abc import Mapping
 from typing import NamedTuple
 
+from swimnomad.protocol.cluster_events import RunEvent
+from swimnomad.protocol.cluster_views import RaftInfo
+from swimnomad.scenario.facts.events import RaftViewChanged
+from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
+from swimnomad.scenario.facts.timeline import Timeline
+from swimnomad.scenario.facts.topic import on
+
 ELECTION = "the servers were still electing a leader"
-QUORUM_FRACTION = 0.25
-"""Fraction of an outage spent without a quorum, above which lost quorum is the cause."""
+NOTABLE_FRACTION = 0.25
+"""Fraction of an outage above which lost quorum is its cause, and an earlier cause is named."""
 
 
 class OutageCause(NamedTuple):
@@ -50,10 +58,93 @@ class CauseLog:
         with_quorum = (cause for cause in seconds if not cause.lost_quorum)
         other = max(with_quorum, key=seconds.__getitem__, default=None)
         time_without_quorum = sum(seconds[cause] for cause in without_quorum)
-        if time_without_quorum <= QUORUM_FRACTION * (end - start):
-            return other
+        notable = NOTABLE_FRACTION * (end - start)
+        if time_without_quorum <= notable:
+            # A cause that appeared later has only prolonged the outage.
+            lasting = (one for one in seconds if not one.lost_quorum and seconds[one] > notable)
+            earliest = next(lasting, other)
+            if earliest is None or other is None or earliest == other:
+                return other
+            return other._replace(text=f"{earliest.text}, and later {other.text}")
         # The first says how the quorum was lost. Further faults only prolong the outage.
         loss = without_quorum[0]
         if other is not None and seconds[other] > time_without_quorum:
             return loss._replace(text=f"{other.text}, and for part of the time {loss.text}")
         return loss
+
+
+class CausesSampled(RunEvent, frozen=True):
+    """What hinders an election in each Raft cluster, and the writes of each step, at this time."""
+
+    time: float
+    elections: Mapping[str, OutageCause]
+    writes: Mapping[str, OutageCause | None]
+
+
+class QuorumLost(RunEvent, frozen=True):
+    """A region has long had no leader, because too few voters were available."""
+
+    time: float
+
+
+class RaftStates:
+    """What the servers report, and the causes of their outages."""
+
+    def __init__(self, timeline: Timeline, nodes: NodeTable) -> None:
+        self._timeline, self._nodes = timeline, nodes
+        self.views: dict[str, RaftInfo] = {}
+        """The leader and the peers of each server that responds. Terms are not recorded."""
+        self.lost_quorum = False
+        self._without_leader_since: dict[str, float] = {}
+        self._without_leader: dict[str, list[tuple[float, float]]] = {}
+        self._election_causes: dict[str, CauseLog] = {}
+        self._write_causes: dict[str, CauseLog] = {}
+
+    def periods_without_leader(self, now: float) -> dict[str, list[tuple[float, float]]]:
+        """Return the start and end of each period in which a running server knew no leader."""
+        periods = dict(self._without_leader)
+        for server, since in self._without_leader_since.items():
+            periods[server] = [*periods.get(server, ()), (since, now)]
+        return periods
+
+    def election_causes(self, pool: str) -> CauseLog:
+        """Return why a Raft cluster had no leader; see `NodeTable.pool_of`."""
+        return self._election_causes.get(pool) or CauseLog()
+
+    def write_causes(self, step: str) -> CauseLog:
+        """Return why the writes of the step at this position failed."""
+        return self._write_causes.get(step) or CauseLog()
+
+    def news(self, now: float, server: str, view: RaftInfo | None) -> RaftViewChanged | None:
+        """Return the event for a server's current view; None if its leader and peers are known."""
+        view = view and RaftInfo(view.leader, 0, view.peers, view.non_voters)
+        return None if view == self.views.get(server) else RaftViewChanged(now, server, view)
+
+    @on(RaftViewChanged, "raft")
+    def _on_view(self, event: RaftViewChanged) -> None:
+        self._timeline.put(self.views, event.server, event.view)
+        self._note_leader(event.time, event.server)
+
+    @on(ProcessChanged)
+    def _on_process(self, change: ProcessChanged) -> None:
+        if change.is_start:
+            self._timeline.put(self.views, change.node, None)
+        self._note_leader(change.time, change.node)
+
+    def _note_leader(self, now: float, server: str) -> None:
+        view = self.views.get(server)
+        if view and view.leader is None and self._nodes.lives.get(server) == "running":
+            self._without_leader_since.setdefault(server, now)
+        elif (since := self._without_leader_since.pop(server, None)) is not None:
+            self._without_leader.setdefault(server, []).append((since, now))
+
+    @on(CausesSampled)
+    def _on_causes(self, event: CausesSampled) -> None:
+        for pool, cause in event.elections.items():
+            self._election_causes.setdefault(pool, CauseLog()).add(event.time, cause)
+        for step, obstacle in event.writes.items():
+            self._write_causes.setdefault(step, CauseLog()).add(event.time, obstacle)
+
+    @on(QuorumLost)
+    def _on_quorum_lost(self, event: QuorumLost) -> None:
+        self.lost_quorum = True

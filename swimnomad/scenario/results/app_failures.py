@@ -30,14 +30,14 @@ def app_check(error: AppError, seed: int | str) -> CheckResult:
 
 def lacks_member_lists(scenario: Scenario, facts: Facts) -> bool:
     """Return whether the nodes run commands, none of which has shown a member list."""
-    return not facts.has_membership and scenario.cluster.runs_commands
+    return not facts.lists.has_membership and scenario.cluster.runs_commands
 
 
 def app_checks(scenario: Scenario, facts: Facts, seed: int) -> list[CheckResult]:
     """Return the checks that the scenario does not name. The first exception decides them."""
-    for error in facts.app_errors:
+    for error in facts.apps.errors:
         return [app_check(error, seed)]
-    checks = [APP_PASSED] if facts.has_app else []
+    checks = [APP_PASSED] if facts.apps.is_simulated else []
     needs_lists = any(check.args.NEEDS_LISTS for check in scenario.expect)
     if needs_lists and lacks_member_lists(scenario, facts):
         checks.append(NO_MEMBER_LIST)  # A check such as `flaps: 0` would pass without evidence.
@@ -46,8 +46,8 @@ def app_checks(scenario: Scenario, facts: Facts, seed: int) -> list[CheckResult]
 
 def crashed_task_checks(facts: Facts, seed: int) -> list[CheckResult]:
     """Return the check that would fail if the run ended while a crashed task is not awaited."""
-    first = next(iter(facts.caught.crashed_tasks.values()), None)
-    if first is None or facts.app_errors:
+    first = next(iter(facts.apps.crashed_tasks.values()), None)
+    if first is None or facts.apps.errors:
         return []
     measured = f"{app_check(first, seed).measured}; nothing has awaited this task yet"
     return [CheckResult("tasks", False, "each task that raises is awaited", measured)]

@@ -13,7 +13,7 @@ def tests(run: ObservedRun) -> Clauses:
     """Say which tests have finished, and whether they were still running during the faults."""
     checks = [one.args for one in run.scenario.expect if isinstance(one.args, FinishedCheck)]
     names = list({name: None for check in checks for name in check.nodes(run.scenario.cluster)})
-    finished = run.facts.finished
+    finished = run.facts.apps.finished
     if unfinished := [name for name in names if name not in finished]:
         yield (
             Topic.TESTS,
@@ -31,8 +31,8 @@ def traffic(run: ObservedRun) -> Clauses:
     """Describe an application that has no membership to report on."""
     if run.result.app_bytes is not None:
         yield Topic.TRAFFIC, f"the nodes sent each other {run.result.app_bytes:,} bytes"
-    elif not run.facts.tests:
-        exits = run.facts.exits
+    elif not run.facts.nodes.tests:
+        exits = run.facts.apps.exits
         who = f"{plural(len(exits), 'program')} exited" if exits else "no program exited by itself"
         yield Topic.TRAFFIC, f"{who}; nothing else was observed"
 

@@ -6,7 +6,7 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from swimnomad.base.prose import listed, plural, some_names, times
+from swimnomad.base.prose import listed, natural_order, plural, some_names, times
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
 from swimnomad.scenario.facts.leadership import RegionLeadership
 from swimnomad.scenario.facts.linearizability import AccessOutcome
@@ -18,7 +18,7 @@ from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.kinds import word_of
 from swimnomad.scenario.steps.machines import DiskStep
-from swimnomad.scenario.steps.requests import QueryStep
+from swimnomad.scenario.steps.requests import EventStep
 
 ITEMS_MAX = 3
 """Maximum number of regions, MTUs, or events and queries that are described."""
@@ -50,7 +50,23 @@ def leaders(run: ObservedRun) -> Clauses:
                 text += " while its disk hung"
         else:
             topic = Topic.LEADER_CHANGE if has_changed else Topic.SAME_LEADER
+        text += _servers_without_leader(run, name)
         yield topic, f"in {name}, {text}" if len(regions) > 1 else text
+
+
+def _servers_without_leader(run: ObservedRun, pool: str) -> str:
+    """Return a suffix on the running servers that knew no leader, although there was one."""
+    facts, region = run.facts, run.facts.leadership.regions[pool]
+    lengths = {
+        server: length
+        for server, periods in facts.raft.periods_without_leader(run.now).items()
+        if facts.nodes.pool_of(server) == pool
+        and (length := max(region.time_led(*period) for period in periods)) >= NOTABLE_OUTAGE
+    }
+    if not lengths:
+        return ""
+    longest = ("up to " if len(lengths) > 1 else "") + show_seconds(max(lengths.values()))
+    return f", but {some_names(sorted(lengths, key=natural_order))} knew no leader for {longest}"
 
 
 def notes(run: ObservedRun) -> Iterator[str]:
@@ -65,7 +81,7 @@ def notes(run: ObservedRun) -> Iterator[str]:
 
 def _may_be_partial(run: ObservedRun, longest: WriteOutage) -> bool:
     """Return whether a step's outages may include one in which some nodes accepted writes."""
-    log = run.facts.write_causes[longest.step]
+    log = run.facts.raft.write_causes(longest.step)
     if (run.result.write_outage_count or 0) > 1:
         return log.has_partial_cause
     cause = log.main_cause(longest.start_s, longest.start_s + longest.outage_s)
@@ -78,7 +94,7 @@ def _bootstrap_notes(run: ObservedRun) -> Iterator[str]:
     if run.scenario.attached or run.scenario.cluster.start == "ready":
         return
     regions = run.facts.leadership.regions
-    pools = map(run.facts.pool_of, run.scenario.cluster.server_names)
+    pools = map(run.facts.nodes.pool_of, run.scenario.cluster.server_names)
     elections = [regions[pool].elected_at[0] if pool in regions else math.inf for pool in pools]
     if elections and (step := _fault_before(run, max(elections))):
         yield (
@@ -152,7 +168,7 @@ def causes(run: ObservedRun) -> Clauses:
             periods.append((run.now - region.leaderless_since, region.leaderless_since))
         if periods:
             length, start = max(periods)
-            cause = run.facts.election_causes[name].main_cause(start, start + length)
+            cause = run.facts.raft.election_causes(name).main_cause(start, start + length)
             if cause is None and not _fault_before(run, start + length):
                 # Without a fault, as in a handover, an election can end before the first sample.
                 cause = OutageCause(ELECTION)
@@ -174,14 +190,16 @@ def _headline_reason(run: ObservedRun) -> str | None:
 def deliveries(run: ObservedRun) -> Clauses:
     """Describe which nodes user events and queries reached, and what each MTU dropped."""
     facts = run.facts
-    shown = {type(step.args) for step in run.shown_steps()}
-    sent = [(kind, name, time) for (kind, name), time in facts.asked.items() if kind in shown]
+    shown = {step.args.KIND for step in run.shown_steps() if isinstance(step.args, EventStep)}
+    sent = [
+        (kind, name, time) for (kind, name), time in facts.messages.sent.items() if kind in shown
+    ]
     for kind, name, sent_at in sent[:ITEMS_MAX]:
-        arrivals = (facts.replies if kind is QueryStep else facts.deliveries).get(name, {})
-        missing = [node for node in facts.running if node not in arrivals]
+        arrivals = facts.messages.arrivals(kind, name)
+        missing = [node for node in facts.nodes.running if node not in arrivals]
         count = plural(len(arrivals), "node")
         nodes = f"{count} but not {some_names(missing)}" if missing else f"all {count}"
-        if kind is QueryStep:
+        if kind == "query":
             yield Topic.DELIVERY, f"query {name} got replies from {nodes}"
         else:
             last = max((node_times[-1] for node_times in arrivals.values()), default=sent_at)

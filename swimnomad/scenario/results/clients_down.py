@@ -102,7 +102,9 @@ def _cause(client: str, due: float, facts: Facts) -> Fault | None:
     """Return the fault that best explains why a heartbeat that was `due` did not arrive."""
     ranks: dict[Fault, tuple[bool, float, _Effect]] = {}
     for fault in facts.faults.all:
-        if 0 <= fault.start <= due and (effect := _effect(fault, client, facts.places.servers)):
+        if 0 <= fault.start <= due and (
+            effect := _effect(fault, client, facts.nodes.places.servers)
+        ):
             ended_before = max(due - TICK_INTERVAL - fault.end, 0.0)
             # A dead server refuses connections, so even a fault that has ended explains more.
             ranks[fault] = effect is _Effect.INDIRECT, ended_before, effect

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
@@ -27,7 +28,7 @@ def side_effects(run: ObservedRun) -> Clauses:
     flaps = [
         flap for flap in episodes if flap.fault_node != flap.node and not flap.across_partition
     ]
-    for text in flap_clauses(flaps, run.describe) if flaps else ():
+    for text in flap_clauses(flaps, partial(run.describe, as_subject=True)) if flaps else ():
         yield Topic.MORE_FLAPS, text
     for topic, text in (
         *availability.leaders(run),

@@ -71,7 +71,6 @@ class ObservedRun(NamedTuple):
     facts: Facts
     steps: Sequence[ExecutedStep]
     now: float
-    converged_since: float | None
     is_over: bool
     """False while the run continues, as in the lab."""
     has_failed_step: bool
@@ -87,9 +86,9 @@ class ObservedRun(NamedTuple):
         checks = self.checks(kind)
         return bool(checks) and all(check.passed for check in checks)
 
-    def describe(self, nodes: Collection[str]) -> str:
-        """Describe some of the run's nodes."""
-        return describe_nodes(nodes, self.scenario, self.result.nodes)
+    def describe(self, nodes: Collection[str], *, as_subject: bool = False) -> str:
+        """Describe some of the run's nodes. The subject of a sentence has their number."""
+        return describe_nodes(nodes, self.scenario, self.facts.nodes.count, as_subject=as_subject)
 
     def shown_steps(self) -> list[ExecutedStep]:
         """Return the steps, excluding user events that only serve as markers for checks."""
@@ -112,7 +111,9 @@ def describe_steps(run: ObservedRun) -> str:
     return f"{ran}; {listed(phrases)}."
 
 
-def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> str:
+def describe_nodes(
+    nodes: Collection[str], scenario: Scenario, total: int, *, as_subject: bool = False
+) -> str:
     """Describe a subset of `total` nodes by zone or region if possible, otherwise by name."""
     cluster = scenario.cluster
     clients = cluster.client_places.keys()
@@ -123,7 +124,8 @@ def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> st
         place, *other_places = {places.get(node) for node in nodes}
         place_size = sum(other == place for other in places.values())
         if not other_places and len(nodes) == place_size:
-            return f"{'zone' if cluster.zones else 'region'} {place}"
+            group = f"{'zone' if cluster.zones else 'region'} {place}"
+            return f"the nodes of {group}" if as_subject else group
     if len(nodes) > NAMES_SHOWN_MAX and clients >= set(nodes):
         return plural(len(nodes), "client")
     return some_names(sorted(nodes, key=natural_order))

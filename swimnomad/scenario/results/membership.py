@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Sequence
+from functools import partial
 
 from swimnomad.base.prose import all_of, listed, plural, some_names
 from swimnomad.scenario.expect.flap_text import (
-    FAULT_NOUNS,
     NO_OTHER_FLAPS,
     flap_clauses,
     late_note,
@@ -16,30 +15,26 @@ from swimnomad.scenario.expect.flap_text import (
 )
 from swimnomad.scenario.expect.nodes import HealthScoreCheck
 from swimnomad.scenario.expect.servers import PeersCheck
-from swimnomad.scenario.facts.faults import CRASH, LEAVE, NEGLIGIBLE, PAUSE, Fault, FaultKind
+from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.facts.messages import WARNING_TEXTS
+from swimnomad.scenario.results.convergence import (
+    EPSILON,
+    Convergence,
+    convergence_of,
+    member_faults,
+    membership_changes,
+)
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clause, Clauses, Topic
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import wrong_views
-from swimnomad.scenario.steps.base.kinds import word_of
 from swimnomad.scenario.steps.nodes import ConflictStep, JoinStep, PruneStep
 
 STOPPED_NODES_MAX = 100
 """Maximum number of stopped nodes whose final status is looked up. Each lookup is O(n)."""
-EPSILON = 1e-6
 TOO_SOON = "the run ended before peers could react to the last fault"
-
-
-class _Change(NamedTuple):
-    """An event that may have changed membership."""
-
-    time: float
-    name: str
-    stopped_by: FaultKind | None = None
-    """The fault, if the event is the crash or leave of a node that was not replaced."""
 
 
 def flaps(run: ObservedRun) -> Clauses:
@@ -48,7 +43,9 @@ def flaps(run: ObservedRun) -> Clauses:
     across = [flap for flap in result.flap_episodes if flap.across_partition]
     live = "live " if result.detection.count else ""
     if episodes := [flap for flap in result.flap_episodes if not flap.across_partition]:
-        most_common, *others = flap_clauses(episodes, run.describe)
+        most_common, *others = flap_clauses(episodes, partial(run.describe, as_subject=True))
+        if {flap.node for flap in episodes} & {flap.node for flap in across}:
+            most_common += ", not counting the peers across the partition"
         yield Topic.FLAPS, most_common
         for text in others:
             yield Topic.MORE_FLAPS, text
@@ -65,8 +62,10 @@ def flaps(run: ObservedRun) -> Clauses:
     if across:
         nodes = dict.fromkeys(flap.node for flap in across)
         marked = f"peers across the partition marked {run.describe(nodes)} failed"
-        if len(nodes) == result.nodes:
+        if len(nodes) == run.facts.nodes.count:
             marked = "each side marked the other's nodes failed"
+        if len(across) > len(nodes):
+            marked += f" in {len(across):,} episodes"
         late = late_note(across, "the partition")
         yield Topic.PARTITION, f"{marked}{_partition_delay(run, across)}{late}"
     if result.false_positives:
@@ -86,13 +85,16 @@ def _partition_delay(run: ObservedRun, across: Sequence[Flap]) -> str:
 
 def crashes(run: ObservedRun) -> Clauses:
     """Describe how soon peers detected the killed nodes."""
-    killed = [name for fault in _faults(run) if fault.kind == CRASH for name in fault.nodes or ()]
+    crashes = (fault for fault in member_faults(run.facts) if fault.kind == CRASH)
+    killed = [name for fault in crashes for name in fault.nodes or ()]
     count, detection = len(killed), run.result.detection
     if not killed:
         return
     topic = Topic.CRASH if count == 1 else Topic.CRASHES
     if detection.p50_s is None or detection.max_s is None:
-        if run.is_over:
+        if already := _given_up(run):
+            yield topic, already
+        elif run.is_over:
             what = f"the crash of {killed[0]}" if count == 1 else f"any of the {count:,} crashes"
             if any(flap.fault == CRASH.word for flap in run.result.flap_episodes):
                 what += " before the restart"
@@ -104,12 +106,36 @@ def crashes(run: ObservedRun) -> Clauses:
     median, longest = show_seconds(detection.p50_s), show_seconds(detection.max_s)
     after = f"after {longest}" if median == longest else f"within {longest} (median {median})"
     if count == 1:
-        peers = _count_of(detection.count, run.result.nodes - 1, "peer")
-        yield topic, f"{peers} marked {killed[0]} failed {after}"
+        peers = _count_of(detection.count, run.facts.nodes.count - 1, "peer")
+        yield topic, f"{peers} marked {killed[0]} failed {after}{_late_observers(run)}"
     else:
-        seen = run.facts.kills_detected or count
+        seen = sum(bool(kill.reported) for kill in run.facts.detection.kills) or count
         which = all_of(count, "crash") if seen == count else f"{seen:,} of {count:,} crashes"
         yield topic, f"peers detected {which} {after}"
+
+
+def _given_up(run: ObservedRun) -> str:
+    """Say that the peers had nothing left to detect, if that is true of every crash."""
+    kills, observers = run.facts.detection.kills, run.facts.detection.observers
+    if not kills or not all(one.given_up.keys() >= set(observers(one)) for one in kills):
+        return ""
+    if not (statuses := sorted({status for one in kills for status in one.given_up.values()})):
+        return ""
+    who = some_names(list(dict.fromkeys(kill.subject for kill in kills)))
+    return f"all peers already listed {who} as {' or '.join(statuses)} before the crash"
+
+
+def _late_observers(run: ObservedRun) -> str:
+    """Return a suffix that counts the observers that were not running at the only crash."""
+    pauses = [fault for fault in run.facts.faults.all if fault.kind == PAUSE]
+    parts = []
+    for kill in run.facts.detection.kills:
+        then = [pause for pause in pauses if pause.start <= kill.time < pause.end]
+        paused = sum(any(pause.is_on(peer) for pause in then) for peer in kill.reported)
+        new = len(kill.reported.keys() & kill.newcomers.keys())
+        for count, what in ((paused, "paused at the kill"), (new, "started after the kill")):
+            parts += [f"{'one' if count == 1 else f'{count:,}'} of them {what}"] if count else []
+    return f", {listed(parts)}" if parts else ""
 
 
 def symptoms(run: ObservedRun) -> Clauses:
@@ -133,10 +159,10 @@ def symptoms(run: ObservedRun) -> Clauses:
 
 def convergence(run: ObservedRun) -> Clauses:
     """Say whether the member lists are right at the end, and since when."""
-    since, facts = run.converged_since, run.facts
+    facts, converged = run.facts, convergence_of(run.facts, run.now)
     detection_bound = run.scenario.cluster.bound(run.result.nodes).detection
-    if since is None:
-        past = (change.time for change in _changes(run) if change.time <= run.now)
+    if converged is None:
+        past = (one.time for one in membership_changes(facts, run.now) if not one.starts_fault)
         if not run.is_over:
             yield Topic.DIVERGED, "membership has not converged yet"
         elif run.now - max(past, default=0.0) < detection_bound:
@@ -144,43 +170,50 @@ def convergence(run: ObservedRun) -> Clauses:
         else:
             yield Topic.DIVERGED, "membership did not converge"
         # Member lists show a suspect as alive, but the pages tell the two apart.
-        if views := wrong_views(facts.converged, facts, alive="alive or suspect"):
+        if views := wrong_views(facts.lists.converged, facts, alive="alive or suspect"):
             yield Topic.WRONG_VIEWS, views
     # A paused node has no correct status, so it does not count against convergence.
-    elif paused := [name for name, life in facts.lives.items() if life == "paused"]:
+    elif paused := [name for name, life in facts.nodes.lives.items() if life == "paused"]:
         exception = f"apart from {some_names(paused)} (still paused)"
         yield Topic.CONVERGED, f"membership converged, {exception}"
     elif run.is_over and any(
-        since <= step.time and run.now < min(step.fault.end, step.time + detection_bound)
+        converged.since <= step.time and run.now < min(step.fault.end, step.time + detection_bound)
         for step in run.steps
         if step.fault is not None and step.args.fault_kind.hinders_live_nodes
     ):
         advice = "" if run.has_failed_step else " (set a longer `duration`)"
         yield Topic.TOO_SOON, TOO_SOON + advice
     else:
-        yield _converged(run, since)
+        yield _converged(run, converged)
 
 
 def end_state(run: ObservedRun) -> Clauses:
     """Describe what became of the members that stopped, joined or were forced out."""
     facts = run.facts
-    failed = facts.failed_members()
+    failed = facts.lists.failed_members()
     # `convergence` lists the views of running nodes that are wrong.
-    is_listed = run.converged_since is None and not set(failed).isdisjoint(facts.running)
+    is_listed = facts.lists.converged_since is None and not set(failed).isdisjoint(
+        facts.nodes.running
+    )
     if (count := run.result.failed_members) and not is_listed:
         who = _members(run, failed) if failed else plural(count, "member")
-        topic = Topic.REMOVED if facts.successors.keys().isdisjoint(failed) else Topic.END_STATE
+        topic = (
+            Topic.REMOVED if facts.nodes.successors.keys().isdisjoint(failed) else Topic.END_STATE
+        )
         if run.scenario.cluster.definition.serf:
             yield topic, f"{who} {'is' if count == 1 else 'are'} still listed as failed"
         else:
             yield topic, f"peers have removed {who} as dead"
-    if run.converged_since is None:
+    if facts.lists.converged_since is None:
         return
     yield from _final_statuses(run)
-    if len(pools := {facts.labels.get(name, "") for name in facts.running}) > 1:
+    if len(pools := {facts.nodes.labels.get(name, "") for name in facts.nodes.running}) > 1:
         yield Topic.END_STATE, f"the {len(pools)} labelled clusters stayed separate"
     elif any(isinstance(step.args, JoinStep) for step in run.steps):
-        yield Topic.END_STATE, f"the {plural(len(facts.running), 'running node')} form one cluster"
+        yield (
+            Topic.END_STATE,
+            f"the {plural(len(facts.nodes.running), 'running node')} form one cluster",
+        )
     conflicts = (step.nodes[0] for step in run.steps if isinstance(step.args, ConflictStep))
     for name in dict.fromkeys(conflicts):
         yield Topic.END_STATE, f"the original {name} kept its name"
@@ -188,7 +221,7 @@ def end_state(run: ObservedRun) -> Clauses:
 
 def _warning(run: ObservedRun, kind: str) -> str:
     """Describe the warnings of one kind, with their node if they all involve the same one."""
-    text, node = WARNING_TEXTS[kind], run.facts.warnings.common_node(kind)
+    text, node = WARNING_TEXTS[kind], run.facts.messages.warned_node(kind)
     where = f" {text.preposition} {node}" if node else ""
     return f"{text.noun}s{where}{text.detail}"
 
@@ -198,19 +231,24 @@ def _final_statuses(run: ObservedRun) -> Clauses:
     facts = run.facts
     pruned = {name for step in run.steps if isinstance(step.args, PruneStep) for name in step.nodes}
     gone = [
-        name for name, life in facts.lives.items() if life in ("killed", "left") or name in pruned
+        name
+        for name, life in facts.nodes.lives.items()
+        if life in ("killed", "left") or name in pruned
     ]
     if len(gone) > STOPPED_NODES_MAX:
         return
     by_statuses: dict[tuple[str, ...], list[str]] = {}
+    partly_known: list[str] = []
     for name in gone:
-        statuses = {"removed" if view == "none" else view for view in facts.peer_views(name)}
+        statuses = {"removed" if view == "none" else view for view in facts.lists.peer_views(name)}
         if not run.scenario.cluster.definition.serf and "failed" not in statuses:
             # Only Serf keeps the members that have left.
             statuses = {"removed" if status == "left" else status for status in statuses}
-        if len(statuses) > 1 and not pruned:
-            statuses.discard("removed")  # A peer that has restarted since has never heard of it.
+        is_partly_known = len(statuses) > 1 and "removed" in statuses and not pruned
+        if is_partly_known:
+            statuses.discard("removed")  # A peer that has started since has never heard of it.
         if statuses - {"failed"}:
+            partly_known += [name] if is_partly_known and len(statuses) == 1 else []
             by_statuses.setdefault(tuple(sorted(statuses)), []).append(name)
     agreed = []
     for seen_as, names in by_statuses.items():
@@ -222,25 +260,60 @@ def _final_statuses(run: ObservedRun) -> Clauses:
         else:
             agreed.append(f"now list {who} as {seen_as[0]}")
     if agreed:
-        were_replaced = facts.successors.keys() >= set(gone)
+        were_replaced = facts.nodes.successors.keys() >= set(gone)
         topic = Topic.REMOVED if were_replaced else Topic.END_STATE
         raft = ", and the Raft peers match" if run.has_passed(PeersCheck) else ""
-        yield topic, f"all peers {listed(agreed)}{raft}"
+        if partly_known:
+            yield topic, f"peers {listed(agreed)}, but {_unaware(run, partly_known)}{raft}"
+        else:
+            yield topic, f"all peers {listed(agreed)}{raft}"
 
 
-def _converged(run: ObservedRun, since: float) -> Clause:
-    """Return the clause for member lists that have been right from `since` on."""
-    changes = sorted(change for change in _changes(run) if change.time <= since + EPSILON)
+def _unaware(run: ObservedRun, members: Sequence[str]) -> str:
+    """Say which running nodes do not list some stopped members."""
+    nodes, status = run.facts.nodes, run.facts.lists.status
+    peers = {
+        peer: None
+        for member in members
+        for peer in nodes.running_with(member)
+        if status(peer, member) == "none"
+    }
+    whom = members[0] if len(members) == 1 else "all of them"
+    return f"{some_names(list(peers))} {'does' if len(peers) == 1 else 'do'} not list {whom}"
+
+
+def _converged(run: ObservedRun, convergence: Convergence) -> Clause:
+    """Return the clause for member lists that are right. Its delay is `convergence_s`."""
+    since, changes, seconds = convergence
     episodes = run.result.flap_episodes
     has_flapped = any(flap.start_s <= since and not flap.across_partition for flap in episodes)
     if has_flapped and (not changes or _is_hindered(run, since)):
         length = show_seconds(run.now - since)
         return Topic.RECOVERED, f"membership was converged for the last {length}"
     if changes:
-        return _converged_after(run, since, changes)
-    if run.steps:
+        return _converged_after(run, convergence)
+    if run.steps and not seconds:
         return Topic.CONVERGED, "membership stayed converged throughout"
-    return Topic.CONVERGED, f"membership was converged from {show_seconds(since)} on"
+    return Topic.CONVERGED, f"membership was converged from {show_seconds(seconds)} on"
+
+
+def _converged_after(run: ObservedRun, convergence: Convergence) -> Clause:
+    """Return the clause that relates convergence to the change that it followed."""
+    since, changes, seconds = convergence
+    last = changes[-1]
+    is_repeated = any(change.name == last.name and change.time < last.time for change in changes)
+    after = f"after the last {last.name}" if is_repeated else f"after the {last.name}"
+    if not seconds:
+        return Topic.CONVERGED, f"membership stayed converged {after}"
+    # If the detection of a crash came last, `crashes` states its time. A fault that started or
+    # ended in the meantime was not the cause.
+    crashed_at = since - (run.result.detection.max_s or math.inf)
+    if last.starts_fault or any(
+        one.stopped_by == CRASH and abs(one.time - crashed_at) < EPSILON for one in changes
+    ):
+        return Topic.CONVERGED, "membership converged"
+    topic = Topic.CONVERGED if last.stopped_by else Topic.RECOVERED
+    return topic, f"membership converged {show_seconds(seconds)} {after}"
 
 
 def _is_hindered(run: ObservedRun, time: float) -> bool:
@@ -248,51 +321,9 @@ def _is_hindered(run: ObservedRun, time: float) -> bool:
     return any(one.start <= time < one.end and one.kind.hinders_live_nodes for one in faults)
 
 
-def _converged_after(run: ObservedRun, since: float, changes: Sequence[_Change]) -> Clause:
-    """Return the clause that relates convergence to the change that it followed."""
-    # If the detection of a crash came last, a fault that ended in the meantime was not the cause.
-    crashed_at = since - (run.result.detection.max_s or math.inf)
-    detected = (one for one in changes if one.stopped_by and abs(one.time - crashed_at) < EPSILON)
-    last = next(detected, changes[-1])
-    is_repeated = any(change.name == last.name and change.time < last.time for change in changes)
-    after = f"after the last {last.name}" if is_repeated else f"after the {last.name}"
-    if since - last.time < EPSILON:
-        return Topic.CONVERGED, f"membership stayed converged {after}"
-    delay = show_seconds(since - last.time)
-    if last.stopped_by == CRASH and delay == show_seconds(run.result.detection.max_s or 0.0):
-        return Topic.CONVERGED, "membership converged"  # `crashes` states that time.
-    topic = Topic.CONVERGED if last.stopped_by else Topic.RECOVERED
-    return topic, f"membership converged {delay} {after}"
-
-
-def _changes(run: ObservedRun) -> Iterator[_Change]:
-    faults = [fault for fault in _faults(run) if fault.kind.affects_gossip]
-    least = NEGLIGIBLE * max((fault.kind.severity for fault in faults), default=0.0)
-    for fault in faults:
-        kind = fault.kind
-        if kind.ends_process and set(fault.nodes or ()) <= run.facts.successors.keys():
-            yield _Change(fault.start, "replacement")
-        elif kind.ends_process:
-            yield _Change(fault.start, "crash" if kind == CRASH else "leave", stopped_by=kind)
-            yield _Change(fault.end, "restart")
-        elif -math.inf < fault.start < fault.end and kind.severity >= least:
-            yield _Change(fault.end, f"{FAULT_NOUNS[kind.word].removeprefix('a ')} ended")
-    for step in run.steps:
-        if step.args.CHANGES_MEMBERS:
-            yield _Change(step.time, word_of(type(step.args)))
-
-
-def _faults(run: ObservedRun) -> Iterator[Fault]:
-    """Yield the faults, except for those that affect only Nomad's clients."""
-    clients = run.facts.clients.lives.keys()
-    for fault in run.facts.faults.all:
-        if not fault.nodes or not clients >= set(fault.nodes):
-            yield fault
-
-
 def _members(run: ObservedRun, names: Sequence[str]) -> str:
     """Name a few members, or count them."""
-    replaced = run.facts.successors
+    replaced = run.facts.nodes.successors
     if len(names) == 1 or not all(name in replaced for name in names):
         return some_names(names)
     return _count_of(len(names), len(replaced), "replaced member")

@@ -37,8 +37,8 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
         has_stalled |= bool(its) and _is_final(its[-1], min(workload.end, now), facts, now)
     result = replace(
         _with_write_outages(result, outages),
-        lost_data=facts.lost_data,
-        failed_members=len(facts.failed_members()),
+        lost_data=facts.history.lost_data,
+        failed_members=len(facts.lists.failed_members()),
         mtu=_mtu_traffic(scenario.network, facts),
         settings=changed_settings(scenario.cluster) if scenario.cluster.product else None,
     )
@@ -61,7 +61,7 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
         leaderless_s=round(max(gaps, default=result.cluster_seconds), 6),
         leaderless_is_lower_bound=is_leaderless,
         recovered=not (is_leaderless or has_stalled),
-        lost_quorum=facts.lost_quorum or any(lacked_voters),
+        lost_quorum=facts.raft.lost_quorum or any(lacked_voters),
     )
 
 
@@ -108,13 +108,13 @@ def _quorum_gaps(facts: Facts) -> Iterator[bool]:
     """Yield for each period without a leader whether too few voters were its cause."""
     for name, region in facts.leadership.regions.items():
         for start, length in zip(region.gap_starts, region.gaps, strict=True):
-            cause = facts.election_causes[name].main_cause(start, start + length)
+            cause = facts.raft.election_causes(name).main_cause(start, start + length)
             yield cause is not None and cause.lost_quorum and length >= NOTABLE_OUTAGE
 
 
 def _with_reason(outage: WriteOutage, facts: Facts) -> WriteOutage:
     end = outage.start_s + outage.outage_s
-    cause = facts.write_causes[outage.step].main_cause(outage.start_s, end)
+    cause = facts.raft.write_causes(outage.step).main_cause(outage.start_s, end)
     if cause is None or outage.outage_s < NOTABLE_OUTAGE:
         return outage
     return replace(outage, reason=cause.text, lost_quorum=cause.lost_quorum)
@@ -187,11 +187,11 @@ def _pauses(accesses: Sequence[KeyAccess]) -> Iterator[tuple[float, float]]:
 
 def _mtu_traffic(network: NetworkSpec, facts: Facts) -> tuple[MtuTraffic, ...]:
     mtus = sorted({one.mtu for one in (network, *network.links) if one.mtu})
-    if facts.mtu_counts is None:
+    if facts.messages.mtu_counts is None:
         return tuple(MtuTraffic(mtu) for mtu in mtus)
     return tuple(
         MtuTraffic(mtu, counts.packets, counts.largest, counts.dropped)
-        if (counts := facts.mtu_counts.get(mtu))
+        if (counts := facts.messages.mtu_counts.get(mtu))
         else MtuTraffic(mtu, packets=0, dropped=0)
         for mtu in mtus
     )

@@ -158,17 +158,18 @@ class Result(Value, frozen=True):
 
     Attributes:
         cluster_seconds: The length of the run, in simulated or elapsed time.
-        nodes: The largest number of nodes.
+        nodes: The largest number of nodes. A replaced node counts until it stops.
         journal_sha256: Null on a backend that is not deterministic.
         messages: Messages sent by all nodes; null if unknown, as is `bytes`.
         load: Null unless it was requested.
         busy_seconds: How long all CPUs were saturated, delaying real agents; null if simulated.
         close_calls: Refuted suspicions of live members; null if the nodes do not report them.
         closest_call: The close call with the least time left, if any.
-        convergence_s: Seconds from the last step until membership converged for good; 0 if it
-            already had, and null if it never did.
+        convergence_s: Seconds until membership converged for good, from the last change before
+            that: a node's start or stop, a step that adds or removes members, or the start or end
+            of a fault. It is 0 if no change disturbed membership, and null if it never converged.
         excused_reports: Failure events about live members that are not false positives, because
-            the member was recently paused, partitioned or restarted.
+            a pause, a crash, a partition or a blocked link can have caused them.
         reserve_s: The least time left at a refutation if each confirmed suspicion had 2n + 1
             confirmations instead of n. Negative if a member would then have been marked failed.
         flaps: The number of `flap_episodes` that are not across a partition.

@@ -70,6 +70,14 @@ def planned_seconds(scenario: Scenario) -> float:
     return max(scenario.duration, minimum_length(steps), *recurring, *checks)
 
 
+def promised_seconds(scenario: Scenario) -> float:
+    """Return the length that skipping may rely on.
+
+    A script does not know its length, and its saved file must repeat its run.
+    """
+    return 0.0 if scenario.exact_timing else planned_seconds(scenario)
+
+
 def skipping_hint(scenario: Scenario, runs: int = 1) -> str:
     """Return a suggestion to skip idle time if runs on `sim` are long and mostly idle."""
     network, cluster, steps = scenario.network, scenario.cluster, scenario.steps

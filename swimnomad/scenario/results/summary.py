@@ -91,7 +91,7 @@ def summarize(run: ObservedRun) -> Result:
 def _writers(run: ObservedRun) -> Sequence[Callable[[ObservedRun], Clauses]]:
     if run.result.app_errors:  # The crash of its node would only distract.
         return ()
-    if not run.facts.has_membership:
+    if not run.facts.lists.has_membership:
         return (application.tests, application.traffic)
     return DRILL_WRITERS if run.result.fault_costs else WRITERS
 
@@ -106,7 +106,7 @@ def _sentence(clauses: Iterable[str], run: ObservedRun) -> str:
     text = "; ".join(clauses)
     first_word = text.partition(" ")[0].rstrip(",")
     # The model has no list of processes, but its node names contain a hyphen.
-    if first_word in run.facts.processes or "-" in first_word:
+    if first_word in run.facts.nodes.processes or "-" in first_word:
         return f"{text}."
     return f"{text[0].upper()}{text[1:]}."
 
@@ -152,13 +152,17 @@ def _notes(run: ObservedRun) -> Iterator[str]:
         yield printable(f"Changes may have been missed: {some(periods, '; ')}.")
     yield from availability.notes(run)
     yield from run.scenario.notes
-    if not (run.facts.has_membership or run.result.app_errors or run.checks(FinishedCheck)):
+    if ready := run.facts.faults.origin - run.scenario.settle:
+        yield f"The cluster was ready at {show_seconds(ready)}; `at` counts from then."
+    if not (run.facts.lists.has_membership or run.result.app_errors or run.checks(FinishedCheck)):
         yield (
             "No node called join(). To check the application's own membership, set app-members."
             if run.scenario.cluster.app
             else "No member list was read. If the program has one, set `members`."
         )
-    yield from map(printable, run.facts.app_notes)
+    yield from map(printable, run.facts.apps.notes)
+    for name, count in run.facts.apps.exits.items():
+        yield printable(f"The program on {name} exited by itself {plural(count, 'time')}.")
     yield from traffic.notes(run)
-    if run.facts.has_app_timings:
+    if run.facts.apps.has_own_timings:
         yield "Members used the timings given to join(), which time limits do not reflect."

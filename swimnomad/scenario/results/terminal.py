@@ -180,7 +180,7 @@ def _details(result: Result) -> Iterator[str]:
         )
     if result.excused_reports:
         events = plural(result.excused_reports, "failure event")
-        yield f"during a fault: {events} about paused, partitioned or restarted nodes"
+        yield f"during a fault: {events} that a pause, crash or partition explains"
     if result.messages is not None:
         how = " (partly computed)" if result.skipped and result.skipped.jumps else ""
         yield f"sent: {result.messages} messages, {result.bytes} bytes{how}"

@@ -45,7 +45,7 @@ def notes(run: ObservedRun) -> Iterator[str]:
 
 def _load(run: ObservedRun) -> Load | None:
     result = run.result
-    if run.steps or run.facts.has_app:
+    if run.steps or run.facts.apps.is_simulated:
         return None
     if result.load or not result.bytes or not run.now:
         return result.load

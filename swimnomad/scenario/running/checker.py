@@ -1,14 +1,15 @@
 """Turns the steps of a run and the changes of its facts into the inputs of its checks.
 
-The facts announce each change before they make it. The first announcement with a later timestamp
-shows that the previous state was complete, and how long it lasted. Checks are evaluated on that
-interval, with its times, so they see every state and need no polling.
+The event stream announces each change of the facts beforehand. The first announcement with a later
+timestamp shows that the previous state was complete, and how long it lasted. Checks are evaluated
+on that interval, with its times, so they see every state and need no polling.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from copy import copy
 from functools import partial
 from typing import NamedTuple
@@ -18,11 +19,12 @@ from msgspec.structs import replace
 from swimnomad.errors import OperationError
 from swimnomad.scenario.expect.nodes import LoadCheck
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
-from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.timeline import Topic
+from swimnomad.scenario.facts.stream import CheckInputs, EventStream
+from swimnomad.scenario.facts.topic import Aspect, Change
 from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP
 from swimnomad.scenario.running.pending import (
     Disturbance,
+    Followers,
     Interval,
     Moment,
     Pending,
@@ -31,9 +33,9 @@ from swimnomad.scenario.running.pending import (
 )
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
-from swimnomad.scenario.steps.base.backend import Backend, Inspection, Usage, Work
+from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 from swimnomad.scenario.steps.base.check_context import Counts, Scene
-from swimnomad.scenario.steps.base.kinds import Expectation, Scenario, TimedStep
+from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Scenario, TimedStep
 from swimnomad.scenario.steps.links import HealStep
 
 
@@ -45,33 +47,34 @@ class _Unexpired(NamedTuple):
     place: str
 
 
-class Checker:
-    """The expectations of one run.
-
-    `node_count` returns the size of the cluster, and `converged_since` the time since which its
-    membership has been converged, or None.
-    """
+class Checker(CheckInputs):
+    """The expectations of one run."""
 
     def __init__(
         self,
         scenario: Scenario,
         backend: Backend,
-        facts: Facts,
-        node_count: Callable[[], int],
-        converged_since: Callable[[], float | None],
+        stream: EventStream,
     ) -> None:
-        self._scenario, self._backend, self._facts = scenario, backend, facts
-        self._node_count, self._converged_since = node_count, converged_since
-        self._violations = backend.violations if isinstance(backend, Inspection) else tuple
+        self._scenario, self._backend, self._stream = scenario, backend, stream
+        self._facts, self._timeline = stream.facts, stream.timeline
+        self._followers: Followers = {}
         self._origin = scenario.settle
-        self._pending = [Pending(one, self._origin, node_count) for one in scenario.expect]
+        self._pending = list(map(self._new_pending, scenario.expect))
         self._watching: list[Pending] = []
         self._unexpired: list[_Unexpired] = []
         self._time = 0.0
         """The start of the current interval."""
-        self._topics: set[Topic] = set()
+        self._aspects: set[Aspect] = set()
         """What has changed at that time."""
         self._was_converged = False
+
+    def _new_pending(self, expectation: Expectation) -> Pending:
+        return Pending(expectation, self._origin, self._stream, self._followers)
+
+    @property
+    def _is_converged(self) -> bool:
+        return self._facts.lists.converged_since is not None
 
     def results(self) -> list[CheckResult]:
         """Return the results so far, in file order."""
@@ -95,7 +98,7 @@ class Checker:
 
     def next_time(self) -> float:
         """Return when the loop should next call `take_turn`, so that no result is held back."""
-        time = self._time + POLL if self._topics else math.inf
+        time = self._time + POLL if self._aspects else math.inf
         for pending in self._watching:
             time = min(time, pending.due)
         for unexpired in self._unexpired:
@@ -108,7 +111,7 @@ class Checker:
         `has_reached` returns whether the faults that expire by a time have ended.
         """
         now = self._backend.now
-        if not self._topics and self.next_time() > now + EPSILON:
+        if not self._aspects and self.next_time() > now + EPSILON:
             return []
         self._end_steps(lambda unexpired: has_reached(unexpired.end))
         self._evaluate(Moment)
@@ -118,30 +121,46 @@ class Checker:
     def before_disturbance(self) -> None:
         """Decide the checks of earlier steps where possible, before a fault starts or ends."""
         self._evaluate(Disturbance)
-        self._topics.add("nodes")
+        self._aspects.add("nodes")
 
-    def _on_change(self, now: float, topic: Topic) -> None:
+    def before_change(self, now: float, aspects: tuple[Aspect, ...] = ("nodes",)) -> None:
         self._advance(now)
-        self._topics.add(topic)
+        self._aspects.update(aspects)
+
+    def follow(self, change: Change) -> None:
+        self._timeline.add(change)
+        for follow in self._followers.values():
+            follow(change)
+
+    @contextmanager
+    def running(self, condition: CheckKind, start: float) -> Iterator[CheckKind]:
+        """Run a check during a block, for a step that waits for it."""
+        check, owner = condition.begun(self.scene(start)), object()
+        if check.follow is not None:
+            self._followers[owner] = check.follow
+        try:
+            yield check
+        finally:
+            self._followers.pop(owner, None)
 
     def _advance(self, now: float) -> None:
         """End the current interval, unless it starts at `now`, or later on a real agent's clock."""
         if now <= self._time + EPSILON:
             return
-        is_converged = self._converged_since() is not None
+        is_converged = self._is_converged
         if is_converged != self._was_converged:
-            self._topics.add("nodes")
-        interval = Interval(self._time, is_converged, now, tuple(self._topics))
+            self._aspects.add("nodes")
+        interval = Interval(self._time, is_converged, now, tuple(self._aspects))
         self._time, self._was_converged = now, is_converged
-        self._topics.clear()
+        self._aspects.clear()
         self._publish(interval)
 
     def _evaluate(self, kind: type[Moment]) -> None:
         self._advance(self._backend.now)
-        self._publish(kind(self._time, self._converged_since() is not None))
+        self._publish(kind(self._time, self._is_converged))
 
     def _publish(self, moment: Moment) -> None:
-        self._facts.timeline.add(moment)
+        self._timeline.add(moment)
         for pending in self._watching:
             pending.take(moment)
             if not pending.is_watching:
@@ -151,7 +170,7 @@ class Checker:
         self._watching = [pending for pending in self._pending if pending.is_watching]
 
     async def _sample(self, pending: Pending) -> None:
-        moment = Moment(self._backend.now, self._converged_since() is not None)
+        moment = Moment(self._backend.now, self._is_converged)
         pending.due = math.inf
         try:
             await pending.sample()
@@ -170,8 +189,8 @@ class Checker:
         """Start the checks that are not tied to a step. The scenario's time starts at `origin`."""
         self._origin = origin
         scene = replace(self.scene(origin), usage=await self._usage_for(self._pending))
-        self._facts.before_change = self._on_change
-        self._on_change(self._backend.now, "nodes")
+        self._stream.checker = self
+        self.before_change(self._backend.now)
         for pending in self._pending:
             pending.origin, expectation = origin, pending.expectation
             if not expectation.of and (expectation.within is None or not self._scenario.steps):
@@ -198,7 +217,7 @@ class Checker:
 
     def after_faults(self, end: float) -> None:
         """Start the checks whose time limit counts from the end of the last step or fault."""
-        self._on_change(self._backend.now, "nodes")
+        self.before_change(self._backend.now)
         for pending in self._pending:
             if pending.check is None and _follows_faults(pending.expectation):
                 pending.begin(self.scene(end))
@@ -209,7 +228,7 @@ class Checker:
     ) -> StepPhase:
         """Pass a phase of a step to the checks that are tied to it, and return it."""
         now, nodes = self._backend.now, step.args.DETECTED_NODES
-        self._on_change(now, "nodes")
+        self.before_change(now)
         scene = replace(self.scene(now), usage=usage, detected_nodes=nodes, place=place)
         event = StepPhase(phase, step, scene, tuple(self._facts.faults.recent(now)))
         for pending in self._tied_to(step):
@@ -222,9 +241,9 @@ class Checker:
         facts = self._facts
         before = Counts(
             flaps=facts.flaps.count,
-            false_positives=len(facts.false_positives),
-            errors=facts.error_count,
-            violations=len(self._violations()),
+            false_positives=len(facts.failures.false_positives),
+            errors=facts.messages.error_count,
+            violations=facts.messages.violation_count,
             leader_changes=facts.leadership.changes,
         )
         return Scene(facts, self._backend, self._scenario.cluster, start, before)
@@ -289,14 +308,14 @@ class Checker:
     def _finalize(self, pending: Pending, result: CheckResult) -> None:
         if pending.result is None:
             pending.result = result
-            self._facts.observer(CheckDecided(self._backend.now, result))
+            self._stream.emit(CheckDecided(self._backend.now, result))
         pending.stop()
         self._update_watching()
 
     def _why_too_soon(self, expectation: Expectation, calm_since: float) -> str:
         """Return advice for a check that failed only because the run ended too soon."""
         word, steps, now = expectation.word, self._scenario.steps, self._backend.now
-        needed = expectation.args.time_needed(self._scenario.cluster, self._node_count())
+        needed = expectation.args.time_needed(self._scenario.cluster, self._facts.nodes.count)
         kind, passed = expectation.args.KIND, now - calm_since
         if kind not in ("state", "news", "story") or passed >= needed:
             return ""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -11,16 +11,15 @@ from msgspec.structs import replace
 from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
 from swimnomad.products.program import OWN_AGENT
+from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.facts.history import TokenAnswer, TokenRequest
 from swimnomad.scenario.facts.linearizability import AccessOutcome
-from swimnomad.scenario.facts.raft import OutageCause
-from swimnomad.scenario.facts.timeline import Report
+from swimnomad.scenario.facts.lists import DEAD
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.results.result import FaultCost, Result
-from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.running.checker import Checker
 from swimnomad.scenario.running.runner import B_co, Run
 from swimnomad.scenario.spec.units import show_seconds
@@ -105,9 +104,14 @@ class DrillRun(Run[B_co]):
     """A run that measures each kill, pause and partition, and waits for the recovery."""
 
     def __init__(
-        self, scenario: Scenario, backend: B_co, facts: Facts, seed: int, checker: type[Checker]
+        self,
+        scenario: Scenario,
+        backend: B_co,
+        stream: EventStream,
+        seed: int,
+        checker: type[Checker],
     ) -> None:
-        super().__init__(scenario, backend, facts, seed, checker)
+        super().__init__(scenario, backend, stream, seed, checker)
         self._has_raft = scenario.cluster.raft
         self._costs: list[FaultCost] = []
         self._trial: _Trial | None = None
@@ -118,7 +122,7 @@ class DrillRun(Run[B_co]):
         self._writer = _Writer(backend)
         self._why_no_writes = _why_no_writes(scenario)
         self.loop.before_poll = self._report_wait
-        facts.listeners.append(self._on_report)
+        stream.listen(ViewChanged, self._on_view)
 
     # --- steps ------------------------------------------------------------------------------------
 
@@ -137,23 +141,23 @@ class DrillRun(Run[B_co]):
         if trial and trial.end > self.backend.now:
             if trial.detection_time() is None:
                 fault = f"the {trial.word} of {some_names(trial.nodes)}"
-                self._progress(f"waiting for all peers to detect {fault}")
-        elif self._converged_since() is None:
-            self._progress("waiting for membership to converge")
+                self.stream.on_progress(f"waiting for all peers to detect {fault}")
+        elif self.facts.lists.converged_since is None:
+            self.stream.on_progress("waiting for membership to converge")
 
     async def _execute(self, step: TimedStep, place: str) -> tuple[str, ...]:
         if not step.args.DETECTED_NODES:
             return await super()._execute(step, place)
         self._costs, leaders = self._all_costs(), self._leaders()
         gaps = {pool: len(region.gaps) for pool, region in self.facts.leadership.regions.items()}
-        trial = _Trial(step.word, self.facts.running, leaders, dict(self._voters), gaps)
+        trial = _Trial(step.word, self.facts.nodes.running, leaders, dict(self._voters), gaps)
         self._trial, self._writer.longest_wait = trial, 0.0
         # The leaders are known. Asking for them again could time out on a busy machine.
         aliases = {f"leader {pool}": name for pool, name in leaders.items()}
         if len(leaders) == 1:
             aliases["leader"] = next(iter(leaders.values()))
         trial.nodes = await super()._execute(with_aliases(step, aliases), place)
-        trial.fault = self._log.executed[-1].fault
+        trial.fault = self.log.executed[-1].fault
         return trial.nodes
 
     async def wait_for_recovery(self) -> None:
@@ -163,17 +167,17 @@ class DrillRun(Run[B_co]):
         while awaited := self._awaited():
             if self.backend.now >= limit:
                 expected = f"the cluster is healthy within {show_seconds(STEP_TIMEOUT)}"
-                self._log.fail("recovery", expected, f"still waiting for {awaited}")
-            self._progress(f"waiting for {awaited}")
+                self.log.fail("recovery", expected, f"still waiting for {awaited}")
+            self.stream.on_progress(f"waiting for {awaited}")
             await self.wait_until(self.backend.now + POLL)
         if trial:
-            converged_since = self._converged_since() or 0.0
+            converged_since = self.facts.lists.converged_since or 0.0
             trial.recovered_at = max(trial.end, converged_since, self._raft_healthy_since)
         await self._wait_for_write()
 
     def _awaited(self) -> str:
         """Return the condition that the next fault waits for; empty if the cluster is healthy."""
-        if (converged_since := self._converged_since()) is None:
+        if (converged_since := self.facts.lists.converged_since) is None:
             return "membership to converge"
         if self._raft_wait or not self._has_raft:
             return self._raft_wait
@@ -187,14 +191,14 @@ class DrillRun(Run[B_co]):
         while not self._why_no_writes and self._writer.succeeded_at < start:
             if self.backend.now >= start + WRITE_TIME:
                 self._why_no_writes = f"failed although there was a leader: {self._writer.problem}"
-            self._progress("waiting for a write to succeed")
+            self.stream.on_progress("waiting for a write to succeed")
             await self.wait_until(self.backend.now + POLL)
 
     # --- measuring --------------------------------------------------------------------------------
 
-    def _on_report(self, report: Report) -> None:
-        if self._trial and report.seen != "alive":
-            self._trial.detected_at.setdefault((report.observer, report.subject), report.time)
+    def _on_view(self, event: ViewChanged) -> None:
+        if self._trial and event.seen in DEAD:
+            self._trial.detected_at.setdefault((event.observer, event.subject), event.time)
 
     def _leaders(self) -> dict[str, str]:
         regions = self.facts.leadership.regions
@@ -205,11 +209,11 @@ class DrillRun(Run[B_co]):
         self.backend.do_at(now + INTERVAL, self._sample)
         if not self._why_no_writes:
             faulty = self._trial.nodes if self._trial else ()
-            healthy = [name for name in facts.running if name not in faulty]
-            servers = [name for name in healthy if name in facts.places.servers]
-            self._writer.write(servers or healthy or facts.current)
-        views = await ability(self.backend, RaftAccess).raft_views(facts.running_servers)
-        leaders = [name for name in self._leaders().values() if name in facts.running]
+            healthy = [name for name in facts.nodes.running if name not in faulty]
+            servers = [name for name in healthy if name in facts.nodes.places.servers]
+            self._writer.write(servers or healthy or facts.nodes.current)
+        views = await ability(self.backend, RaftAccess).raft_views(facts.nodes.running_servers)
+        leaders = [name for name in self._leaders().values() if name in facts.nodes.running]
         if all(name in views for name in leaders):  # A slow reply says nothing about Raft.
             awaited = self._note_raft(views)
             if self._raft_wait and not awaited:
@@ -219,8 +223,10 @@ class DrillRun(Run[B_co]):
     def _note_raft(self, views: Mapping[str, RaftInfo]) -> str:
         """Record the voters. Return the Raft condition that is not met yet, or an empty string."""
         facts, leaders, awaited = self.facts, self._leaders(), ""
-        for servers in facts.groups(name for name in facts.current if name in facts.places.servers):
-            pool = facts.pool_of(servers[0])
+        for servers in facts.nodes.groups(
+            name for name in facts.nodes.current if name in facts.nodes.places.servers
+        ):
+            pool = facts.nodes.pool_of(servers[0])
             if (leader := leaders.get(pool, "")) not in views:
                 awaited = "a leader"
                 continue
@@ -239,7 +245,7 @@ class DrillRun(Run[B_co]):
             return self._costs
         recovery = None if trial.recovered_at is None else round(trial.recovered_at - trial.end, 6)
         cost = FaultCost(trial.word, trial.nodes, trial.detection_time(), recovery)
-        pool = self.facts.pool_of(trial.nodes[0])
+        pool = self.facts.nodes.pool_of(trial.nodes[0])
         if region := self.facts.leadership.regions.get(pool):
             gaps = region.gaps[trial.gap_counts.get(pool, 0) :]
             if region.leaderless_since is not None:
@@ -254,18 +260,13 @@ class DrillRun(Run[B_co]):
             )
         return [*self._costs, cost]
 
-    def _figures(self) -> Result:
-        return replace(super()._figures(), fault_costs=tuple(self._all_costs()))
+    def with_own_figures(self, result: Result) -> Result:
+        return replace(result, fault_costs=tuple(self._all_costs()))
 
-    def _summarize(
-        self, result: Result, causes: dict[str, OutageCause], *, is_over: bool
-    ) -> Result:
-        result = super()._summarize(result, causes, is_over=is_over)
+    def notes(self) -> Iterator[str]:
         if self._has_raft and self._why_no_writes:
             which = "Later write" if self._writer.accessor else "Write"
-            note = f"{which} outages were not measured: writing {self._why_no_writes}."
-            return with_notes(result, printable(note))
-        return result
+            yield printable(f"{which} outages were not measured: writing {self._why_no_writes}.")
 
 
 def _why_no_writes(scenario: Scenario) -> str:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.expect.nodes import LoadCheck
-from swimnomad.scenario.facts.timeline import Subscriptions
+from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.running.checker import Checker
 from swimnomad.scenario.running.pending import SAMPLE_INTERVAL, Moment, Pending, Phase, StepPhase
 from swimnomad.scenario.spec.capabilities import capabilities
@@ -34,7 +34,6 @@ class LateChecker(Checker):
         with suppress(OperationError):  # Only `load` needs it.
             usage = await self._backend.usage()
         await super().open(origin)
-        self._timeline = self._facts.timeline
         self._timeline.is_kept = True
         self._opened = replace(self.scene(origin), usage=usage)
         self._phases: dict[str, list[tuple[int, StepPhase]]] = {}
@@ -61,7 +60,7 @@ class LateChecker(Checker):
             PastNotKept: If that is not possible.
         """
         self._advance(self._backend.now)
-        pending = Pending(expectation, self._origin, self._node_count)
+        pending = self._new_pending(expectation)
         key = f"{expectation.of} {expectation.args!r}"
         if expectation.at is not None and key in self._reusable:
             pending.watch(self._reusable[key])
@@ -69,9 +68,9 @@ class LateChecker(Checker):
             self._start_without_history(pending)
         elif not expectation.of or expectation.of in self._phases:
             self._catch_up(pending)
-        if expectation.at is not None and pending.check and any(pending.subscriptions):
+        if expectation.at is not None and pending.check and pending.follow:
             self._reusable[key] = pending.check
-            pending.subscriptions = Subscriptions()  # Its result must not unsubscribe it.
+            self._followers[key] = self._followers.pop(pending)  # Its result must not stop it.
         self._pending.append(pending)
         self._update_watching()
         self._evaluate(Moment)
@@ -82,8 +81,10 @@ class LateChecker(Checker):
         self._timeline.rewind(position)
         if not step:
             pending.begin(self._opened)
-        for entry in self._timeline.forward(position, lambda: pending.subscriptions):
-            if isinstance(entry, StepPhase) and entry.step.id == step:
+        for entry in self._timeline.forward(position):
+            if isinstance(entry, Change) and pending.follow:
+                pending.follow(entry)
+            elif isinstance(entry, StepPhase) and entry.step.id == step:
                 pending.follow_step(entry)
             elif isinstance(entry, Moment) and pending.is_watching and not has_time:
                 pending.take(entry)
@@ -102,12 +103,12 @@ class LateChecker(Checker):
         if expectation.at is not None or (missed := now - pending.start) <= EPSILON:
             return
         if not check.IS_SAMPLED:
-            pending.evaluate(Moment(now, self._converged_since() is not None))
+            pending.evaluate(Moment(now, self._is_converged))
             if pending.result is None and pending.has_looked:  # Counts only grow; tests end once.
                 return
         elif missed < SAMPLE_INTERVAL and now < pending.deadline:
             return
-        if capabilities(self._backend.name).is_simulated and not self._facts.has_outside:
+        if capabilities(self._backend.name).is_simulated and not self._facts.nodes.has_outside:
             raise PastNotKept("a scenario file would have evaluated it earlier")
         if check.IS_SAMPLED and (expectation.always or now > pending.deadline):
             why = f"the nodes were not asked in the last {show_seconds(missed)}"

@@ -46,9 +46,9 @@ class Lateness:
         failures: One for each fault that lasted less than half of its time.
     """
 
-    def __init__(self, observer: RunObserver) -> None:
+    def __init__(self, emit: RunObserver) -> None:
         self.failures: list[CheckResult] = []
-        self._observer = observer
+        self._emit = emit
         self._reported: dict[str, LateStep] = {}
         self._activities = [_Activity(0.0, "the cluster was still starting")]
         self._current: LateStep | None = None
@@ -117,4 +117,4 @@ class Lateness:
         expected = "each fault lasts at least half of the time that the file gives it"
         self.failures.append(CheckResult(SHORTENED_FAULT, False, expected, measured))
         self._reported[delay.step] = delay
-        self._observer(CheckDecided(end, self.failures[-1]))
+        self._emit(CheckDecided(end, self.failures[-1]))

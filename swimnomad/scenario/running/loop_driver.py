@@ -7,7 +7,8 @@ from contextlib import suppress
 from typing import Protocol
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.nodes import NodesChosen
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.running.step_log import StepLog
 from swimnomad.scenario.steps.base.backend import Backend
@@ -20,7 +21,7 @@ from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 class StepRunner(Protocol):
     """The parts of `Run` through which a loop or a rollout acts and waits."""
 
-    facts: Facts
+    stream: EventStream
 
     @property
     def backend(self) -> Backend: ...
@@ -45,7 +46,7 @@ async def run_rounds(
             label_here = f"{label}, round {turn}, step {number}"
             hit.update(dict.fromkeys(await run.do(step, label_here, f"{place}.{number}")))
             if repeat.id:
-                run.facts.set_hits(run.backend.now, repeat.id, tuple(hit))
+                run.stream.emit(NodesChosen(run.backend.now, repeat.id, tuple(hit)))
         await run.wait_until(start + args.every)
     return tuple(hit)
 
@@ -66,9 +67,9 @@ async def run_batches(
         if first:
             await run.wait_for(with_aliases(args.between_batches, each), label_here)
         now, done = run.backend.now, first + args.batch
-        run.facts.set_hits(now, batch, names[first:done])
+        run.stream.emit(NodesChosen(now, batch, names[first:done]))
         if rolling.id:
-            run.facts.set_hits(now, rolling.id, names[:done])
+            run.stream.emit(NodesChosen(now, rolling.id, names[:done]))
         end = now
         for number, step in enumerate(with_aliases(args.batch_steps, each), 1):
             await run.do(step, f"{label_here}, step {number}", f"{place}.{number}")

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from swimnomad.protocol.cluster_events import LifeChanged, RunEvent
+from swimnomad.scenario.facts.faults import FaultInjected
 from swimnomad.scenario.facts.history import Workload
-from swimnomad.scenario.facts.raft import OutageCause
+from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
+from swimnomad.scenario.facts.raft import CausesSampled, OutageCause, QuorumLost
 from swimnomad.scenario.running.voter_states import VoterStates
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.steps.base.backend import RaftAccess, ability
@@ -18,7 +21,7 @@ QUORUM_WAIT = 15.0
 
 
 class OutageWatch:
-    """Fills the logs of causes in a run's facts. It does not delay the run's steps."""
+    """Emits the causes of a run's outages. It does not delay the run's steps."""
 
     def __init__(self, run: StepContext) -> None:
         self._run, self._backend, self._facts = run, run.backend, run.facts
@@ -29,7 +32,8 @@ class OutageWatch:
     def start(self) -> None:
         """Watch the running cluster, if it has Raft."""
         self._is_watching = self._run.cluster.raft
-        self._facts.faults.on_added = self._on_fault
+        for kind in (FaultInjected, LifeChanged, ClientLifeChanged):
+            self._run.stream.listen(kind, self._on_fault)
 
     def stop(self) -> None:
         """Schedule no further samples."""
@@ -54,13 +58,14 @@ class OutageWatch:
             region = self._facts.leadership.regions.get(pool)
             if not cause.lost_quorum and region and region.leaderless_since is not None:
                 # The quorum may have returned only just now.
-                log = self._facts.election_causes[pool]
+                log = self._facts.raft.election_causes(pool)
                 cause = log.main_cause(region.leaderless_since, self._backend.now) or cause
             causes[pool] = cause
         return causes
 
-    def _on_fault(self) -> None:
-        if self._is_watching and not self._is_sample_pending:
+    def _on_fault(self, event: RunEvent) -> None:
+        has_ended = isinstance(event, LifeChanged | ClientLifeChanged) and event.life == "running"
+        if self._is_watching and not (has_ended or self._is_sample_pending):
             self._is_sample_pending = True
             self._backend.do_at(self._backend.now, self._sample)
 
@@ -69,7 +74,7 @@ class OutageWatch:
         situation = (
             [fault.end for fault in facts.faults.recent(now)],
             [self._leader_of(pool) for pool in facts.leadership.regions],
-            facts.converged.holds_since,
+            facts.lists.converged_since,
             len(facts.history.workloads),
         )
         if situation != self._situation:
@@ -86,33 +91,37 @@ class OutageWatch:
         for pool, region in facts.leadership.regions.items():
             since = region.leaderless_since
             if since is not None and now - since >= QUORUM_WAIT:
-                cause = facts.election_causes[pool].main_cause(since, now)
-                facts.lost_quorum |= cause is not None and cause.lost_quorum
+                cause = facts.raft.election_causes(pool).main_cause(since, now)
+                if cause is not None and cause.lost_quorum and not facts.raft.lost_quorum:
+                    self._run.stream.emit(QuorumLost(now))
 
     async def _sample(self) -> None:
         self._is_sample_pending = False
         regions = {pool: await self._states(servers) for pool, servers in self._pools().items()}
         facts, now = self._facts, self._backend.now
-        for pool, states in regions.items():
-            # Also with a leader: a partitioned one turns out only later to have been deposed.
-            facts.election_causes[pool].add(now, states.election_cause())
+        # Also with a leader: a partitioned one turns out only later to have been deposed.
+        elections = {pool: states.election_cause() for pool, states in regions.items()}
+        writes: dict[str, OutageCause | None] = {}
         for workload in self._workloads():
             causes = (
                 regions[pool].write_cause(self._leader_of(pool), agents)
-                for agents in facts.groups(self._agents_of(workload))
-                if (pool := facts.pool_of(agents[0])) in regions
+                for agents in facts.nodes.groups(self._agents_of(workload))
+                if (pool := facts.nodes.pool_of(agents[0])) in regions
             )
-            facts.write_causes[workload.step].add(now, next(filter(None, causes), None))
+            writes[workload.step] = next(filter(None, causes), None)
+        self._run.stream.emit(CausesSampled(now, elections, writes))
 
     async def _states(self, servers: list[str]) -> VoterStates:
-        running = [name for name in servers if self._facts.lives[name] == "running"]
+        running = [name for name in servers if self._facts.nodes.lives[name] == "running"]
         views = await ability(self._backend, RaftAccess).raft_views(running)
         return VoterStates(self._run, servers, views)
 
     def _pools(self) -> dict[str, list[str]]:
         facts = self._facts
-        groups = facts.groups(name for name in facts.lives if name in facts.places.servers)
-        return {facts.pool_of(servers[0]): servers for servers in groups}
+        groups = facts.nodes.groups(
+            name for name in facts.nodes.lives if name in facts.nodes.places.servers
+        )
+        return {facts.nodes.pool_of(servers[0]): servers for servers in groups}
 
     def _leader_of(self, pool: str) -> str | None:
         region = self._facts.leadership.regions.get(pool)
@@ -122,5 +131,5 @@ class OutageWatch:
         return [one for one in self._facts.history.workloads if self._backend.now < one.end]
 
     def _agents_of(self, workload: Workload) -> list[str]:
-        nodes, places = self._facts.current, self._facts.places
+        nodes, places = self._facts.nodes.current, self._facts.nodes.places
         return [name for target in workload.agents for name in matching(target, nodes, places)]

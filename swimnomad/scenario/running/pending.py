@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from functools import partial
 from typing import Literal
 
 from msgspec.structs import replace
@@ -16,7 +15,9 @@ from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
 from swimnomad.scenario.facts.faults import CRASH, LEAVE, NETWORK_STALL, Fault
-from swimnomad.scenario.facts.timeline import Subscriptions, Topic
+from swimnomad.scenario.facts.history import DataLossFound
+from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.facts.topic import Aspect, Change
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, since_text
@@ -27,6 +28,10 @@ SAMPLE_INTERVAL = 1.0
 """Seconds between two samples for a check that `IS_SAMPLED`."""
 SAMPLE_BACKOFF = 0.01
 """In a long run, that time is this fraction of the time since the check started."""
+
+
+Followers = dict[object, Callable[[Change], None]]
+"""The `follow` function of each running check that has one, by its owner."""
 
 
 class Moment(Value, frozen=True):
@@ -41,10 +46,10 @@ class Disturbance(Moment, frozen=True):
 
 
 class Interval(Moment, frozen=True):
-    """The facts on `topics` changed at `time`, and none changed again before `until`."""
+    """The facts on `aspects` changed at `time`, and none changed again before `until`."""
 
     until: float
-    topics: tuple[Topic, ...]
+    aspects: tuple[Aspect, ...]
 
 
 class StepPhase(Value, frozen=True):
@@ -62,12 +67,15 @@ class Pending:
     """The state of one expectation. `at` counts from `origin`."""
 
     def __init__(
-        self, expectation: Expectation, origin: float, node_count: Callable[[], int]
+        self, expectation: Expectation, origin: float, stream: EventStream, followers: Followers
     ) -> None:
-        self.expectation, self.origin, self._node_count = expectation, origin, node_count
+        self.expectation, self.origin = expectation, origin
+        self._stream, self._followers = stream, followers
+        self._nodes = stream.facts.nodes
         self.check: CheckKind | None = None
         """The running check; None while it is waiting for its step."""
-        self.subscriptions = Subscriptions()
+        self.follow: Callable[[Change], None] | None = None
+        """Takes the changes of the facts for the running check, until it is stopped."""
         self.result: CheckResult | None = None
         self.is_watching = False
         """Whether it takes moments. After missing its limit it continues, to say by how much."""
@@ -101,8 +109,9 @@ class Pending:
 
     def begin(self, scene: Scene) -> None:
         """Start the check. Its time limit is measured from the start of its context."""
-        begin = partial(self.expectation.args.begun, scene)
-        check, self.subscriptions = scene.facts.subscribe(begin)
+        check = self.expectation.args.begun(scene)
+        if check.follow is not None:
+            self.follow = self._followers[self] = check.follow
         self.watch(check)
 
     def watch(self, check: CheckKind) -> None:
@@ -111,7 +120,7 @@ class Pending:
         self.start = self._acted = scene.start
         self.is_watching = self.is_open or expectation.always
         if expectation.within == "bound":
-            self.deadline = self.start + check.time_needed(scene.cluster, self._node_count())
+            self.deadline = self.start + check.time_needed(scene.cluster, self._nodes.count)
         elif expectation.within is not None:
             self.deadline = self.start + expectation.within
         self._plan(self.deadline, self.start)
@@ -152,7 +161,7 @@ class Pending:
         elif self.expectation.args.IS_SAMPLED:
             return
         elif isinstance(moment, Interval):
-            if self.expectation.at is None and self._is_affected(moment.topics):
+            if self.expectation.at is None and self._is_affected(moment.aspects):
                 self.evaluate(moment)
             while self.due < moment.until - EPSILON:
                 self.evaluate(replace(moment, time=max(self.due, moment.time)))
@@ -161,9 +170,8 @@ class Pending:
 
     def stop(self) -> None:
         """Take no further moments."""
-        if self.check is not None:
-            self.check.scene.facts.unsubscribe(self.subscriptions)
-        self.subscriptions, self.is_watching, self.due = Subscriptions(), False, math.inf
+        self._followers.pop(self, None)
+        self.follow, self.is_watching, self.due = None, False, math.inf
 
     # --- evaluation -------------------------------------------------------------------------------
 
@@ -188,11 +196,11 @@ class Pending:
         elif not judgement.holds or judgement.broken is not None:
             self._decide(moment.time, self._result_of_always(moment.time))
 
-    def _is_affected(self, topics: tuple[Topic, ...]) -> bool:
-        if "nodes" in topics:
+    def _is_affected(self, aspects: tuple[Aspect, ...]) -> bool:
+        if "nodes" in aspects:
             return True
         still_fails = self._latest.still_fails
-        is_read = any(topic in topics for topic in self.expectation.args.READS)
+        is_read = any(aspect in aspects for aspect in self.expectation.args.READS)
         return is_read and not (still_fails and still_fails())
 
     def _plan(self, due: float, now: float) -> None:
@@ -207,6 +215,8 @@ class Pending:
         before, judgement = self._latest, self.check.judge()
         self._latest = judgement
         self.has_looked |= judgement.looked
+        if judgement.shows_lost_data:
+            self._stream.emit(DataLossFound(now))
         if not judgement.holds:
             self._since = None
             self._has_changed |= judgement.looked or not self.check.expects_health
@@ -257,23 +267,27 @@ class Pending:
         """
         check = self.check
         assert check is not None
-        cluster, log, time = check.scene.cluster, check.scene.facts.faults, -math.inf
+        cluster, grace, time = (
+            check.scene.cluster,
+            self._stream.facts.faults.timing.grace,
+            -math.inf,
+        )
         if check.KIND != "state":
             return time
         if not check.expects_health:
             if self._follows_disturbance and not self._has_changed:
-                time = self.start + check.time_needed(cluster, self._node_count())
+                time = self.start + check.time_needed(cluster, self._nodes.count)
         elif self._is_in_step and self._follows_disturbance:
             time = math.inf
         else:
             if self._has_changed and self._since is not None:
                 time = self._since + check.STEADY_TIME
-            reaction = check.reaction_time(cluster, self._node_count())
+            reaction = check.reaction_time(cluster, self._nodes.count)
             for fault in reversed(self._faults or ()):
                 if fault.start + reaction <= max(time, moment.time):
                     break  # They are in order of time, and a mass failure has thousands.
                 if self._may_still_act(fault, moment):
-                    time = max(time, min(fault.start + reaction, fault.end + log.grace))
+                    time = max(time, min(fault.start + reaction, fault.end + grace))
         # Beyond the deadline, the effects of a later step would be blamed on this one.
         return min(time, self.deadline) if self._disturbed_at > -math.inf else time
 
@@ -303,9 +317,8 @@ class Pending:
         return self._result(holds, "at the end", hint)
 
     def _report(self, now: float, result: CheckResult) -> None:
-        assert self.check is not None
         self.result = result
-        self.check.scene.facts.observer(CheckDecided(now, result))
+        self._stream.emit(CheckDecided(now, result))
 
     def _result(self, passed: bool, when: str, hint: str = "") -> CheckResult:
         """Describe the latest evaluation. A check that never had any data to evaluate fails."""

@@ -7,11 +7,9 @@ import random
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
-from msgspec.structs import replace
-
 from swimnomad.base.prose import some_names
 from swimnomad.errors import OperationError
-from swimnomad.scenario.facts.history import Workload
+from swimnomad.scenario.facts.history import Workload, WorkloadEnded, WorkloadStarted
 from swimnomad.scenario.running.loop_driver import StepRunner
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.backend import RaftAccess, ability
@@ -43,7 +41,7 @@ class RolloutDriver:
         Raises:
             OperationError: If a batch does not become ready.
         """
-        args, workloads = self._args, self._facts.history.workloads
+        args = self._args
         position = await self._start_writing() if self._run.cluster.raft else None
         try:
             for first in range(0, len(names), args.batch):
@@ -52,7 +50,7 @@ class RolloutDriver:
         finally:
             if position is not None:
                 self._is_writing = False
-                workloads[position] = replace(workloads[position], end=self._backend.now)
+                self._run.stream.emit(WorkloadEnded(self._backend.now, position))
 
     # --- stopping and starting --------------------------------------------------------------------
 
@@ -73,7 +71,7 @@ class RolloutDriver:
             await self._do(ReplaceStep(batch))
         else:
             await self._do(RestartStep(batch, data=args.data, address=args.address))
-        await self._wait_until_available([self._facts.successor(name) for name in batch])
+        await self._wait_until_available([self._facts.nodes.successor(name) for name in batch])
         if args.poll:
             polls = math.ceil((self._backend.now - began) / args.poll)
             await self._sleep(max(began + polls * args.poll - self._backend.now, 0.0))
@@ -100,24 +98,24 @@ class RolloutDriver:
         raise OperationError(f"the rollout is stuck: {text}", may_have_happened=False)
 
     async def _are_ready(self, batch: Sequence[str]) -> bool:
-        if any(self._facts.lives[name] != "running" for name in batch):
+        if any(self._facts.nodes.lives[name] != "running" for name in batch):
             return False
         if self._args.ready == "running":
             return True
         access = ability(self._backend, RaftAccess)
-        if any(name not in self._facts.places.servers for name in batch):
-            return await leading(self._backend, self._facts.running_servers) is not None
+        if any(name not in self._facts.nodes.places.servers for name in batch):
+            return await leading(self._backend, self._facts.nodes.running_servers) is not None
         views = await access.raft_views(batch)
         if self._args.ready == "voter" and any(name not in views[name].voters for name in batch):
             return False
         return all(view.leader for view in views.values())
 
     async def _has_recovered(self) -> bool:
-        if self._facts.converged.holds_since is None:
+        if self._facts.lists.converged_since is None:
             return False
         if not self._run.cluster.raft:
             return True
-        servers = self._facts.running_servers
+        servers = self._facts.nodes.running_servers
         views = await ability(self._backend, RaftAccess).raft_views(servers)
         return all(view.leader and set(view.voters) == set(servers) for view in views.values())
 
@@ -140,16 +138,17 @@ class RolloutDriver:
         backend, facts = self._backend, self._facts
         await self._wait_for(self._has_recovered, self._args.timeout)
         rng = random.Random(self._run.rng.getrandbits(64))
-        clients = Clients(None, self._place, backend, facts, rng)
+        clients = Clients(None, self._place, backend, self._run.stream, rng)
         start, position = backend.now, len(facts.history.workloads)
-        facts.history.workloads.append(Workload(self._place, None, clients.prefix, start, math.inf))
+        workload = Workload(self._place, None, clients.prefix, start, math.inf)
+        self._run.stream.emit(WorkloadStarted(start, workload))
         self._is_writing = True
 
         async def write() -> None:
             if not self._is_writing:
                 return
-            servers = [name for name in facts.current if name in facts.places.servers]
-            for name in facts.running_servers or servers:
+            servers = [name for name in facts.nodes.current if name in facts.nodes.places.servers]
+            for name in facts.nodes.running_servers or servers:
                 clients.write_through(name)
             backend.do_at(backend.now + INTERVAL, write)
 

@@ -38,7 +38,7 @@ class RunLoop:
     checker: Checker
     outages: OutageWatch
     log: StepLog
-    calm_since: float
+    calm_since: float = 0.0
     """The time of the most recent step or fault change."""
     must_stop: Callable[[], bool] = lambda: False
     before_poll: Callable[[], None] = lambda: None

@@ -1,46 +1,34 @@
-"""Executes the steps of a scenario in order, on any backend.
+"""Executes the steps of a scenario, on any backend.
 
 Files, scripts, the lab and served clusters submit steps to a `Run`. Its `RunLoop` owns the time,
-its `Checker` evaluates the checks, its `StepLog` records the outcomes, and its `Aftermath` waits
-after the last step.
+its `Checker` evaluates the checks, and its `StepLog` records the outcomes. `playing.py` submits the
+steps of a file, and `reporting.py` assembles the result.
 """
 
 from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Generic, TypeVar
 
-import msgspec
-
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.expect.programs import with_test_check
-from swimnomad.scenario.facts.events import CheckDecided, CheckResult, StepStarted
-from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.faults import NETWORK_LOSS, Fault
-from swimnomad.scenario.facts.raft import OutageCause
-from swimnomad.scenario.results.app_failures import (
-    APP_PASSED,
-    app_checks,
-    crashed_task_checks,
-)
-from swimnomad.scenario.results.executed import ObservedRun
-from swimnomad.scenario.results.figures import figures_of
-from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.results.skipping import planned_seconds, skipped_sentences
-from swimnomad.scenario.results.summary import summarize, with_notes
+from swimnomad.scenario.facts.applications import ProgramExited
+from swimnomad.scenario.facts.events import CheckResult, StepStarted
+from swimnomad.scenario.facts.faults import NETWORK_LOSS, FaultInjected
+from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.results.result import Load, Result
+from swimnomad.scenario.results.skipping import promised_seconds
 from swimnomad.scenario.running.actions import Action
-from swimnomad.scenario.running.aftermath import Aftermath
 from swimnomad.scenario.running.checker import Checker
 from swimnomad.scenario.running.lateness import Lateness
 from swimnomad.scenario.running.loop_driver import RecurringFaults, run_batches, run_rounds
+from swimnomad.scenario.running.opening import start_cluster
 from swimnomad.scenario.running.outage_watch import OutageWatch
-from swimnomad.scenario.running.readiness import wait_until_ready
 from swimnomad.scenario.running.run_loop import RunLoop
-from swimnomad.scenario.running.stalls import StallSource
 from swimnomad.scenario.running.step_log import StepFailed, StepLog
 from swimnomad.scenario.running.traffic import TrafficMeter
 from swimnomad.scenario.spec.capabilities import capabilities
@@ -50,7 +38,6 @@ from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, IdleSkipping
 from swimnomad.scenario.steps.base.kinds import (
     Condition,
-    Expectation,
     Scenario,
     StepKind,
     TimedStep,
@@ -66,105 +53,49 @@ B_co = TypeVar("B_co", bound=Backend, covariant=True)
 
 
 class Run(Generic[B_co]):
-    """One run of one scenario, as `run.build_run` makes it.
-
-    `run` does all of it, as for a file. Other callers use `open`, `play`, `submit` and `close`.
-    """
+    """One run of one scenario, as `run.build_run` makes it. Call `open`, `submit` and `close`."""
 
     def __init__(
         self,
         scenario: Scenario,
         backend: B_co,
-        facts: Facts,
+        stream: EventStream,
         seed: int,
         checker: type[Checker] = Checker,
     ) -> None:
         self.scenario = scenario = with_test_check(scenario)
-        self.backend = backend
-        self.facts = facts
-        self._seed = seed
+        self.backend, self.stream, self.facts, self.seed = backend, stream, stream.facts, seed
         self._is_simulated = capabilities(backend.name).is_simulated
-        self.stops_without_quorum = False
-        """Whether the run ends, with its checks undecided, once it has lost its quorum."""
-        self._progress = facts.on_progress
-        self._observer = facts.observer
         rng = random.Random(f"{seed}/scenario")
-        self._agenda = Agenda()
-        self._context = StepContext(scenario.cluster, backend, facts, self._agenda, rng)
-        self._outages = OutageWatch(self._context)
-        self.origin = scenario.settle
-        """The origin for the times in the scenario file."""
-        self._traffic = TrafficMeter(backend, facts)
-        self._checker = checker(scenario, backend, facts, self._node_count, self._converged_since)
-        self._log = StepLog(self._context)
-        self._lateness = Lateness(self._observer)
-        self.loop = RunLoop(
-            backend, self._agenda, self._checker, self._outages, self._log, self.origin
-        )
+        self._context = context = StepContext(scenario.cluster, backend, stream, Agenda(), rng)
+        self.lasting = context.lasting
+        self._traffic = TrafficMeter(backend, self.facts)
+        self.checker = checker(scenario, backend, stream)
+        self.log = StepLog(context)
+        self.lateness = Lateness(stream.emit)
+        outages = OutageWatch(context)
+        self.loop = RunLoop(backend, context.agenda, self.checker, outages, self.log)
         if scenario.cluster.runs_commands or scenario.cluster.programs:
             from swimnomad.scenario.running.supervisor import plan_restart
 
-            facts.on_exit = partial(plan_restart, self._context, self.loop.restarts)
-        self._recurring = RecurringFaults(self._context, self._log, self._execute)
-        self._aftermath = Aftermath(
-            scenario, self._context, self.loop, self._node_count, self._converged_since
-        )
-        self.failed_steps = self._log.failures
+            stream.listen(ProgramExited, partial(plan_restart, context, self.loop.restarts))
+        self._recurring = RecurringFaults(context, self.log, self._execute)
         self.actions: list[Action] = []
         """The steps that have been submitted, in order."""
         self.on_action: Callable[[Action], None] = lambda _: None
         """Called when an action starts, and when it ends."""
         self.opened_at = 0.0
         if loss := scenario.network.highest_loss:
-            facts.faults.add(Fault(NETWORK_LOSS._replace(severity=loss), -math.inf, None))
+            stream.emit(FaultInjected(-math.inf, NETWORK_LOSS._replace(severity=loss), None))
 
-    async def run(self) -> Result:
-        """Run the scenario and return its result, with `wall_seconds` left at 0.
-
-        Raises:
-            OperationError: If the cluster could not be started.
-        """
-        scenario, backend = self.scenario, self.backend
-        is_strict = not scenario.exact_timing  # A script may have caught a failure.
-        self.loop.must_stop = lambda: (
-            self._must_stop() or (is_strict and self.loop.has_failed_action)
-        )
-        try:
-            await self.open()
-            try:
-                await self.play(stops_at_failure=is_strict)
-                if scenario.attached:  # There a lasting status is printed, so it must be current.
-                    self._progress("waiting for the scenario's duration and timed steps to end")
-                await self.wait_until(self.origin + scenario.duration)
-                await self.wait_for_timed_faults()
-                if scenario.waits_for_effects:
-                    if scenario.attached:
-                        self._progress("waiting for peers to react to the last step")
-                    await self._aftermath.wait_for_effects()
-                if not self.failed_steps:
-                    await self.wait_for_recovery()
-                await self._aftermath.wait_for_checks()
-                if scenario.waits_for_convergence:
-                    await self._aftermath.wait_for_summary()
-                self._lateness.finish(backend.now, self.origin + scenario.duration)
-            except StepFailed:  # Already recorded as a failure. The checks are still decided.
-                self.loop.must_stop = self._must_stop
-                with suppress(StepFailed):
-                    await self._aftermath.wait_for_checks()
-            with suppress(StepFailed):
-                await self.wait_for_crashed_tasks()
-            if app_checks(self.scenario, self.facts, self._seed) == [APP_PASSED]:
-                self._observer(CheckDecided(backend.now, APP_PASSED))
-            if not self._must_stop():
-                is_set_up = bool(self._log.executed or not is_strict or not self.failed_steps)
-                await self._checker.finish(self.loop.calm_since, is_set_up=is_set_up)
-            return await self._with_summary(await self._result(), is_over=True)
-        finally:
-            await self.close()
+    @property
+    def origin(self) -> float:
+        """The time from which the scenario's `at` counts."""
+        return self.facts.faults.origin
 
     async def close(self) -> None:
         """Stop the nodes, or undo the faults of an attached cluster."""
-        self._outages.stop()
+        self.loop.outages.stop()
         await self.backend.close()
 
     async def open(self) -> None:
@@ -174,73 +105,21 @@ class Run(Generic[B_co]):
             OperationError: If the cluster could not be started.
         """
         scenario, backend = self.scenario, self.backend
-        names = scenario.cluster.node_regions
-        self._progress(f"starting {len(names)} nodes")
-        labels = {name: scenario.cluster.label_of(name) for name in names}
-        self.facts.labels.update({name: label for name, label in labels.items() if label})
-        self.facts.tests = tests = scenario.cluster.test_nodes
-        # With a label of its own, a test program is not expected in any member list.
-        self.facts.labels.update({name: f"test {name}" for name in tests})
-        self.facts.regions.update(names)
-        self.facts.has_outside = scenario.has_outside
-        self.facts.places = scenario.cluster.all_places
-        self.facts.clients.lives = dict.fromkeys(scenario.cluster.client_places, "running")
-        self.facts.set_lives(0.0, dict.fromkeys(names, "running"))
-        await backend.open(scenario.cluster, scenario.network)
-        if scenario.cluster.start == "ready":
-            await self._become_ready()
-        self.facts.clients.begin()
-        self._outages.start()
-        await self._context.lasting.install_network(scenario.network)
-        for number in range(len(scenario.network.stalls)):
-            StallSource(scenario.network, number, self._context.lasting, self._seed).plan()
+        await start_cluster(self._context, scenario, self.seed)
+        self.loop.calm_since = self.origin
+        self.loop.outages.start()
         if scenario.skip_idle and isinstance(backend, IdleSkipping):
-            # A script does not know its length, and its saved file must repeat its run.
-            planned = 0.0 if scenario.exact_timing else planned_seconds(scenario)
-            self.loop.idle = backend.skip_idle(planned)
+            self.loop.idle = backend.skip_idle(promised_seconds(scenario))
         await self.loop.start()
         if scenario.settle:
             with suppress(StepFailed):  # The next wait raises it again.
                 await self.wait_until(self.origin)
             await self._traffic.begin()
-        await self._checker.open(self.origin)
+        await self.checker.open(self.origin)
         self.opened_at = backend.now
         self.loop.wake()
 
-    async def _become_ready(self) -> None:
-        await wait_until_ready(self._context, self.scenario.network)
-        scenario, now = self.scenario, self.backend.now
-        if now and not scenario.exact_timing:  # A script's times are those of its events.
-            self.origin = self.loop.calm_since = now + scenario.settle
-            note = f"The cluster was ready at {show_seconds(now)}; `at` counts from then."
-            self.scenario = msgspec.structs.replace(scenario, notes=(*scenario.notes, note))
-
     # --- steps ------------------------------------------------------------------------------------
-
-    async def play(self, *, stops_at_failure: bool = False) -> None:
-        """Submit the scenario's steps in order, each when it is due.
-
-        Raises:
-            StepFailed: With `stops_at_failure`, if a foreground step has failed.
-        """
-        for number, step in enumerate(self.scenario.steps, 1):
-            action = Action(self.backend.now, step, str(number), is_planned=True)
-            reached = self.backend.now - self.origin
-            try:
-                await self.wait_for(step, f"step {number}")
-            except StepFailed as failure:
-                if stops_at_failure:
-                    raise
-                action.at = action.ended = self.backend.now
-                action.problem = str(failure)
-                self._add_action(action)
-                continue
-            action.at = self.backend.now
-            started = action.at - self.origin
-            self._lateness.note_start(step, action.place, reached=reached, started=started)
-            await self.submit(action)
-            if action.problem and stops_at_failure and not step.background:
-                raise StepFailed(action.problem)
 
     async def submit(self, action: Action) -> None:
         """Start an action now, and wait for its outcome unless it is a background step."""
@@ -255,7 +134,7 @@ class Run(Generic[B_co]):
             self.on_action(action)
 
         may_reject = not (action.is_planned or action.step.background)
-        self._add_action(action)
+        self.add_action(action)
         await (self.backend.start_task(carry_out) if action.step.background else carry_out())
 
     async def repeat(self, action: Action) -> None:
@@ -264,7 +143,8 @@ class Run(Generic[B_co]):
         await self.wait_until(action.at)
         await self.submit(action.again())
 
-    def _add_action(self, action: Action) -> None:
+    def add_action(self, action: Action) -> None:
+        """List an action, which is about to start or has failed to."""
         self.actions.append(action)
         self.on_action(action)
 
@@ -282,39 +162,39 @@ class Run(Generic[B_co]):
     ) -> tuple[str, ...]:
         """Execute a step. With `may_reject`, raise `UsageError` if it fails without any effect."""
         title, start = f"{label} ({step.word})", self.backend.now
-        self._progress(title)
-        self._observer(StepStarted(start, step.word, step.planned_text()))
-        processes = dict(self.facts.processes) if may_reject else None
+        self.stream.on_progress(title)
+        self.stream.emit(StepStarted(start, step.word, step.planned_text()))
+        processes = dict(self.facts.nodes.processes) if may_reject else None
         hit: tuple[str, ...] = ()
         is_reported = True
         try:
-            await self._checker.before_step(step, place)
+            await self.checker.before_step(step, place)
             self.loop.wake()
             hit = await self._dispatch(step, label, place)
             if not isinstance(step.args, RolloutStep):  # That has only been waiting for a while.
                 self.loop.calm_since = self.backend.now
-            self._checker.after_step(step, place, self.end_of(step, start))
+            self.checker.after_step(step, place, self.end_of(step, start))
         except StepFailed:  # One of its inner steps.
-            self._checker.note_phase("returned", step, place)
+            self.checker.note_phase("returned", step, place)
             raise
         except (OperationError, UsageError) as error:
-            self._checker.note_phase("failed", step, place)
+            self.checker.note_phase("failed", step, place)
             has_acted = self._is_simulated and self.backend.now > start
             if (
                 isinstance(error, UsageError)
-                and self.facts.processes == processes
+                and self.facts.nodes.processes == processes
                 and not has_acted
             ):
                 is_reported = False
                 raise
-            self._log.fail(title, "the step succeeds", str(error))
+            self.log.fail(title, "the step succeeds", str(error))
         except GeneratorExit:  # The run ended during this background step.
-            is_reported = not self.scenario.exact_timing  # A script lists only finished steps.
+            is_reported = self.scenario.lists_unfinished_steps
             raise
         finally:
             self.loop.wake()
             if is_reported:
-                self._log.report_step(step, place, start, hit)
+                self.log.report_step(step, place, start, hit)
         return hit
 
     async def _dispatch(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
@@ -350,8 +230,8 @@ class Run(Generic[B_co]):
         start, faults = self.backend.now, self.facts.faults.all
         known = len(faults)
         hit = await self._perform(step, place)
-        self._log.note_execution(step.args, start, hit, faults[known:])
-        self._lateness.note_execution(step, place, self._log.executed[-1])
+        self.log.note_execution(step.args, start, hit, faults[known:])
+        self.lateness.note_execution(step, place, self.log.executed[-1])
         return hit
 
     async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
@@ -393,7 +273,7 @@ class Run(Generic[B_co]):
         """Wait until a step is due; see `do`."""
         label = f"{label} ({step.word})"
         if waiting := step.waiting(label):
-            self._progress(waiting)
+            self.stream.on_progress(waiting)
         match step.after:
             case None:
                 await self.wait_until(
@@ -401,7 +281,7 @@ class Run(Generic[B_co]):
                 )
             case Condition():
                 if failure := await self.wait_for_condition(step.after, step.timeout):
-                    self._log.fail(label, failure.expected, failure.measured)
+                    self.log.fail(label, failure.expected, failure.measured)
             case seconds:
                 await self.wait_until(self.backend.now + seconds)
 
@@ -412,8 +292,7 @@ class Run(Generic[B_co]):
             args = await self._context.settled(condition.args)
         except UsageError as error:
             return CheckResult(word, False, f"after {word}", str(error))
-        scene = self._checker.scene(args.waits_from(self.facts, self.backend.now))
-        with self.facts.briefly(partial(args.begun, scene)) as check:
+        with self.checker.running(args, args.waits_from(self.facts, self.backend.now)) as check:
             if await self.loop.poll(lambda: check.judge().holds, limit, check.WAIT_INTERVAL):
                 return None
             wanted = f"after {word}, within {show_seconds(timeout)}"
@@ -423,143 +302,19 @@ class Run(Generic[B_co]):
         """Wait until a time, and until the faults that expire by then have ended."""
         await self.loop.wait_until(time)
 
-    async def wait_for_timed_faults(self) -> None:
-        """After the last step, wait until the faults with `for` have ended."""
-        loop, checker = self.loop, self._checker
-        if not self.scenario.exact_timing:
-            await loop.wait_until(math.inf, lambda: not (loop.has_actions or checker.awaits_faults))
-        checker.after_faults(loop.calm_since)
-        loop.wake()
-
     async def wait_for_recovery(self) -> None:
         """In a drill, wait until the cluster has recovered from the latest fault."""
 
-    async def wait_for_crashed_tasks(self) -> None:
-        """Continue until each task that has raised an exception is awaited, or fails the run."""
-        await self._aftermath.wait_for_crashed_tasks()
-
-    def add_check(self, expectation: Expectation) -> None:
-        """Start a check in a script's run, at its step or at the start; see `LateChecker.add`."""
-        from swimnomad.scenario.running.late_checker import LateChecker
-
-        assert isinstance(self._checker, LateChecker)
-        self._checker.add(expectation)
-        self.loop.wake()
-        expect = (*self.scenario.expect, expectation)
-        self.scenario = msgspec.structs.replace(self.scenario, expect=expect)
-
-    async def wait_for_last_check(self, earliest: float) -> CheckResult:
-        """Advance to `earliest`, or further for `within`, and return the last check's result."""
-        last = self._checker.last
-
-        def is_settled() -> bool:
-            if last.check is not None:
-                return not (last.is_open and last.is_watching)
-            may_start = any(action.ended == math.inf for action in self.actions)
-            return not (last.is_open and (may_start or self._checker.awaits_faults))
-
-        await self.loop.wait_until(math.inf, is_settled)
-        await self.wait_until(earliest)
-        return await self._checker.result_of(last, self.loop.calm_since)
-
-    # --- state ------------------------------------------------------------------------------------
-
-    def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
-        """Return the two sides of each active partition."""
-        return self._context.lasting.partitions()
-
-    def _must_stop(self) -> bool:
-        if self.stops_without_quorum and self.facts.lost_quorum:
-            return True
-        return bool(self.facts.app_errors) and not self.scenario.exact_timing
-
-    def _node_count(self) -> int:
-        return len(self.facts.lives) - len(self.facts.successors)
-
-    def _converged_since(self) -> float | None:
-        return self.facts.converged.holds_since
-
     # --- results ----------------------------------------------------------------------------------
 
-    def summary(self) -> Result:
-        """Return the summarized result so far, without waiting for the backend."""
-        return self._summarize(self._figures(), {}, is_over=False)
+    async def load(self) -> Load | None:
+        """Return the traffic since the cluster has settled; None if it was not measured."""
+        return await self._traffic.end()
 
-    async def preview(self) -> Result:
-        """Return the result as if the run ended now. The run can continue afterwards."""
-        checks = (
-            *app_checks(self.scenario, self.facts, self._seed),
-            *crashed_task_checks(self.facts, self._seed),
-            *self.failed_steps,
-            *self._lateness.failures,
-            *await self._checker.preview(self.loop.calm_since),
-        )
-        passed = all(check.passed for check in checks)
-        result = msgspec.structs.replace(await self._result(), checks=checks, passed=passed)
-        return await self._with_summary(result, is_over=False)
-
-    async def _result(self) -> Result:
-        """Return the result, including backend statistics but without the summary."""
-        backend = self.backend
-        await backend.collect_warnings()
-        total = await backend.total_usage()
-        return msgspec.structs.replace(
-            self._figures(),
-            journal_sha256=backend.journal_sha256(),
-            messages=total.messages if total is not None else None,
-            bytes=total.bytes if total is not None else None,
-            load=await self._traffic.end(),
-            busy_seconds=backend.busy_seconds(),
-        )
-
-    def _figures(self) -> Result:
-        """Return the partial result, computed from the facts so far."""
-        checks = [
-            *app_checks(self.scenario, self.facts, self._seed),
-            *self.failed_steps,
-            *self._lateness.failures,
-            *self._checker.results(),
-        ]
-        since, loop = self._converged_since(), self.loop
-        figures = figures_of(
-            self.scenario,
-            self.backend,
-            self.facts,
-            checks,
-            seed=self._seed,
-            nodes=self._node_count(),
-            convergence_s=None if since is None else round(max(since - loop.calm_since, 0.0), 6),
-            idle=loop.idle,
-        )
-        return msgspec.structs.replace(
-            figures, late_steps=self._lateness.steps, unobserved=tuple(self.facts.unobserved)
-        )
-
-    async def _with_summary(self, result: Result, *, is_over: bool) -> Result:
-        causes = await self._outages.leaderless_causes()
-        return self._summarize(result, causes, is_over=is_over)
-
-    def _summarize(
-        self, result: Result, causes: dict[str, OutageCause], *, is_over: bool
-    ) -> Result:
-        if any(cause.lost_quorum for cause in causes.values()):
-            result = msgspec.structs.replace(result, lost_quorum=True)
-        if self.stops_without_quorum and self.facts.lost_quorum:  # It had no time to recover.
-            result = msgspec.structs.replace(result, recovered=None)
-        run = ObservedRun(
-            scenario=self.scenario,
-            result=result,
-            facts=self.facts,
-            steps=self._log.executed,
-            now=self.backend.now,
-            converged_since=self._converged_since(),
-            is_over=is_over,
-            has_failed_step=bool(self.failed_steps),
-            leaderless_causes=causes,
-        )
-        result = with_notes(summarize(run), *skipped_sentences(result))
-        if self.scenario.has_outside and (report := self.backend.outside()):
-            from swimnomad.scenario.results.outside import with_outside
-
-            return with_outside(result, report)
+    def with_own_figures(self, result: Result) -> Result:
+        """Add the figures that a subclass measures by itself."""
         return result
+
+    def notes(self) -> Iterator[str]:
+        """Yield sentences on what a subclass could not measure."""
+        yield from ()

@@ -10,10 +10,8 @@ import random
 from functools import partial
 
 from swimnomad.base.prose import some_names
-from swimnomad.errors import OperationError
-from swimnomad.protocol.cluster_events import ErrorOccurred
 from swimnomad.scenario.facts.events import NetworkStalled
-from swimnomad.scenario.facts.faults import NETWORK_STALL, Fault
+from swimnomad.scenario.facts.faults import NETWORK_STALL, FaultInjected
 from swimnomad.scenario.spec.cluster import NetworkSpec
 from swimnomad.scenario.spec.wiring import nodes_at, places_of
 from swimnomad.scenario.steps.base.active_faults import LastingFaults
@@ -55,28 +53,26 @@ class StallSource:
         self.plan()
         length = self._spec.lasting.sample(self._rng, self._turn)
         self._turn += 1
-        backend, observer = self._lasting.backend, self._lasting.facts.observer
+        backend, emit = self._lasting.backend, self._lasting.stream.emit
         rule, text = self._draw()
         if rule.targets and rule.peers and length:
             end = backend.now + length
             nodes = None if rule.faulty is None else frozenset(rule.faulty)
-            self._lasting.facts.faults.add(Fault(NETWORK_STALL, backend.now, nodes, end=end))
-            observer(
-                NetworkStalled(backend.now, f"{self._name}.{self._turn}", text, rule.targets, end)
-            )
+            emit(FaultInjected(backend.now, NETWORK_STALL, nodes, end=end))
+            emit(NetworkStalled(backend.now, f"{self._name}.{self._turn}", text, rule.targets, end))
             name = self._name if self._spec.of == "all" else f"{self._name}.{rule.targets[0]}"
             self._ends[name] = max(end, self._ends.get(name, 0.0))
             backend.do_at(end, partial(self._end, name))
-            await self._set(name, rule)
+            await self._lasting.set_standing(name, rule)
 
     def _draw(self) -> tuple[LinkRule, str]:
         """Pick the nodes of the next stall; return its rule and its description."""
         packets, facts = self._spec.packets, self._lasting.facts
         if ends := self._spec.between:
-            places = places_of(self._network, facts.places)
+            places = places_of(self._network, facts.nodes.places)
             first, second = (nodes_at((end,), places) for end in ends)
             return stall_rule(first, packets, peers=second), stall_text(packets, *ends)
-        running = facts.running
+        running = facts.nodes.running
         if self._spec.of == "all":
             return stall_rule(running, packets, for_all=True), stall_text(packets, "all nodes")
         names = [self._rng.choice(running)] if running else []
@@ -85,11 +81,4 @@ class StallSource:
     async def _end(self, name: str) -> None:
         if name in self._ends and self._ends[name] <= self._lasting.backend.now + EPSILON:
             del self._ends[name]
-            await self._set(name, None)
-
-    async def _set(self, name: str, rule: LinkRule | None) -> None:
-        """Start or end a stall. A node that dies at this moment does not fail the run."""
-        try:
-            await self._lasting.set_standing(name, rule)
-        except OperationError as error:
-            self._lasting.facts.observer(ErrorOccurred(self._lasting.backend.now, None, str(error)))
+            await self._lasting.set_standing(name, None)

@@ -1,15 +1,15 @@
-"""Records what the steps of a run have done, and reports it to the run's observer."""
+"""Records what the steps of a run have done, and reports it to the run's sinks."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from typing import NoReturn
 
-from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, StepDone, ignore
+from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, StepDone
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
-from swimnomad.scenario.facts.faults import Fault
+from swimnomad.scenario.facts.faults import Fault, MembersChanged
 from swimnomad.scenario.results.executed import ExecutedStep
-from swimnomad.scenario.steps.base.kinds import StepKind, TimedStep
+from swimnomad.scenario.steps.base.kinds import StepKind, TimedStep, word_of
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.links import HealStep
 
@@ -28,11 +28,11 @@ class StepLog:
 
     def __init__(self, context: StepContext) -> None:
         self._backend, self._facts, self._lasting = context.backend, context.facts, context.lasting
-        self._observer = context.facts.observer
+        self._stream = context.stream
         self.executed: list[ExecutedStep] = []
         self.failures: list[CheckResult] = []
         self._in_force: Collection[str] = ()
-        """The steps whose faults are active, as last reported to the observer."""
+        """The steps whose faults are active, as last reported."""
 
     def note_execution(
         self, args: StepKind, start: float, hit: tuple[str, ...], faults: Sequence[Fault]
@@ -41,10 +41,12 @@ class StepLog:
         # Other steps may have injected faults while this one was waiting.
         caused = (fault for fault in faults if _is_caused_by(fault, args, hit))
         self.executed.append(ExecutedStep(args, start, hit, next(caused, None)))
+        if args.CHANGES_MEMBERS:
+            self._stream.emit(MembersChanged(start, word_of(type(args))))
 
     def report_step(self, step: TimedStep, place: str, start: float, hit: tuple[str, ...]) -> None:
-        """Report a step to the observer, along with any faults that it ended."""
-        if self._observer is ignore:
+        """Report a step, along with any faults that it ended."""
+        if not self._stream.is_watched:
             return
         length = step.args.length
         end = start + length if length else None
@@ -52,26 +54,26 @@ class StepLog:
         if step.args.is_ended_by(HealStep) and name not in self._lasting.steps_in_force():
             end = start  # It left nothing to heal, as a clock jump does.
         members = tuple(node for node in hit if node not in self._facts.clients.lives)
-        self._observer(StepDone(start, name, step.word, step.text(hit), members, end))
+        self._stream.emit(StepDone(start, name, step.word, step.text(hit), members, end))
         self.report_faults()
 
     def report_faults(self) -> None:
-        """Report to the observer which faults have ended and which nodes are isolated."""
-        if self._observer is ignore:
+        """Report which faults have ended and which nodes are isolated."""
+        if not self._stream.is_watched:
             return
         lasting, now = self._lasting, self._backend.now
         in_force = lasting.steps_in_force()
         for step in self._in_force:
             if step not in in_force:
-                self._observer(FaultEnded(now, step))
+                self._stream.emit(FaultEnded(now, step))
         self._in_force = in_force
-        self._observer(IsolationChanged(now, lasting.isolated()))
+        self._stream.emit(IsolationChanged(now, lasting.isolated()))
 
     def note_failure(self, label: str, expected: str, measured: str) -> None:
         """Record and report that a step has failed."""
         failure = CheckResult(label, False, expected, measured)
         self.failures.append(failure)
-        self._observer(CheckDecided(self._backend.now, failure))
+        self._stream.emit(CheckDecided(self._backend.now, failure))
 
     def fail(self, label: str, expected: str, measured: str) -> NoReturn:
         """Record that a step has failed, and raise `StepFailed`."""

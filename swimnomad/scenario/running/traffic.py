@@ -30,7 +30,7 @@ class TrafficMeter:
         elapsed = self._backend.now - self._start
         if not self._before or elapsed <= 0:
             return None
-        running = set(self._facts.running) - self._facts.ended.keys()
+        running = set(self._facts.nodes.running) - self._facts.nodes.ended.keys()
         usage = await self._backend.usage()
         pairs = [(usage[name], was) for name, was in self._before.items() if name in running]
         if not pairs:

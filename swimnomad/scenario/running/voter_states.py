@@ -30,7 +30,7 @@ class VoterStates:
     ) -> None:
         self._run, self._facts = run, run.facts
         self._servers = servers
-        self._running = [name for name in servers if run.facts.lives[name] == "running"]
+        self._running = [name for name in servers if run.facts.nodes.lives[name] == "running"]
         self._views = {name: view for name, view in views.items() if view.peers}
         self._has_replies = bool(views)
         now = run.backend.now
@@ -52,7 +52,7 @@ class VoterStates:
             return self._lost_quorum(candidate)
         voters = self._views[candidate].voters
         # A leader that has left is no longer a voter.
-        region = self._facts.leadership.regions.get(self._facts.pool_of(candidate))
+        region = self._facts.leadership.regions.get(self._facts.nodes.pool_of(candidate))
         involved = [*region.leaders[-1:], *voters] if region else voters
         states = {self._name_of(one): self._obstacle(one, candidate) for one in involved}
         absent = _describe(states)
@@ -62,7 +62,7 @@ class VoterStates:
 
     def write_cause(self, leader: str | None, agents: Sequence[str]) -> OutageCause | None:
         """Return why writes through these agents can fail, or None if there is no reason."""
-        if leader is not None and self._facts.lives[leader] == "left":
+        if leader is not None and self._facts.nodes.lives[leader] == "left":
             return OutageCause(f"the leader {leader} was leaving")
         if leader is None or (self._views.get(leader) and self._spare_votes(leader) < 0):
             cause = self.election_cause()
@@ -73,6 +73,10 @@ class VoterStates:
             return OutageCause(f"the leader {leader} did not respond")
         if state := self._obstacle(leader, leader):
             return OutageCause(f"the leader {_describe({leader: state})}")
+        # While any agent runs, the requests to the stopped ones count towards no outage.
+        nodes = self._facts.nodes
+        if any(nodes.lives[name] == "running" for name in agents):
+            agents = list(filter(nodes.is_live, agents))
         routes = {name: self._route_obstacle(name, leader) for name in agents}
         slowed = (
             "" if all(routes.values()) else self._slowed([*self._views[leader].voters, *agents])
@@ -85,7 +89,7 @@ class VoterStates:
 
     def _loses_requests(self, agent: str, leader: str) -> bool:
         """Return whether a fault on an agent makes requests fail that running nodes accepted."""
-        is_paused_server = agent in self._servers and self._facts.lives[agent] == "paused"
+        is_paused_server = agent in self._servers and self._facts.nodes.lives[agent] == "paused"
         if is_paused_server and self._run.cluster.has_clients:  # They still forward to it.
             return True
         return self._run.lasting.blocks_tcp(agent, leader)
@@ -109,12 +113,12 @@ class VoterStates:
 
     def _name_of(self, voter: str) -> str:
         """Return a voter's node. Raft lists it as `host:port` if no node has that address now."""
-        return self._facts.former_hosts.get(voter.rpartition(":")[0], voter)
+        return self._facts.nodes.former_hosts.get(voter.rpartition(":")[0], voter)
 
     def _obstacle(self, voter: str, candidate: str) -> str:
         """Return the state that keeps a voter from supporting a candidate or leader."""
         name = self._name_of(voter)
-        if state := _STATE_OF_LIFE.get(self._facts.lives.get(name, "killed")):
+        if state := _STATE_OF_LIFE.get(self._facts.nodes.lives.get(name, "killed")):
             return state
         if name != voter:
             return "had a new address that Raft did not know"
@@ -129,11 +133,11 @@ class VoterStates:
         """Return the state that keeps an agent from forwarding requests to the leader."""
         if agent == leader:
             return ""
-        if state := _STATE_OF_LIFE.get(self._facts.lives[agent]):
+        if state := _STATE_OF_LIFE.get(self._facts.nodes.lives[agent]):
             return state
         if self._run.lasting.blocks_tcp(agent, leader):
             return f"could not reach the leader {leader}"
-        if self._facts.views[agent].get(leader) != "alive":
+        if self._facts.lists.views[agent].get(leader) != "alive":
             return f"did not list the leader {leader} as alive"
         view = self._views.get(agent)
         if agent in self._servers and (view is None or view.leader != leader):
@@ -146,7 +150,7 @@ class VoterStates:
             return "had no vote yet"
         has_left = any(one.kind == LEAVE and one.is_on(name) for one in self._facts.faults.all)
         has_cleanup = self._run.settings[name].values["cleanup_dead_servers"]
-        if has_cleanup and not has_left and name not in self._facts.forced_out:
+        if has_cleanup and not has_left and name not in self._facts.nodes.forced_out:
             return "had been removed by Autopilot"
         return "had been removed from Raft"
 

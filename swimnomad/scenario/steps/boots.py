@@ -13,6 +13,8 @@ from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
 from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.protocol.gossip_settings import expand_lifeguard
+from swimnomad.scenario.facts.faults import RestartFinished
+from swimnomad.scenario.facts.nodes import NodeMoving
 from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
 from swimnomad.scenario.spec.cluster import NodeSettings
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -133,10 +135,10 @@ class StartStep(BootStep, frozen=True, tag="start"):
             survey.names[name] = survey.places[name] = self.region
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        if self.copy_of and run.cluster.raft and self.copy_of not in run.facts.places.servers:
+        if self.copy_of and run.cluster.raft and self.copy_of not in run.facts.nodes.places.servers:
             raise UsageError(f"copy-of: expected the name of a server, got {self.copy_of!r}")
         for name in self.target:
-            if name in run.facts.processes:
+            if name in run.facts.nodes.processes:
                 raise UsageError(f"node {name} already exists; use restart for a dead node")
 
         async def boot(name: str) -> None:
@@ -216,37 +218,37 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
     async def act(self, run: StepContext, name: str, place: str) -> None:
         if name in run.facts.clients.lives and self != RestartStep(self.target):
             raise UsageError(f"{name} is a Nomad client, which can only be restarted as it was")
-        while name in run.facts.leaving:  # A background step is still stopping it.
+        while name in run.facts.nodes.leaving:  # A background step is still stopping it.
             await run.backend.wait_until(run.backend.now + LEAVE_POLL)
         if (other := self.address_of) and (
             other == name
-            or other in run.facts.leaving
-            or run.facts.lives.get(other) not in self.LIVES
+            or other in run.facts.nodes.leaving
+            or run.facts.nodes.lives.get(other) not in self.LIVES
         ):
             raise UsageError(f"address-of: {other} must be another node, and stopped")
-        if run.facts.processes[name] not in self.LIVES:
-            run.facts.set_lives(run.backend.now, {name: "killed"}, place)
+        if run.facts.nodes.processes[name] not in self.LIVES:
+            run.set_life(name, "killed", place)
             await run.backend.kill(name)
-        if name in run.facts.places.servers and isinstance(run.backend, Rewiring):
+        if name in run.facts.nodes.places.servers and isinstance(run.backend, Rewiring):
             run.backend.prepare_log(name, self.data)
         # A new process has no faults installed, and may have an address that the rules lack.
         run.lasting.forget(name)
         settings = replace(self.applied(run, run.settings[name]), joins=self.join)
         if self.label is not None:
             settings = replace(settings, label=self.label)
-            run.facts.set_label(run.backend.now, name, self.label)
+            run.set_label(name, self.label)
         if self.program:
             settings = replace(settings, program=run.cluster.program_named(self.program))
         run.settings[name] = settings
         seeds = run.seeds(name) if self.join else []
         for node in (name, other) if other else (name,) * (self.address == "new"):
-            run.facts.moves(node)
-            run.facts.former_hosts[run.backend.host_of(node)] = node
+            run.stream.emit(NodeMoving(run.backend.now, node, run.backend.host_of(node)))
         if other:
             ability(run.backend, Rewiring).swap_addresses(
                 name, other, renews_other=self.address == "new"
             )
-        run.facts.set_lives(run.backend.now, {name: "running"})
+        is_reachable = self._is_reachable(run, name)
+        run.set_life(name, "running")
         await run.backend.restart(
             name,
             settings,
@@ -254,7 +256,15 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
             new_address=self.address == "new" and not other,
             join=seeds,
         )
-        await run.lasting.node_runs(name)
+        run.stream.emit(RestartFinished(run.backend.now, name, is_reachable))
+        await run.lasting.install()
+
+    def _is_reachable(self, run: StepContext, name: str) -> bool:
+        """Return whether a node is certain to answer its peers' probes once it has restarted."""
+        is_reconfigured = bool(self.changes or self.program) or self.label is not None
+        may_lack_key = run.settings.key != run.cluster.key_of(True)  # The key has been rotated.
+        has_moved = bool(run.facts.lists.wrong_addresses.get(name))
+        return not (is_reconfigured or may_lack_key or has_moved or run.cluster.runs_own_code)
 
     def text(self, who: str) -> str:
         data = "an empty log" if self.data == "empty-log" else f"{self.data} data"

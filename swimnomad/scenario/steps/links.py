@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterator
+from itertools import chain
 from statistics import fmean
 from typing import ClassVar, Literal
+
+from msgspec.structs import replace
 
 from swimnomad.base.faults import Latency, LinkFault, Transport, carriers_part
 from swimnomad.base.prose import some_names
 from swimnomad.base.suggestions import choices
+from swimnomad.scenario.facts.detection import PartitionStarted
 from swimnomad.scenario.facts.faults import FaultKind
 from swimnomad.scenario.spec.cluster import LinkFields, Stalled, Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -41,7 +45,7 @@ class NetworkFault(StepKind, frozen=True):
 
 
 class PartitionStep(NetworkFault, frozen=True, tag="partition"):
-    """Partitions `side` from `against` (default: all other nodes).
+    """Partitions `side` from `against` (default: all other nodes, also those that start later).
 
     With `one-way: true`, only what `side` sends is dropped. Nodes on neither side keep their links,
     which gives a partial partition. `groups` lists further sides, each cut off from all others.
@@ -79,17 +83,26 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
             taken |= nodes
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        free = list(run.facts.link_ends)
+        free = list(run.facts.nodes.link_ends)
         sides: list[tuple[str, ...]] = []
-        for targets in (self.side, self.against, *self.groups):
+        roles = (self.side, self.against, *self.groups)
+        for targets in roles:
             sides.append(tuple(run.draw_ends(targets, free)))
             free = [name for name in free if name not in sides[-1]]
         run.note_hit(sides[0])
-        run.facts.cut_off(run.backend.now, sides[0], sides[1], place, sides[2:])
+        run.stream.emit(PartitionStarted(run.backend.now, place, sides))
         way: Literal["out", "both"] = "out" if self.one_way else "both"
         for part, side in enumerate(sides[:-1]):
             peers = tuple(name for later in sides[part + 1 :] for name in later)
-            rule = LinkRule(LinkFault(blocked=True), side, peers, way, is_partition=True)
+            rule = LinkRule(
+                LinkFault(blocked=True),
+                side,
+                peers,
+                way,
+                is_partition=True,
+                target_roles=roles[part],
+                peer_roles=tuple(chain(*roles[part + 1 :])),
+            )
             await run.lasting.add(run.step, rule, self.lasting, part)
         return sides[0]
 
@@ -149,7 +162,7 @@ class LinkStep(NetworkFault, frozen=True):
             yield "delays"
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        all_nodes = tuple(run.facts.link_ends)
+        all_nodes = tuple(run.facts.nodes.link_ends)
         targets = tuple(run.draw_ends(self.target, all_nodes))
         peers = tuple(run.draw_ends(self.peers, all_nodes))
         rule = LinkRule(
@@ -160,6 +173,8 @@ class LinkStep(NetworkFault, frozen=True):
             for_all=self.target == ALL_NODES,
             with_all=self.peers == ALL_NODES,
             tcp_fault=self.tcp_fault(),
+            target_roles=self.target,
+            peer_roles=self.peers,
         )
         run.note_hit(rule.targets)
         await run.lasting.add(run.step, rule, self.lasting)
@@ -346,11 +361,12 @@ class StallStep(NetworkFault, frozen=True, tag="stall"):
             yield "delays"
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        all_nodes = tuple(run.facts.link_ends)
+        all_nodes = tuple(run.facts.nodes.link_ends)
         targets = run.draw_ends(self.target, all_nodes)
         peers = None if self.peers == ALL_NODES else run.draw_ends(self.peers, all_nodes)
         for_all = self.target == ALL_NODES
         rule = stall_rule(targets, self.packets, peers=peers, for_all=for_all)
+        rule = replace(rule, target_roles=self.target, peer_roles=self.peers)
         run.note_hit(rule.targets)
         await run.lasting.add(run.step, rule, self.lasting)
         return rule.targets

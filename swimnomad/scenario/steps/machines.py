@@ -11,7 +11,7 @@ from swimnomad.base.cpu_quotas import SHARE_MIN
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.products.program import OWN_AGENT, Program
-from swimnomad.scenario.facts.faults import Fault, FaultKind
+from swimnomad.scenario.facts.faults import FaultInjected, FaultKind
 from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
 from swimnomad.scenario.spec.cluster import DiskCrash
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -120,7 +120,7 @@ class StarveStep(MachineFault, frozen=True, tag="starve"):
             await ability(run.backend, CpuLimits).limit_cpu(name, self.cpu)
 
     async def undo(self, run: StepContext, name: str) -> None:
-        if run.facts.lives[name] in ("running", "paused"):
+        if run.facts.nodes.lives[name] in ("running", "paused"):
             await ability(run.backend, Starvation).feed(name)
 
     def text(self, who: str) -> str:
@@ -189,7 +189,8 @@ class SkewStep(MachineFault, frozen=True, tag="skew"):
     def record(self, run: StepContext, names: tuple[str, ...]) -> None:
         if self.is_instant:
             now = run.backend.now
-            run.facts.faults.add(Fault(self.fault_kind, now, names, end=now + max(-self.jump, 0.0)))
+            end = now + max(-self.jump, 0.0)
+            run.stream.emit(FaultInjected(now, self.fault_kind, names, end=end))
         else:
             super().record(run, names)
 
@@ -280,8 +281,10 @@ class DiskStep(MachineFault, frozen=True, tag="disk"):
             yield "small-disk"
 
     def select(self, run: StepContext) -> tuple[str, ...]:
-        names = run.choose(self.target, among=run.facts.places.servers)
-        if client := next((name for name in names if name not in run.facts.places.servers), None):
+        names = run.choose(self.target, among=run.facts.nodes.places.servers)
+        if client := next(
+            (name for name in names if name not in run.facts.nodes.places.servers), None
+        ):
             raise UsageError(f"{client} is a client, and so has no Raft log")
         return names
 

@@ -11,7 +11,9 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
 from swimnomad.errors import UsageError
-from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE, Fault
+from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE, FaultInjected, FaultKind
+from swimnomad.scenario.facts.lists import AddressesTracked
+from swimnomad.scenario.facts.nodes import ForcedOut, LeavePending
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
@@ -39,7 +41,7 @@ class JoinStep(StepKind, frozen=True, tag="join"):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names, facts = run.choose(self.target, "running"), run.facts
-        near = facts.running_with(names[0]) if names and not self.to else facts.running
+        near = facts.nodes.running_with(names[0]) if names and not self.to else facts.nodes.running
         others = [name for name in near if name not in names]
         await run.backend.join(names, run.draw(self.to or ("random",), others))
         return names
@@ -68,12 +70,13 @@ class GracefulLeaveStep(NodeStep, frozen=True, tag="leave"):
 
 
 async def _leave(run: StepContext, names: Sequence[str]) -> None:
-    run.facts.set_lives(run.backend.now, dict.fromkeys(names, "left"))
-    run.facts.leaving.update(names)
+    for name in names:
+        run.set_life(name, "left")
+    run.stream.emit(LeavePending(run.backend.now, names, is_pending=True))
     try:
         await run.backend.leave(names)
     finally:
-        run.facts.leaving.difference_update(names)
+        run.stream.emit(LeavePending(run.backend.now, names, is_pending=False))
 
 
 class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
@@ -92,15 +95,15 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     by: str = ""
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        near = run.facts.running if self.by else run.facts.running_with(name)
+        near = run.facts.nodes.running if self.by else run.facts.nodes.running_with(name)
         others = [one for one in near if one != name]
         by = run.draw((self.by or "random",), others)[0]
         if by not in others:
             raise UsageError(f"{by} is not running, or is the force-leave target itself")
-        if run.facts.lives[name] in ("running", "paused"):
-            now = run.backend.now
-            run.facts.faults.add(Fault(self.fault_kind, now, (name,), end=now))
-        run.facts.forced_out.add(name)
+        now = run.backend.now
+        if run.facts.nodes.is_live(name):
+            run.stream.emit(FaultInjected(now, self.fault_kind, (name,), end=now))
+        run.stream.emit(ForcedOut(now, name))
         await ability(run.backend, SerfRequests).force_leave(
             by, name, prune=isinstance(self, PruneStep)
         )
@@ -127,11 +130,14 @@ class OutageStep(NodeStep, frozen=True):
 
     def end_later(self, run: StepContext, name: str, place: str, ending: NodeStep) -> None:
         """Schedule the step that brings a node back after `for`."""
-        fault = run.facts.life_faults[name]
+        fault = run.facts.faults.of_process[name]
 
         async def end() -> None:
             # Another step may have ended this fault, or replaced it, in the meantime.
-            if run.facts.life_faults.get(name) is fault and name not in run.facts.successors:
+            if (
+                run.facts.faults.of_process.get(name) is fault
+                and name not in run.facts.nodes.successors
+            ):
                 await ending.act(run, name, place)
 
         if self.lasting is not None:
@@ -155,8 +161,7 @@ class KillStep(OutageStep, frozen=True, tag="kill"):
     TEXT: ClassVar[str] = "kill {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        # Record it first: with real processes, events may arrive before the call returns.
-        run.facts.set_lives(run.backend.now, {name: "killed"}, place)
+        run.set_life(name, "killed", place)
         self.end_later(run, name, place, RestartStep((name,)))
         await run.backend.kill(name)
 
@@ -178,8 +183,7 @@ class PauseStep(OutageStep, frozen=True, tag="pause"):
     TEXT: ClassVar[str] = "pause {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        # Record it first, as for a kill.
-        run.facts.set_lives(run.backend.now, {name: "paused"}, place)
+        run.set_life(name, "paused", place)
         self.end_later(run, name, place, ResumeStep((name,)))
         await run.backend.pause(name)
 
@@ -194,9 +198,9 @@ class ResumeStep(NodeStep, frozen=True, tag="resume"):
     TEXT: ClassVar[str] = "resume {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        run.facts.set_lives(run.backend.now, {name: "running"})
+        run.set_life(name, "running")
         await run.backend.resume(name)
-        await run.lasting.node_runs(name)
+        await run.lasting.install()
 
 
 class ReplaceStep(BootStep, frozen=True, tag="replace"):
@@ -224,7 +228,7 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
         return self.overlap
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        names = run.choose([run.facts.successor(one) for one in self.target])
+        names = run.choose([run.facts.nodes.successor(one) for one in self.target])
         if not self.overlap:
             await self._stop(run, names, place)
         await run.backend.for_each(partial(self._boot_successor, run), names)
@@ -236,16 +240,18 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
         return names
 
     async def _boot_successor(self, run: StepContext, name: str) -> None:
-        new, settings = run.facts.successor_name(name), run.settings[name]
+        new, settings = run.facts.nodes.successor_name(name), run.settings[name]
         if run.settings.key != run.cluster.key_of(True):  # The key has been rotated.
             settings = replace(settings, key=run.settings.key)
-        await run.boot(new, self.applied(run, settings), run.facts.regions[name], replaces=name)
+        await run.boot(
+            new, self.applied(run, settings), run.facts.nodes.regions[name], replaces=name
+        )
         limit = run.backend.now + JOIN_WAIT
-        while not run.facts.views[new] and run.backend.now < limit:
+        while not run.facts.lists.views[new] and run.backend.now < limit:
             await run.backend.wait_until(run.backend.now + JOIN_POLL)
 
     async def _stop(self, run: StepContext, names: tuple[str, ...], place: str) -> None:
-        lives = run.facts.lives
+        lives = run.facts.nodes.lives
         leaving = [name for name in names if self.how == "leave" and lives[name] == "running"]
         for name in names:
             if name not in leaving and lives[name] in KillStep.LIVES:
@@ -296,9 +302,9 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         return names
 
     async def _depart(self, run: StepContext, title: str) -> None:
-        running = run.facts.running
+        running = run.facts.nodes.running
         try:
-            selected = Names((await run.settled(self)).target, run.facts.places)
+            selected = Names((await run.settled(self)).target, run.facts.nodes.places)
         except UsageError:  # There is no leader at the moment.
             return
         candidates = [name for name in running if name in selected]
@@ -315,11 +321,11 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
 
     async def _return(self, run: StepContext, name: str, title: str) -> None:
         # Another step may have brought the node back in the meantime.
-        life = run.facts.lives[name]
+        life = run.facts.nodes.lives[name]
         if self.how == "pause":
             if life == "paused":
                 await ResumeStep((name,)).do(run, title)
-        elif life in ("killed", "left") and name not in run.facts.successors:
+        elif life in ("killed", "left") and name not in run.facts.nodes.successors:
             await RestartStep((name,), data=self.data).do(run, title)
 
     def text(self, who: str) -> str:
@@ -347,6 +353,7 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
 
     NEEDS: ClassVar = Twins
     NOUN: ClassVar[str] = "a name conflict"
+    FAULT: ClassVar = FaultKind("conflict", silences=True)
     LOOK: ClassVar = FaultLook("name conflict", "host")
     LIVES: ClassVar = ("running",)
     TEXT: ClassVar[str] = "start a second node named {who}"
@@ -361,14 +368,13 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
             yield Problem(key, "not supported with a command")
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        run.facts.excuse((name,))
-        run.facts.wrong_addresses.setdefault(name, {})
-        end = run.backend.now + (self.lasting or math.inf)
-        run.facts.faults.add(Fault(self.fault_kind, run.backend.now, (name,), end=end))
-        await ability(run.backend, Twins).start_twin(name, run.seeds(name))
+        now, twins = run.backend.now, ability(run.backend, Twins)
+        end = now + (self.lasting or math.inf)
+        probed_until = end + run.facts.faults.timing.grace  # Peers may have the second address.
+        run.stream.emit(AddressesTracked(now, name, is_tracked=True))
+        run.stream.emit(
+            FaultInjected(now, self.fault_kind, (name,), end=end, lingers_until=probed_until)
+        )
+        await twins.start_twin(name, run.seeds(name))
         if self.lasting is not None:
-            run.agenda.add(end, f"{place} (conflict)", partial(self._end, run, name))
-
-    async def _end(self, run: StepContext, name: str) -> None:
-        await ability(run.backend, Twins).kill_twin(name)
-        run.facts.end_excuse(run.backend.now, (name,))
+            run.agenda.add(end, f"{place} (conflict)", partial(twins.kill_twin, name))

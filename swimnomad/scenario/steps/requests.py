@@ -13,8 +13,9 @@ from swimnomad.base.prose import plural
 from swimnomad.errors import OperationError
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
-from swimnomad.scenario.facts.faults import Fault
-from swimnomad.scenario.facts.history import ANSWER_TIME, Workload
+from swimnomad.scenario.facts.faults import FaultInjected
+from swimnomad.scenario.facts.history import ANSWER_TIME, Workload, WorkloadStarted
+from swimnomad.scenario.facts.messages import MessageSent, NewsKind
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
@@ -39,6 +40,7 @@ class EventStep(StepKind, frozen=True, tag="event"):
     NEEDS_SERF: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True
     DISTURBS: ClassVar[bool] = False
+    KIND: ClassVar[NewsKind] = "event"
     TEXT: ClassVar[str] = "send event {step.name} from {who}"
     name: str
     payload: str = ""
@@ -46,7 +48,7 @@ class EventStep(StepKind, frozen=True, tag="event"):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose(self.target, "running")
-        run.facts.asked[type(self), self.name] = run.backend.now
+        run.stream.emit(MessageSent(run.backend.now, self.KIND, self.name))
         for name in names:
             await self.send(run, name)
         return names
@@ -64,6 +66,7 @@ class QueryStep(EventStep, frozen=True, tag="query"):
 
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/query`"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"relay": (0, RELAY_FACTOR_MAX)}
+    KIND: ClassVar[NewsKind] = "query"
     TEXT: ClassVar[str] = "send query {step.name} from {who}"
     relay: int = 0
 
@@ -183,7 +186,7 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
         """Schedule all requests. Each one's kind and server are picked when it is due."""
         title, backend = f"{place} (write)", run.backend
         rng = random.Random(run.rng.getrandbits(64))
-        clients = Clients(self.clients, place, backend, run.facts, rng, self.source)
+        clients = Clients(self.clients, place, backend, run.stream, rng, self.source)
         start = backend.now
         workload = Workload(
             place,
@@ -193,7 +196,7 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
             start + self.lasting,
             self.source or ("*",),
         )
-        run.facts.history.workloads.append(workload)
+        run.stream.emit(WorkloadStarted(start, workload))
         turns = int(self.lasting * self.rate + ROUNDING)
 
         async def send(turn: int) -> None:
@@ -250,7 +253,7 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
                 name, self.rate, self.size, self.lasting, rng
             )
         end = run.backend.now + self.lasting
-        run.facts.faults.add(Fault(self.fault_kind, run.backend.now, frozenset(names), end=end))
+        run.stream.emit(FaultInjected(run.backend.now, self.fault_kind, frozenset(names), end=end))
         run.agenda.add(end, f"{place} (flood)", _nothing)
         return names
 

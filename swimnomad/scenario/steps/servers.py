@@ -79,7 +79,7 @@ class AwaitRaftStep(StepKind, frozen=True, tag="await-raft"):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         name = await _servers(run).next_event(self.event, run.backend.now + self.limit)
-        return run.choose((name or "random",), among=run.facts.places.servers)
+        return run.choose((name or "random",), among=run.facts.nodes.places.servers)
 
 
 class PeerStep(NodeStep, frozen=True):
@@ -147,26 +147,28 @@ class RecoverStep(StepKind, frozen=True, tag="recover"):
     async def _undo(self, run: StepContext, place: str) -> None:
         facts = run.facts
         await run.lasting.heal(())
-        for name in [name for name, life in facts.processes.items() if life == "paused"]:
+        for name in [name for name, life in facts.nodes.processes.items() if life == "paused"]:
             await ResumeStep((name,)).act(run, name, place)
         await run.backend.wait_until(run.backend.now)  # A server may be exiting on a full disk.
-        for name in [*facts.current, *facts.clients.lives]:
-            data = _servers(run).repair_of(name) if name in facts.places.servers else "same"
-            if facts.processes[name] != "running" or data != "same":
+        for name in [*facts.nodes.current, *facts.clients.lives]:
+            data = _servers(run).repair_of(name) if name in facts.nodes.places.servers else "same"
+            if facts.nodes.processes[name] != "running" or data != "same":
                 await RestartStep((name,), data=data).act(run, name, place)
 
 
 def _problem(run: StepContext) -> str:
     facts = run.facts
-    if facts.converged.holds_since is None:
-        return wrong_views(facts.converged, facts)
-    groups = facts.groups(name for name in facts.current if name in facts.places.servers)
+    if facts.lists.converged_since is None:
+        return wrong_views(facts.lists.converged, facts)
+    groups = facts.nodes.groups(
+        name for name in facts.nodes.current if name in facts.nodes.places.servers
+    )
     return next(filter(None, map(_servers(run).problem, groups)), "")
 
 
 async def _write_problem(run: StepContext) -> str:
     answers: list[TokenAnswer] = []
-    for name in (servers := run.facts.running_servers):
+    for name in (servers := run.facts.nodes.running_servers):
         request = TokenRequest("create", name="recovered")
         ability(run.backend, RaftAccess).ask(name, request, answers.append)
     while len(answers) < len(servers):
@@ -177,10 +179,10 @@ async def _write_problem(run: StepContext) -> str:
 
 async def _repair_gossip(run: StepContext) -> None:
     facts = run.facts
-    for name in facts.running:
+    for name in facts.nodes.running:
         with suppress(OperationError):
-            if facts.converged.holds_since is None and (first := run.seeds(name)[0]) != name:
+            if facts.lists.converged_since is None and (first := run.seeds(name)[0]) != name:
                 await run.backend.join([name], [first])
-            for gone in facts.successors:
-                if facts.views[name].get(gone) == "failed":
+            for gone in facts.nodes.successors:
+                if facts.lists.views[name].get(gone) == "failed":
                     await ability(run.backend, SerfRequests).force_leave(name, gone, prune=False)

@@ -20,6 +20,7 @@ from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, simulated_run
 from swimnomad.scenario.running.isolation import isolated
+from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.repeatability import Trace
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import show_seconds
@@ -104,13 +105,13 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
     run = simulated_run(scenario, seed, options)
     facts, backend = run.facts, run.backend
     try:
-        result = backend.complete(run.run())
+        result = backend.complete(Player(run).play())
     except (OperationError, ConfigError):
         raise
     except Exception as error:
         text = f"{type(error).__name__}: {error}"
         return TrialOutcome(BrokenInvariant(BUG, text), "", backend.now), 0.0
-    failed = [] if scenario.exact_timing else run.failed_steps
+    failed = [] if scenario.exact_timing else run.log.failures
     violations = list(_violations(run, result))
     cut_short = f"{failed[0].name}: {failed[0].measured}" if failed else ""
     failure: BrokenInvariant | None
@@ -127,7 +128,7 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
     if has_diverged and not (failure or cut_short):
         rest = scenario.cluster.bound(result.nodes).total
         if (calm := _calm_seconds(scenario, backend, facts)) >= rest:
-            wrong = wrong_views(facts.converged, facts)
+            wrong = wrong_views(facts.lists.converged, facts)
             failure = BrokenInvariant(DIVERGED, f"{calm:.0f} s after the last fault, {wrong}")
     tests = [check.passed for check in result.checks if check.name == UNFINISHED]
     outcome = TrialOutcome(
@@ -139,9 +140,9 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
             for one in run.actions
             if not (one.problem and cut_short)
         ),
-        has_membership=facts.has_membership,
-        tests_end=max(facts.finished.values()) if tests and all(tests) else None,
-        logged_errors=facts.caught.logged,
+        has_membership=facts.lists.has_membership,
+        tests_end=max(facts.apps.finished.values()) if tests and all(tests) else None,
+        logged_errors=facts.apps.logged,
         is_excessive=bool(backend.excesses()),
         is_excessive_failure=bool(violations) and failure is None,
     )
@@ -182,7 +183,9 @@ def _unfinished(result: Result) -> BrokenInvariant | None:
 def _calm_seconds(scenario: Scenario, backend: SimBackend, facts: Facts) -> float:
     """Return for how long there has been no step, and no fault other than stopped nodes."""
     hosts = backend.world.hosts
-    if "paused" in facts.lives.values() or any(hosts[name].has_fault for name in facts.running):
+    if "paused" in facts.nodes.lives.values() or any(
+        hosts[name].has_fault for name in facts.nodes.running
+    ):
         return 0.0
     changes = [fault.end if fault.end <= backend.now else fault.start for fault in facts.faults.all]
     return backend.now - max([minimum_length(scenario.steps), *changes])

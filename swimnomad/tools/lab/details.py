@@ -144,10 +144,10 @@ async def ask_agent(agents: AgentsBackend, name: str, life: str, record: RecordV
 
 def listed_by(name: str, facts: Facts, record: RecordView) -> NodeDetails:
     """Return the details of a node of another program, which tells only its member list."""
-    changes, views = record.changes_at(name), facts.views.get(name, {})
-    seen = {one: views[one] for one in facts.lives if views.get(one, "none") != "none"}
+    changes, views = record.changes_at(name), facts.lists.views.get(name, {})
+    seen = {one: views[one] for one in facts.nodes.lives if views.get(one, "none") != "none"}
     table = [TableRow(one, status, None, changes.get(one)) for one, status in seen.items()]
-    life, log = facts.lives[name], record.log_of(name)
+    life, log = facts.nodes.lives[name], record.log_of(name)
     return NodeDetails(name, life, table if life == "running" else [], log=log)
 
 

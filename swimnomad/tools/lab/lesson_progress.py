@@ -124,11 +124,11 @@ class LessonProgress:
 def _is_due(moment: KeyMoment, stage: SimStage, since: float) -> bool:
     if stage.now < max(moment.time, since + moment.after):
         return False
-    lives = stage.facts.lives
+    lives = stage.facts.nodes.lives
     subjects = matching(lives, moment.of)
     return (
         (moment.life is None or all(lives[name] == moment.life for name in subjects))
-        and moment.partitioned in (None, bool(stage.run.partitions()))
+        and moment.partitioned in (None, bool(stage.run.lasting.partitions()))
         and (moment.leader is None or moment.leader == _has_leader(stage))
         and (moment.seen is None or _is_seen(moment, stage, subjects))
     )
@@ -141,9 +141,9 @@ def _has_leader(stage: SimStage) -> bool:
 
 def _is_seen(moment: KeyMoment, stage: SimStage, subjects: list[str]) -> bool:
     matches: list[bool] = []
-    for observer in matching(stage.facts.running, moment.by_any or moment.by_all):
+    for observer in matching(stage.facts.nodes.running, moment.by_any or moment.by_all):
         # Views are Serf's, in which a suspect still counts as alive.
-        views, suspects = stage.facts.views[observer], suspects_of(stage.sim, observer)
+        views, suspects = stage.facts.lists.views[observer], suspects_of(stage.sim, observer)
         matches += [
             ("suspect" if subject in suspects else views.get(subject)) == moment.seen
             for subject in subjects

@@ -70,12 +70,12 @@ class LiveSession(LabSession):
     async def node(self, name: str) -> NodeDetails:
         stage = self.stage
         self._check_open()
-        if name not in stage.facts.lives:
+        if name not in stage.facts.nodes.lives:
             raise UsageError(f"unknown node {name!r}")
         record = RecordView(stage.lines, stage.record.numbers)
         if self._running is not None and not self._running.roster.members[name].is_own:
             return listed_by(name, stage.facts, record)
-        return await ask_agent(self.agents, name, stage.facts.lives[name], record)
+        return await ask_agent(self.agents, name, stage.facts.nodes.lives[name], record)
 
     @asynccontextmanager
     async def _ready_for_action(self) -> AsyncIterator[None]:

@@ -23,6 +23,7 @@ from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.results.app_failures import lacks_member_lists
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, simulated_run
+from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.steps.base.kinds import Expectation, Scenario
 from swimnomad.tools.lab.sim_stage import MOMENT
 from swimnomad.tools.lab.stage import Stage
@@ -127,7 +128,7 @@ def _proposals(scenario: Scenario, facts: Facts) -> list[Expectation]:
         if step.at is not None and scenario.duration > step.at
     ]
     return [
-        Expectation(FalsePositivesCheck(max=len(facts.false_positives))),
+        Expectation(FalsePositivesCheck(max=len(facts.failures.false_positives))),
         Expectation(FlapsCheck(max=facts.flaps.count)),
         Expectation(ConvergedCheck()),
         *([Expectation(LeaderCheck())] if scenario.cluster.raft else ()),
@@ -151,7 +152,7 @@ async def _try_out(scenario: Scenario, seed: int, observer: RunObserver) -> Resu
     tasks, results = run.backend.tasks, []
 
     async def keep_result() -> None:
-        results.append(await run.run())
+        results.append(await Player(run).play())
 
     def is_enough() -> bool:
         return bool(results) or trio.current_time() > stop

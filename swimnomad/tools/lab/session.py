@@ -12,6 +12,7 @@ import trio
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.running.reporting import result_so_far
 from swimnomad.tools.lab.details import NodeDetails
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.saving import save
@@ -117,11 +118,11 @@ class LabSession(ABC):
 
     def describe_summary(self) -> Json:
         """Return the summary of the run so far, as `swimnomad run` would print it."""
-        stage, calls = self.stage, self.stage.facts.close_calls
+        stage, calls = self.stage, self.stage.facts.failures.close_calls
         start, version = trio.current_time(), (self.world, stage.changes)
         is_due = stage.now != self._summary_time and (self.is_paused or start >= self._summary_due)
         if is_due or version != self._summary_version:
-            result = stage.run.summary() if stage.is_open else None
+            result = result_so_far(stage.run) if stage.is_open else None
             self._summary = {
                 "type": "summary",
                 "sentences": result.summary if result else (STARTING,),
@@ -129,7 +130,7 @@ class LabSession(ABC):
                 "facts": result and result.facts,
                 "notes": result and result.notes,
                 "flaps": stage.facts.flaps.count,
-                "close_calls": calls.count if calls.is_followed else None,
+                "close_calls": calls.count if stage.facts.lists.show_suspicions else None,
             }
             self._summary_version, self._summary_time = version, stage.now
             cost = trio.current_time() - start

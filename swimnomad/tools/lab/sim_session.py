@@ -122,10 +122,10 @@ class SimSession(LabSession):
 
     async def node(self, name: str) -> NodeDetails:
         stage = self.stage
-        if name not in stage.facts.lives:
+        if name not in stage.facts.nodes.lives:
             raise UsageError(f"unknown node {name!r}")
         record = RecordView(stage.lines, stage.record.numbers)
-        details = inspect_node(stage.sim, name, stage.facts.lives[name], record)
+        details = inspect_node(stage.sim, name, stage.facts.nodes.lives[name], record)
         url = self._ports.url_of(stage, name) if self._ports else None
         return msgspec.structs.replace(details, url=url)
 
@@ -369,15 +369,15 @@ async def _reach(stage: SimStage, time: float, between: Callable[[], None] = lam
 def figures_of(stage: SimStage) -> Json:
     """Return the metrics used to compare two simulations."""
     facts = stage.facts
-    closest = facts.close_calls.closest
+    closest = facts.failures.close_calls.closest
     usage = run_to_end(stage.sim.total_usage())
     return {
-        "detection_s": detection_of(facts.detections).p50_s,
-        "close_calls": facts.close_calls.count,
+        "detection_s": detection_of(facts.detection.times).p50_s,
+        "close_calls": facts.failures.close_calls.count,
         "closest_call_s": None if closest is None else closest.left_s,
         "flaps": facts.flaps.count,
-        "false_positives": len(facts.false_positives),
-        "excused": facts.excused_reports,
+        "false_positives": len(facts.failures.false_positives),
+        "excused": facts.failures.excused,
         "messages": None if usage is None else usage.messages,
         "bytes": None if usage is None else usage.bytes,
     }

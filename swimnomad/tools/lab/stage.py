@@ -14,6 +14,7 @@ import msgspec
 from swimnomad.scenario.files.loader import read_step
 from swimnomad.scenario.run import RunOptions
 from swimnomad.scenario.running.actions import Action, scenario_of_actions
+from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.step_log import StepFailed
 from swimnomad.scenario.steps.base.backend import Backend
@@ -99,7 +100,7 @@ class Stage:
 
     def partition_groups(self) -> list[list[int]]:
         """Group node numbers by partition side; return no groups if there is no partition."""
-        sides = [set(side) for partition in self.run.partitions() for side in partition]
+        sides = [set(side) for partition in self.run.lasting.partitions() for side in partition]
         if not sides:
             return []
         groups: dict[tuple[bool, ...], list[int]] = {}
@@ -109,12 +110,12 @@ class Stage:
 
     async def play(self) -> None:
         """Start the cluster, run the scenario's steps, and then keep running indefinitely."""
-        run = self.run
+        run, player = self.run, Player(self.run)
         await run.open()
         self.is_open = True
         self.changes += 1
-        await run.play()
-        await run.wait_for_timed_faults()
+        await player.play_steps()
+        await player.wait_for_timed_faults()
         with suppress(StepFailed):  # The summary reports it.
             await run.wait_for_recovery()
         await run.wait_until(math.inf)

@@ -22,7 +22,8 @@ from swimnomad.protocol.cluster_events import (
 )
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
 from swimnomad.scenario.backends.attach.describe import cluster_of
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.nodes import ClusterDeclared, NodeAdded
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.tools.report.recorder import Recorder, describe_recording
 
 INTERVAL = 0.25
@@ -51,33 +52,35 @@ async def follow_faults(
 
 async def record_attached(running: RunningCluster, recorder: Recorder) -> None:
     """Record the members of a cluster until cancelled, and then complete the record."""
-    facts, members = Facts(0.0), running.roster.members
-    facts.observer = recorder
+    stream, members = EventStream(sink=recorder), running.roster.members
     async with running.bound() as nursery:
         cluster = await cluster_of(running.roster, [])
         recorder.start(describe_recording(running.place.title, len(members)))
-        watch = AgentsWatch(facts, nursery)
+        watch = AgentsWatch(stream, nursery)
         try:
-            facts.regions.update(cluster.node_regions)
-            facts.places = cluster.node_places
-            facts.set_lives(0.0, {name: _LIVES[node.condition] for name, node in members.items()})
+            stream.emit(ClusterDeclared(0.0, cluster.node_regions, cluster.node_places))
+            for name, node in members.items():
+                stream.set_life(0.0, name, _LIVES[node.condition])
             for node in members.values():
                 running.place.follow_log(node, time.time())
             await watch.start(running.roster, cluster)
             if not running.is_read_only:
                 ledger = running.faults.ledger
                 nursery.start_soon(follow_faults, ledger, recorder, lambda: watch.now)
-            await _follow_processes(running, facts, watch)
+            await _follow_processes(running, stream, watch)
         finally:
             recorder.stop(watch.now)
 
 
-async def _follow_processes(running: RunningCluster, facts: Facts, watch: AgentsWatch) -> None:
+async def _follow_processes(
+    running: RunningCluster, stream: EventStream, watch: AgentsWatch
+) -> None:
     """Note the nodes that other commands stop, pause, start or add."""
-    followed = set(facts.running)
+    facts = stream.facts
+    followed = set(facts.nodes.running)
 
     def set_life(name: str, life: Life) -> None:
-        facts.set_lives(watch.now, {name: life})
+        stream.set_life(watch.now, name, life)
         if life != "running":
             watch.stopped(name)
         if life in _ENDED:
@@ -89,13 +92,13 @@ async def _follow_processes(running: RunningCluster, facts: Facts, watch: Agents
             if (ended := node.exit) is not None:  # Its next process may be running already.
                 node.exit, has_left = None, ended.is_planned and node.leaves_on_sigterm
                 word = "leave" if has_left else "kill"
-                facts.observer(StepDone(watch.now, name, word, ended.text, [name], None))
-                if name in facts.lives:
+                stream.emit(StepDone(watch.now, name, word, ended.text, [name], None))
+                if name in facts.nodes.lives:
                     set_life(name, "left" if has_left else "killed")
-            before, life = facts.lives.get(name, "killed"), _LIVES[node.condition]
+            before, life = facts.nodes.lives.get(name, "killed"), _LIVES[node.condition]
             if before in _ENDED and life != "killed":
-                facts.regions.setdefault(name, node.region)
-                facts.places.servers.update([name] if node.is_server else ())
+                region = facts.nodes.regions.get(name, node.region)
+                stream.emit(NodeAdded(watch.now, name, region, node.is_server, is_up=True))
                 running.place.follow_log(node, time.time())
             if life != before and not (before in _ENDED and life in _ENDED):
                 set_life(name, life)

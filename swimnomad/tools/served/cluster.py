@@ -18,7 +18,7 @@ from swimnomad.live.runtime.loop import TRIO
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.live.runtime.open_files import allow_open_files
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.protocol.cluster_events import ignore
+from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.run import DEFAULTS, RunOptions, build_run
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
@@ -118,7 +118,7 @@ class ServedCluster:
         async with AsyncExitStack() as stack:
             self.listeners = stack.enter_context(closing(Listeners(self.api, self._on_request)))
             backend.complete(self.run.open())
-            if self.run.facts.observer is ignore:
+            if not self.run.stream.is_watched:
                 backend.stop_recording()
                 self.run.loop.outages.stop()
             backend.tasks.advance(backend.now + SETTLE_SECONDS)
@@ -199,9 +199,9 @@ class ServedCluster:
         self._assign(name, host)
         self.names[name] = None
         if is_client:
-            self.run.facts.clients.lives[name] = "running"
+            self.run.stream.emit(ClientLifeChanged(self.backend.now, name, "running"))
             self.backend.client_nodes.start(name, as_ready=True)
-        elif name in self.run.facts.lives:
+        elif name in self.run.facts.nodes.lives:
             self._submit(RestartStep((name,), data="empty", address="new", join=joins))
         else:
             self._submit(StartStep((name,), next(iter(self.run.scenario.cluster.groups)), joins))

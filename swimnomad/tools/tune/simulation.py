@@ -15,20 +15,21 @@ import msgspec
 from swimnomad.base.faults import Line
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
+from swimnomad.protocol.cluster_events import SuspicionResolved
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import NodeSuspected
 from swimnomad.protocol.swim.pushpull import push_pull_interval
-from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.protocol.swim.suspicion import Suspicion
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.messages import Suspect
 from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.flaps import Flap
-from swimnomad.scenario.facts.leadership import Leadership
+from swimnomad.scenario.facts.leadership import LeadershipClaimed
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, excuse_grace, run_scenario, simulated_run
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
 from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.cores import gossip_node
@@ -155,21 +156,22 @@ def _fault_text(word: str | None, node: str | None) -> str:
     return f"the {noun}" + (f" on {node}" if node else "")
 
 
-class _Elections(Leadership):
-    """Leadership that lists the faults behind the elections that were not necessary."""
+class _Elections:
+    """Lists the faults behind the elections that were not necessary."""
 
     def __init__(self, facts: Facts) -> None:
-        super().__init__()
         self.faults: list[str] = []
-        self._log = facts.faults
+        self._facts = facts
         self._terms: dict[str, tuple[str, float]] = {}
         """The latest leader of each region, and when it was elected."""
 
-    def elected(self, now: float, node: str, region: str) -> None:
-        super().elected(now, node, region)
+    def on_claim(self, claim: LeadershipClaimed) -> None:
+        if not claim.is_leader:
+            return
+        now, node, region = claim.time, claim.server, self._facts.nodes.pool_of(claim.server)
         previous, since = self._terms.get(region, (None, now))
         self._terms[region] = node, now
-        faults = [fault for fault in self._log.all if fault.end >= since]
+        faults = [fault for fault in self._facts.faults.all if fault.end >= since]
         # A leader that is elected again after other servers stopped had lost its quorum.
         stops = [one for one in faults if one.kind.ends_process]
         if (
@@ -190,11 +192,12 @@ class _WatchedCluster:
     def __init__(self, trial: Trial) -> None:
         self._trial = trial
         self._rng = random.Random(f"{trial.seed}/trial")
-        self._grace = excuse_grace(trial.scenario)
         self._run = run = simulated_run(trial.scenario, trial.seed, NO_JOURNAL)
         self._facts, self._backend, self._world = run.facts, run.backend, run.backend.world
-        self._facts.on_suspicion_ended = self._on_ended
-        self._facts.leadership = self._elections = _Elections(self._facts)
+        self._grace = run.facts.faults.timing.grace
+        self._elections = _Elections(self._facts)
+        run.stream.listen(SuspicionResolved, self._on_resolved)
+        run.stream.listen(LeadershipClaimed, self._elections.on_claim)
         self._open = 0
         self._suspected: set[tuple[str, int]] = set()
         self._least_left: dict[int, float] = {}
@@ -209,11 +212,11 @@ class _WatchedCluster:
         Otherwise, any fault could be hidden by a suspicion timeout that outlasts the run.
         """
         world, cluster = self._world, self._trial.scenario.cluster
-        result = self._backend.complete(self._run.run())
+        result = self._backend.complete(Player(self._run).play())
         probing, end = cluster.bound(result.nodes).probing, world.now + self._grace
         # Probes that started during the last fault can still fail.
         world.run_for(probing / 2)
-        regions = self._elections.regions.values()
+        regions = self._facts.leadership.regions.values()
         while world.now < end and not self._facts.flaps.count:
             if self._open <= 0 and all(one.leaderless_since is None for one in regions):
                 break
@@ -233,7 +236,8 @@ class _WatchedCluster:
             self._open += 1
             self._suspected.add((event.name, event.incarnation))
 
-    def _on_ended(self, ended: SuspicionEnded) -> None:
+    def _on_resolved(self, event: SuspicionResolved) -> None:
+        ended = event.ended
         self._open -= 1
         if ended.outcome == "refuted":
             count = ended.confirmations
@@ -242,7 +246,7 @@ class _WatchedCluster:
 
     @property
     def _failure_events(self) -> int:
-        return len(self._facts.false_positives) + self._facts.excused_reports
+        return len(self._facts.failures.false_positives) + self._facts.failures.excused
 
     def idle(self) -> TrialResult:
         """Measure the traffic of the undisturbed cluster."""

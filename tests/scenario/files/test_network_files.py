@@ -17,6 +17,8 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.network_file import read_network
 from swimnomad.scenario.files.shipped import find_network, network_names, scenario_names
+from swimnomad.scenario.run import NO_JOURNAL, simulated_run
+from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.spec.wiring import sites_in_turn
 from swimnomad.scenario.steps.base.links import link_rules, standing_rules
 
@@ -122,13 +124,10 @@ network: {latency: 1ms, sites: {eu: 1, us: 1}, links: {between: [eu, us], latenc
 steps: [{after: converged, start: late}, {after: 1s, start: later}]
 expect: [{converged: , within: 1m}]
 """
-    from swimnomad.scenario.backends.sim.backend import SimBackend
-    from swimnomad.scenario.facts.facts import Facts
-    from swimnomad.scenario.running.runner import Run
 
-    facts = Facts(1.0)
-    backend = SimBackend(facts, 1)
-    backend.complete(Run(load_text(text), backend, facts, 1).run())
+    run = simulated_run(load_text(text), 1, NO_JOURNAL)
+    backend = run.backend
+    backend.complete(Player(run).play())
     places = backend.world.network.places
     assert list(places.values()) == ["eu", "us", "eu", "us", "eu", "us"]
 

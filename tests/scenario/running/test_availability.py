@@ -8,12 +8,12 @@ import pytest
 
 from swimnomad.protocol.cluster_events import LeadershipChanged
 from swimnomad.scenario.facts.history import Workload
-from swimnomad.scenario.facts.leadership import Leadership
 from swimnomad.scenario.facts.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.results.outages import write_outages
 from swimnomad.scenario.results.result import Result, WriteOutage
 from swimnomad.scenario.run import RunOptions, run_scenario
+from tests.scenario.feed import Feed
 
 RAFT = "cluster: {nodes: 3, raft: true}\n"
 OK, FAILED = AccessOutcome.DONE, AccessOutcome.NOT_DONE
@@ -104,12 +104,13 @@ steps:
 
 
 def test_stale_leadership_claim_is_not_counted_as_an_election():
-    leadership = Leadership()
+    feed = Feed("ab")
+    leadership = feed.facts.leadership
     for now, node in enumerate("aababb"):
-        leadership.elected(now, node, "eu")
+        feed.claim(now, node)
     assert leadership.changes == 1
-    leadership.stepped_down(7, "b")
-    leadership.elected(9, "b", "eu")
+    feed.claim(7, "b", is_leader=False)
+    feed.claim(9, "b")
     assert (leadership.changes, leadership.regions["eu"].longest_gap(20)) == (2, 2)
 
 

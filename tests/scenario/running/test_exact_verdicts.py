@@ -5,6 +5,7 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, simulated_run
+from swimnomad.scenario.running.playing import Player
 
 NOMAD = "{product: nomad, nodes: 3, raft: true, start: ready}"
 CONSUL = "{product: consul, nodes: 6, start: converged}"
@@ -13,7 +14,7 @@ CONSUL = "{product: consul, nodes: 6, start: converged}"
 def simulate(cluster, steps, expect, duration="30s"):
     text = f"{{cluster: {cluster}, steps: [{steps}], duration: {duration}, expect: [{expect}]}}"
     run = simulated_run(load_text(text), 1, NO_JOURNAL)
-    return run.backend.complete(run.run()), run.facts.faults.all
+    return run.backend.complete(Player(run).play()), run.facts.faults.all
 
 
 @pytest.mark.parametrize("background", ["false", "true"])

@@ -8,6 +8,7 @@ from swimnomad.errors import OperationError
 from swimnomad.protocol.cluster_events import StepDone
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
+from swimnomad.scenario.running.playing import Player
 
 KILL = "duration: 40s\nsteps: [{after: converged, kill: node-3}]\n"
 
@@ -29,9 +30,9 @@ def test_ready_cluster_has_a_leader_voters_and_clients(cluster):
     run = simulated_run(load_text(f"cluster: {{{cluster}, start: ready}}\nduration: 1s"), 1)
     facts, backend = run.facts, run.backend
     backend.complete(run.open())
-    assert facts.converged.wrong == 0
+    assert facts.lists.converged.wrong == 0
     assert facts.clients.ready == set(facts.clients.lives)
-    for servers in facts.groups(facts.running_servers):
+    for servers in facts.nodes.groups(facts.nodes.running_servers):
         views = backend.complete(backend.raft_views(servers)).values()
         assert [sorted(view.voters) for view in views] == [servers] * len(servers)
         assert all(view.leader in servers for view in views)
@@ -45,7 +46,7 @@ def test_times_of_steps_and_checks_count_from_readiness():
     """
     events = []
     run = simulated_run(load_text(text), 1, RunOptions(watched_by=events.append))
-    assert run.backend.complete(run.run()).passed
+    assert run.backend.complete(Player(run).play()).passed
     (kill,) = (event for event in events if isinstance(event, StepDone))
     assert run.origin > 1
     assert kill.time == pytest.approx(run.origin + 1)

@@ -5,6 +5,7 @@ import pytest
 from swimnomad.scenario.backends.agents.silences import Silences
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, simulated_run
+from swimnomad.scenario.running.playing import Player
 
 
 def run_with_silence(check, state, seconds, steps="[]"):
@@ -12,7 +13,7 @@ def run_with_silence(check, state, seconds, steps="[]"):
     cluster = "{nodes: 3, raft: true, start: ready}"
     text = f"{{cluster: {cluster}, steps: {steps}, duration: 15s, expect: [{{{check}}}]}}"
     run = simulated_run(load_text(text), 1, NO_JOURNAL)
-    silences, world = Silences(run.facts), run.backend.world
+    silences, world = Silences(run.stream), run.backend.world
 
     def poll():
         if not 5 < world.now < 5 + seconds:
@@ -21,7 +22,7 @@ def run_with_silence(check, state, seconds, steps="[]"):
 
     for quarter in range(8, 66):
         world.schedule.at(quarter / 4, poll)
-    return run.backend.complete(run.run())
+    return run.backend.complete(Player(run).play())
 
 
 @pytest.mark.parametrize("check", ["leader", "peers"])

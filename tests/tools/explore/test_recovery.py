@@ -14,6 +14,7 @@ from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario, simulated_run
+from swimnomad.scenario.running.playing import Player
 from swimnomad.sim.invariants import INVARIANTS, RAFT_INVARIANTS
 from swimnomad.sim.servers import region as simulated_servers
 from swimnomad.tools.engines import open_engine
@@ -129,7 +130,7 @@ def test_compose_settings_are_those_of_its_configuration_file():
 def violated_invariants(number):
     run = simulated_run(schedule_of(BASE, 1, number), number, NO_JOURNAL)
     with suppress(AssertionError, UsageError):  # A broken node may also trip over its own state.
-        run.backend.complete(run.run())
+        run.backend.complete(Player(run).play())
     return (
         set()
         if run.backend.excesses()

@@ -51,7 +51,7 @@ async def test_crash_lesson() -> None:
     await go_to(session, 4)
     assert [one.name for one in (await session.node("node-2")).suspicions] == ["node-5"]
     await go_to(session, 5)
-    assert len(session.stage.facts.detections) == 4
+    assert len(session.stage.facts.detection.times) == 4
     await go_to(session, 7)
     assert (await session.node("node-1")).table[4].incarnation == 2
     assert session.revision == 0  # the restart is part of the lesson
@@ -64,7 +64,7 @@ async def test_refutation_lesson() -> None:
     assert (details.suspicions[0].name, details.table[2].incarnation) == ("node-3", 1)
     await go_to(session, 3)
     assert (await session.node("node-1")).table[2].incarnation == 2
-    assert session.stage.facts.close_calls.count > 0
+    assert session.stage.facts.failures.close_calls.count > 0
     assert session.describe_summary()["flaps"] == 0
     await go_to(session, 6)
     assert session.describe_summary()["flaps"] == 1
@@ -76,10 +76,10 @@ async def test_lifeguard_lesson() -> None:
     await go_to(session, 2)
     assert (await session.node("node-20")).health > 0
     assert await go_to(session, 4) == 40
-    assert session.stage.facts.close_calls.count > 0
+    assert session.stage.facts.failures.close_calls.count > 0
     assert session.describe_summary()["flaps"] == 0
     await go_to(session, 5)
-    assert list(session.stage.facts.views["node-20"].values()).count("failed") > 1
+    assert list(session.stage.facts.lists.views["node-20"].values()).count("failed") > 1
     assert session.describe_summary()["flaps"] > 1
     await session.previous_lesson_step()
     assert session.stage.scenario.cluster.overrides == {}
@@ -90,7 +90,7 @@ async def test_partition_lesson() -> None:
     session = await start("partition")
 
     def failed_pairs() -> int:
-        views = session.stage.facts.views.values()
+        views = session.stage.facts.lists.views.values()
         return sum(list(view.values()).count("failed") for view in views)
 
     await go_to(session, 2)
@@ -110,16 +110,16 @@ async def test_leader_lesson() -> None:
     await go_to(session, 2)
     assert leader(session) == 0
     killed = await go_to(session, 3)
-    assert session.stage.facts.lives["node-1"] == "killed"
+    assert session.stage.facts.nodes.lives["node-1"] == "killed"
     assert await go_to(session, 4) < killed + 2
     assert leader(session) == 4
     assert not (await session.node("node-2")).suspicions
     await go_to(session, 5)
-    assert len(session.stage.facts.running) == 5
+    assert len(session.stage.facts.nodes.running) == 5
     await go_to(session, 7)
     assert leader(session) is None
     await go_to(session, 8)
-    assert len(session.stage.facts.running) == 3
+    assert len(session.stage.facts.nodes.running) == 3
 
 
 async def test_pause_time_is_independent_of_speed() -> None:
@@ -143,7 +143,7 @@ async def test_back_returns_to_the_previous_step_and_undoes_its_action() -> None
     end = await go_to(session, 7)
     await session.previous_lesson_step()
     assert (session.stage.now, position(session)["request"]) == (asked, "restart")
-    assert session.stage.facts.lives["node-5"] == "killed"
+    assert session.stage.facts.nodes.lives["node-5"] == "killed"
     assert await go_to(session, 7) == end
 
 
@@ -162,4 +162,4 @@ async def test_reset_restarts_the_lesson_and_free_play_leaves_it() -> None:
     await session.reset()
     assert (position(session)["step"], session.stage.now, session.is_paused) == (0, 0, True)
     await session.start(None)
-    assert (position(session), len(session.stage.facts.lives)) == (None, 3)
+    assert (position(session), len(session.stage.facts.nodes.lives)) == (None, 3)

@@ -9,6 +9,7 @@ import pytest
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from swimnomad.scenario.running.reporting import result_so_far
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.report.record import RecordLine
@@ -36,8 +37,8 @@ async def assert_run_agrees(stage: SimStage, *, is_converged: bool = True) -> No
     assert result.passed, result.checks
     assert result.cluster_seconds == pytest.approx(stage.now, abs=0.002)
     assert result.flap_episodes == stage.facts.flaps.episodes
-    assert result.close_calls == stage.facts.close_calls.count
-    shown = stage.run.summary().summary
+    assert result.close_calls == stage.facts.failures.close_calls.count
+    shown = result_so_far(stage.run).summary
     if is_converged:
         assert result.summary == shown
     else:  # compare numbers only

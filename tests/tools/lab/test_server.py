@@ -144,7 +144,7 @@ async def test_rewind_and_resume(lab: Lab, autojump_clock: MockClock) -> None:
     assert told["begin"]["world"] == 1
     assert told["lines"]["now"] == 2.0
     assert told["actions"]["actions"][0]["is_undone"]
-    assert lab.session.stage.facts.lives["node-3"] == "running"
+    assert lab.session.stage.facts.nodes.lives["node-3"] == "running"
     await lab.post("back", to=2.0, redo=True)  # the action is repeated at its original time
     assert [one["text"] for one in news(tab)["actions"]["planned"]] == ["kill node-3"]
     await lab.post("back", to=end, redo=True)

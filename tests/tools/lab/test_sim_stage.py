@@ -12,6 +12,7 @@ from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.running.reporting import result_so_far
 from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.lab.settings import plain_scenario
 from swimnomad.tools.lab.sim_stage import SimStage
@@ -109,7 +110,7 @@ def test_scenario_continues_after_a_user_action() -> None:
     assert [one["at"] for one in stage.planned] == [3.0, 5.0, None]
     do(stage, 1.0, pause="node-5")
     assert stage.advance(10.0)
-    assert stage.facts.lives == {
+    assert stage.facts.nodes.lives == {
         "node-1": "running",
         "node-2": "killed",
         "node-3": "running",
@@ -155,9 +156,9 @@ def test_the_runner_lists_active_partitions() -> None:
     stage = new_stage(3)
     do(stage, 1.0, partition={"side": "node-2", "for": "5s"})
     do(stage, 2.0, block="node-3")
-    assert stage.run.partitions() == [(("node-2",), ("node-1", "node-3"))]
+    assert stage.run.lasting.partitions() == [(("node-2",), ("node-1", "node-3"))]
     assert stage.advance(7.0)
-    assert stage.run.partitions() == []
+    assert stage.run.lasting.partitions() == []
 
 
 def test_drill_has_the_same_costs_as_in_a_scenario_run() -> None:
@@ -169,4 +170,4 @@ def test_drill_has_the_same_costs_as_in_a_scenario_run() -> None:
     result, stage = run_scenario(scenario), SimStage(scenario, 1)
     assert stage.advance(result.cluster_seconds)
     assert len(result.fault_costs) == 2
-    assert stage.run.summary().fault_costs == result.fault_costs
+    assert result_so_far(stage.run).fault_costs == result.fault_costs

@@ -16,10 +16,9 @@ from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.errors import UsageError
 from swimnomad.live.ipc.codec import pack
 from swimnomad.protocol.serf.coordinates import estimates
-from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.run import NO_JOURNAL, simulated_run
+from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, Observed
 from swimnomad.tools.measure import agents
 from swimnomad.tools.measure.agents import (
@@ -44,9 +43,9 @@ expect: [{false-positives: 0}]
 
 
 def test_simulated_latencies_are_recovered_from_coordinates() -> None:
-    facts = Facts(1.0)
-    backend = SimBackend(facts, 1, has_journal=False)
-    backend.complete(Run(load_text(NETWORK), backend, facts, 1).run())
+    run = simulated_run(load_text(NETWORK), 1, NO_JOURNAL)
+    backend = run.backend
+    backend.complete(Player(run).play())
     core = backend.cluster.core("node-1")
     assert core is not None
     known = core.serf.coordinates

@@ -33,8 +33,9 @@ from swimnomad.scenario.backends.agents.token_calls import (
 )
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
 from swimnomad.scenario.backends.shared.junk import junk
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.history import Then, TokenAnswer, TokenRequest
+from swimnomad.scenario.facts.messages import AgentWarned, MessageArrived
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 
@@ -45,8 +46,8 @@ STARVED_TURN = 0.01
 """Seconds for which a starved process runs between two pauses."""
 JUNK_PAUSE = 0.005
 """Seconds between batches of junk packets."""
-MakeBackend = Callable[[Facts, httpx.AsyncClient, trio.Nursery], "AgentsBackend"]
-"""Creates a backend from a run's facts, its HTTP client and its nursery."""
+MakeBackend = Callable[[EventStream, httpx.AsyncClient, trio.Nursery], "AgentsBackend"]
+"""Creates a backend from a run's events, its HTTP client and its nursery."""
 
 
 class _Alarm:
@@ -64,12 +65,12 @@ class _Alarm:
 class AgentsBackend(Backend):
     """Implements `Backend` on top of a fleet of real agents."""
 
-    def __init__(self, facts: Facts, fleet: Fleet, nursery: trio.Nursery) -> None:
+    def __init__(self, stream: EventStream, fleet: Fleet, nursery: trio.Nursery) -> None:
         self.name = fleet.backend
-        self._facts = facts
+        self._stream, self._facts = stream, stream.facts
         self.fleet = fleet
         self._nursery = nursery
-        self._watch = AgentsWatch(facts, nursery)
+        self._watch = AgentsWatch(stream, nursery)
         self._busy = BusyMeter()
         self._starving: dict[str, trio.CancelScope] = {}
         self._scheduled: set[trio.CancelScope] = set()
@@ -168,7 +169,7 @@ class AgentsBackend(Backend):
         return self.fleet.roster.nodes[name]
 
     def _running_own_agents(self) -> list[str]:
-        return [name for name in self._facts.running if self._node(name).is_own]
+        return [name for name in self._facts.nodes.running if self._node(name).is_own]
 
     def host_of(self, name: str) -> str:
         return self._node(name).host
@@ -201,7 +202,9 @@ class AgentsBackend(Backend):
         usage = {}
         for name in self._running_own_agents():
             async with self._turns[name]:
-                if self._facts.lives[name] == "running":  # A step may have stopped it meanwhile.
+                if (
+                    self._facts.nodes.lives[name] == "running"
+                ):  # A step may have stopped it meanwhile.
                     messages, size = total_sent((await self.gossip(name))["Counters"])
                     usage[name] = Usage(int(messages), int(size))
         return usage
@@ -212,9 +215,9 @@ class AgentsBackend(Backend):
         async def ask(name: str) -> None:
             with trio.move_on_after(STATUS_TIMEOUT), suppress(OperationError):
                 count = (await self.gossip(name))["Counters"].get("stream_only_contact", 0)
-                process = name, self._facts.ended.get(name)
+                process = name, self._facts.nodes.ended.get(name)
                 before, self._tcp_only[process] = self._tcp_only.get(process, 0), count
-                self._facts.warnings.add("tcp-only-probe", count=count - before)
+                self._stream.emit(AgentWarned(self.now, "tcp-only-probe", count=count - before))
 
         await run_for_each(ask, self._running_own_agents())
 
@@ -260,7 +263,7 @@ class AgentsBackend(Backend):
 
     def _report_starting(self) -> None:
         if self._starting:
-            self._facts.on_progress(f"waiting for {some_names(self._starting)} to start")
+            self._stream.on_progress(f"waiting for {some_names(self._starting)} to start")
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         addresses = [str(self._node(peer).addresses.serf) for peer in to]
@@ -314,7 +317,7 @@ class AgentsBackend(Backend):
         reply = await node.request("query", query=query, payload=payload.decode(), relay=str(relay))
         for member in msgspec.json.decode(reply)["Acks"] or ():
             if subject := self._watch.names.node_of(member):
-                self._facts.saw_reply(self.now, subject, query)
+                self._stream.emit(MessageArrived(self.now, "query", query, subject))
 
     async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
         node, operation = self._node(name), action.value.removesuffix("-key")

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from swimnomad.scenario.facts.events import ObservedState, Unobserved
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.lists import NodeUnobserved
+from swimnomad.scenario.facts.stream import EventStream
 
 SAMPLE_LIFETIME = 3.0
 """Seconds for which a reply is used while later requests fail, as they may on a busy machine."""
@@ -12,18 +13,18 @@ SAMPLE_LIFETIME = 3.0
 class Silences:
     """The age of each node's latest sample."""
 
-    def __init__(self, facts: Facts) -> None:
-        self._facts = facts
+    def __init__(self, stream: EventStream) -> None:
+        self._stream, self._facts = stream, stream.facts
         self._sampled_at: dict[tuple[str, ObservedState], float] = {}
-        self._open: dict[tuple[str, ObservedState], int] = {}
-        """The index in `Facts.unobserved` of each period that has not ended."""
+        self._open: set[tuple[str, ObservedState]] = set()
+        """The periods that have not ended."""
 
     def sampled(self, now: float, node: str, state: ObservedState) -> None:
         """Note that a node's state is known, and that further samples are expected."""
         if (node, state) in self._sampled_at:
             self._note_age(now, node, state)
         self._sampled_at[node, state] = now
-        self._open.pop((node, state), None)
+        self._open.discard((node, state))
 
     def forget(self, node: str) -> None:
         """Expect no samples from a process that has exited."""
@@ -36,17 +37,18 @@ class Silences:
     def review(self, now: float) -> None:
         """Record or extend a period for each running node whose latest sample is too old."""
         for node, state in self._sampled_at:
-            if self._facts.lives[node] == "running":
+            if self._facts.nodes.lives[node] == "running":
                 self._note_age(now, node, state)
             else:
                 self._sampled_at[node, state] = now
-                self._open.pop((node, state), None)
+                self._open.discard((node, state))
 
     def _note_age(self, now: float, node: str, state: ObservedState) -> None:
-        since, periods = self._sampled_at[node, state], self._facts.unobserved
+        since = self._sampled_at[node, state]
         if now - since < SAMPLE_LIFETIME:
             return
-        index = self._open.setdefault((node, state), len(periods))
-        periods[index : index + 1] = [Unobserved(node, state, round(since, 6), round(now, 6))]
-        if state == "raft":
-            self._facts.saw_raft(now, node, None)
+        self._open.add((node, state))
+        period = Unobserved(node, state, round(since, 6), round(now, 6))
+        self._stream.emit(NodeUnobserved(now, period))
+        if state == "raft" and (news := self._facts.raft.news(now, node, None)):
+            self._stream.emit(news)

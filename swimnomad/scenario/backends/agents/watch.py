@@ -1,4 +1,4 @@
-"""Follows the nodes of a run on real agents, and feeds the run's facts and a `ClusterObserver`.
+"""Follows the nodes of a run on real agents, and emits what a `ClusterObserver` makes of them.
 
 swimnomad's agents have an event stream with their own timestamps, which all come from this
 machine's clock. For other programs, changes of the member list are timestamped when their log line
@@ -21,7 +21,6 @@ from swimnomad.base.prose import some_names
 from swimnomad.clusters.observing.http_sources import AgentSource
 from swimnomad.clusters.observing.observer import ClusterObserver
 from swimnomad.clusters.observing.source import (
-    SEEN_BY_EVENT,
     AgentEvent,
     NodeNames,
     Snapshot,
@@ -38,7 +37,11 @@ from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo, Seen
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.backends.agents.silences import Silences
 from swimnomad.scenario.facts.events import ApiListening
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.leadership import LeadershipClaimed
+from swimnomad.scenario.facts.lists import AddressSeen, ListsDescribed
+from swimnomad.scenario.facts.messages import AgentWarned, MessageArrived
+from swimnomad.scenario.facts.nomad_clients import ClientsListed
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
 SUBSCRIBE_TIME = 30.0
@@ -62,20 +65,20 @@ class AgentsWatch:
         slowed: The nodes that are starved or have a CPU limit, and so may not respond for long.
     """
 
-    def __init__(self, facts: Facts, nursery: trio.Nursery) -> None:
+    def __init__(self, stream: EventStream, nursery: trio.Nursery) -> None:
         self.slowed: set[str] = set()
-        self._facts = facts
+        self._stream, self._emit, self._facts = stream, stream.emit, stream.facts
         self._nursery = nursery
         self._zero = time.time()
         self._roster: Roster[ProgramNode] = Roster()
         self._observer = ClusterObserver(
-            facts.observer, lambda name: facts.regions.get(name, ""), facts.suspicion_ended
+            stream.emit, lambda name: self._facts.nodes.regions.get(name, "")
         )
         self._by_member_name: dict[str, str] = {}
         self._by_address: dict[Address, str] = {}
         self.names = NodeNames(self._by_member_name.get, self._node_or_address)
         self._suspicion_max = 0.0
-        self._silences = Silences(facts)
+        self._silences = Silences(stream)
         self._leaders: dict[str, str | None] = {}
         """The leader that each server has reported last."""
         self._polls: dict[str, trio.CancelScope] = {}
@@ -96,15 +99,15 @@ class AgentsWatch:
         facts, self._roster, self._zero = self._facts, roster, time.time()
         nodes = [roster.members[name] for name in cluster.node_regions]
         self._suspicion_max = cluster.bound(len(nodes)).suspicion_max
-        facts.close_calls.is_followed = True
-        facts.has_membership = any(node.has_member_list for node in nodes)
-        self._is_publishing = facts.observer is not ignore
+        has_lists = any(node.has_member_list for node in nodes)
+        self._emit(ListsDescribed(0.0, has_membership=has_lists, show_suspicions=True))
+        self._is_publishing = self._stream.is_watched
         if self._is_publishing:
             self._tasks.append(self._start_task(self._sample_traffic))
         for node in nodes:
             self.add(node.name)
         self._tasks.append(self._start_task(self._poll_addresses))
-        for name in facts.running:
+        for name in facts.nodes.running:
             await self.follow(name)
         if facts.clients.lives:
             self._tasks.append(self._start_task(self._poll_clients))
@@ -119,18 +122,19 @@ class AgentsWatch:
         node = self._roster.members[name]
         self._by_member_name[node.member] = self._by_address[node.addresses.serf] = name
         if node.public_url:
-            self._facts.observer(ApiListening(name, node.public_url))
+            self._emit(ApiListening(name, node.public_url))
 
     async def follow(self, name: str) -> None:
         """Record the state of a node's new process and follow it, or raise `OperationError`."""
-        if name in self._facts.clients.lives or name in self._facts.tests:
+        if name in self._facts.clients.lives or name in self._facts.nodes.tests:
             return
         node = self._roster.members[name]
         product = node.program.definition
-        self._facts.lists_keep_dead &= bool(product and product.serf)
+        if not (product and product.serf):
+            self._emit(ListsDescribed(self.now, keep_dead=False))
         self._silences.forget(name)
-        for moved in self._facts.wrong_addresses:  # It may learn the old address from a peer.
-            self._facts.saw_address(self.now, name, moved, is_right=False)
+        for moved in self._facts.lists.wrong_addresses:  # It may learn the old address from a peer.
+            self._emit(AddressSeen(self.now, name, moved, is_right=False))
         await (self._subscribe(node) if node.is_own else self._start_polling(node))
 
     def stopped(self, name: str, *, is_paused: bool = False) -> None:
@@ -139,13 +143,13 @@ class AgentsWatch:
             return
         if not is_paused:
             self._silences.forget(name)
-            self._facts.leadership.stepped_down(self.now, name)
+            self._emit(LeadershipClaimed(self.now, name, is_leader=False))
             self._stop_polling(name)
         self._observer.stopped(self.now, name)
 
     def is_silent(self, name: str) -> bool:
         """Return whether a running node has stopped responding, or is no longer seen as alive."""
-        views = self._facts.peer_views(name)
+        views = self._facts.lists.peer_views(name)
         return self._silences.is_silent(name) or "left" in views or "failed" in views
 
     def expire(self) -> None:
@@ -170,7 +174,7 @@ class AgentsWatch:
             names = self._by_member_name.values()
             journals = {name: journals_of(name) for name in names}
             kept = KeptJournals(journals, self._clocks, self._by_address, self._by_member_name)
-            publish_packets(kept, self._facts.observer, self._finished_at)
+            publish_packets(kept, self._emit, self._finished_at)
 
     async def raft_view(self, name: str) -> RaftInfo:
         """Return a server's leader and peers by node name, or raise `OperationError`."""
@@ -189,17 +193,21 @@ class AgentsWatch:
         return self._roster.node_named(address) or address
 
     def _is_server(self, name: str) -> bool:
-        return name in self._facts.places.servers
+        return name in self._facts.nodes.places.servers
 
     def _note_leadership(self, at: float, name: str, leader: str | None) -> None:
         self._leaders[name] = leader
-        self._facts.saw_claim(at, name, is_leader=leader == name and self._is_server(name))
-        if view := self._facts.raft.get(name):
-            self._facts.saw_raft(at, name, replace(view, leader=leader))
+        self._emit(LeadershipClaimed(at, name, leader == name and self._is_server(name)))
+        if view := self._facts.raft.views.get(name):
+            self._note_raft(at, name, replace(view, leader=leader))
 
     def _note_peers(self, name: str, view: RaftInfo) -> None:
         self._silences.sampled(self.now, name, "raft")
-        self._facts.saw_raft(self.now, name, replace(view, leader=self._leaders[name]))
+        self._note_raft(self.now, name, replace(view, leader=self._leaders[name]))
+
+    def _note_raft(self, at: float, name: str, view: RaftInfo) -> None:
+        if news := self._facts.raft.news(at, name, view):
+            self._emit(news)
 
     def _start_task(self, work: Callable[[], Awaitable[None]]) -> trio.CancelScope:
         scope = trio.CancelScope()
@@ -216,8 +224,7 @@ class AgentsWatch:
         with suppress(NoAnswer, OperationError):
             entries = await self._roster.members[observer].members()
             status = self._roster.statuses(entries).get(subject, "gone")
-            if status != "gone" and subject not in self._facts.views[observer]:
-                self._facts.saw(self.now, observer, subject, status)
+            if status != "gone" and subject not in self._facts.lists.views[observer]:
                 self._observer.saw_status(self.now, observer, subject, status)
 
     async def _poll_addresses(self) -> None:
@@ -227,10 +234,10 @@ class AgentsWatch:
             await trio.sleep(PEERS_INTERVAL)
             observers = {
                 observer
-                for subject, peers in facts.wrong_addresses.items()
+                for subject, peers in facts.lists.wrong_addresses.items()
                 for observer in peers
-                if facts.lives[observer] == facts.lives[subject] == "running"
-                and facts.views[observer].get(subject) == "alive"
+                if facts.nodes.lives[observer] == facts.nodes.lives[subject] == "running"
+                and facts.lists.views[observer].get(subject) == "alive"
             }
             await run_for_each(self._read_addresses, observers)
 
@@ -239,9 +246,9 @@ class AgentsWatch:
         with trio.move_on_after(ANSWER_TIME), suppress(NoAnswer, OperationError):
             for entry in await self._roster.members[observer].members():
                 subject = self._roster.node_of(entry)
-                is_former = host_of(entry.address) in facts.former_hosts
-                if subject in facts.wrong_addresses and not is_former:
-                    facts.saw_address(self.now, observer, subject, is_right=True)
+                is_former = host_of(entry.address) in facts.nodes.former_hosts
+                if subject in facts.lists.wrong_addresses and not is_former:
+                    self._emit(AddressSeen(self.now, observer, subject, is_right=True))
 
     # --- swimnomad's agents -----------------------------------------------------------------------
 
@@ -259,7 +266,7 @@ class AgentsWatch:
     async def _poll_peers(self, name: str) -> None:
         while True:
             await trio.sleep(PEERS_INTERVAL)
-            if self._facts.lives[name] == "running":
+            if self._facts.nodes.lives[name] == "running":
                 await self._read_peers(name)
 
     async def _read_peers(self, name: str) -> None:
@@ -270,7 +277,7 @@ class AgentsWatch:
         """Record an agent's state, and then its events until its process exits."""
         source, is_started = AgentSource(node.client, node.http_url), False
         failure = Unavailable("the agent closed the connection")
-        previous_exit = self._facts.ended.get(node.name)
+        previous_exit = self._facts.nodes.ended.get(node.name)
         try:
             async with source.events() as events:
                 async for event in events:
@@ -284,36 +291,29 @@ class AgentsWatch:
             failure = error
         if not is_started:
             raise failure
-        if self._facts.ended.get(node.name) == previous_exit:  # No step has stopped it.
+        if self._facts.nodes.ended.get(node.name) == previous_exit:  # No step has stopped it.
             self._silences.sampled(self.now, node.name, "members")
 
     def _on_snapshot(self, name: str, snapshot: Snapshot) -> None:
         now, snapshot = self.now, self.names.in_snapshot(snapshot)
-        for member in snapshot.members:
-            self._facts.saw(now, name, member.name, member.seen)
         self._note_leadership(now, name, snapshot.leader)
-        self._facts.saw_health(now, name, snapshot.health)
         self._clocks.setdefault(name, []).append((snapshot.started_at or 0.0) - self._zero)
         self._observer.started(name, snapshot.counters)
         self._observer.saw_snapshot(now, name, snapshot)
 
     def _on_event(self, name: str, event: AgentEvent) -> None:
-        facts, at = self._facts, event.time - self._zero
+        at = event.time - self._zero
         match event.event:
             case "user-event":
-                facts.saw_user_event(at, name, event.name)
+                self._emit(MessageArrived(at, "event", event.name, name))
             case "query-replied" if event.node:
-                facts.saw_reply(at, event.node, event.name)
-            case "self-refuted" if event.claim != "alive":
-                facts.warnings.add("refutation", name)
-            case "health-changed":
-                facts.saw_health(at, name, event.score)
+                self._emit(MessageArrived(at, "query", event.name, event.node))
             case "events-lost":  # The list may be wrong from now on, and no sample corrects it.
                 self._silences.sampled(at, name, "members")
             case "leader-changed":
                 self._note_leadership(at, name, event.leader)
-            case kind if kind in SEEN_BY_EVENT and event.node:
-                facts.saw(at, name, event.node, SEEN_BY_EVENT[kind])
+            case _:
+                pass
         self._observer.saw_event(at, name, event)
 
     async def _sample_traffic(self) -> None:
@@ -328,7 +328,9 @@ class AgentsWatch:
                 counters = await AgentSource(node.client, node.http_url).counters()
                 self._observer.saw_counters(name, counters)
 
-        await run_for_each(read, [name for name in self._facts.running if name in self._clocks])
+        await run_for_each(
+            read, [name for name in self._facts.nodes.running if name in self._clocks]
+        )
         self._observer.publish_traffic(self.now)
 
     async def _poll_clients(self) -> None:
@@ -349,16 +351,16 @@ class AgentsWatch:
                 names.setdefault(client["ID"], name)
             if client["ID"] in names:
                 statuses[names[client["ID"]]] = client["Status"]
-        self._facts.saw_clients(self.now, statuses)
+        self._emit(ClientsListed(self.now, statuses))
 
     # --- other programs ---------------------------------------------------------------------------
 
     async def _start_polling(self, node: ProgramNode) -> None:
-        facts = self._facts
-        facts.close_calls.is_followed = False  # No log says when a suspicion was refuted.
+        # No log says when a suspicion was refuted.
+        self._emit(ListsDescribed(self.now, show_suspicions=False))
         self._observer.started(node.name, {})
         node.on_log = partial(self._on_log, node)
-        node.on_event = lambda event: facts.saw_user_event(self.now, node.name, event)
+        node.on_event = lambda name: self._emit(MessageArrived(self.now, "event", name, node.name))
         if node.logs_members:
             self._on_members(node.name, node.logged.values())
         with suppress(NoAnswer, OperationError):  # The poll below reports a lasting failure.
@@ -372,7 +374,7 @@ class AgentsWatch:
 
     async def _poll(self, node: ProgramNode) -> None:
         """Read what the log does not report: the leader, and for some programs the members."""
-        name, lives, replied_at = node.name, self._facts.lives, self.now
+        name, lives, replied_at = node.name, self._facts.nodes.lives, self.now
         while self._is_server(name) or (node.has_member_list and not node.logs_members):
             began, is_slowed = self.now, name in self.slowed
             try:
@@ -411,21 +413,21 @@ class AgentsWatch:
     def _on_members(self, name: str, entries: Iterable[MemberEntry]) -> None:
         """Record the differences between a node's member list and its previous one."""
         facts, now, statuses = self._facts, self.now, self._roster.statuses(entries)
-        facts.has_membership |= bool(statuses)
-        views = facts.views.get(name, {})
-        for subject in facts.lives:
+        if statuses and not facts.lists.has_membership:
+            self._emit(ListsDescribed(now, has_membership=True))
+        views = facts.lists.views.get(name, {})
+        for subject in facts.nodes.lives:
             before, status = views.get(subject, "none"), statuses.get(subject, "gone")
             seen: Seen = before
             if status != "gone":
                 seen = status
             elif before == "alive":  # The list does not say why, so go by what the step did.
-                seen = "left" if facts.lives[subject] == "left" else "failed"
+                seen = "left" if facts.nodes.lives[subject] == "left" else "failed"
             if seen != before:
-                facts.saw(now, name, subject, seen)
                 self._observer.saw_status(now, name, subject, seen)
 
     def _on_log(self, node: ProgramNode, message: LogMessage | None) -> None:
-        name, warnings = node.name, self._facts.warnings
+        name = node.name
         if node.logs_members:
             self._on_members(name, node.logged.values())
         if message is None:
@@ -437,9 +439,8 @@ class AgentsWatch:
             event = AgentEvent("node-suspected", node=subject, accuser=name)
             self._observer.saw_log_event(self.now, name, event)
         elif message.kind is MessageKind.TCP_ONLY and subject:
-            warnings.add("tcp-only-probe", name, subject)
+            self._emit(AgentWarned(self.now, "tcp-only-probe", (name, subject)))
         elif message.kind is MessageKind.REFUTED and message.detail != "alive":
-            warnings.add("refutation", name)
             accuser = self._node_or_address(message.other)
             event = AgentEvent("self-refuted", claim=message.detail, accuser=accuser)
             self._observer.saw_log_event(self.now, name, event)

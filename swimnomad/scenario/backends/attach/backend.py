@@ -41,8 +41,8 @@ from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
 from swimnomad.scenario.backends.attach.added import AddedMembers
 from swimnomad.scenario.facts.events import CheckResult, OnProgress
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.history import TokenAnswer, TokenRequest
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.spec.capabilities import ATTACHED
@@ -155,7 +155,7 @@ class AttachedBackend(AgentsBackend):
     def __init__(
         self,
         running: RunningCluster,
-        facts: Facts,
+        stream: EventStream,
         client: httpx.AsyncClient,
         nursery: trio.Nursery,
         *,
@@ -163,11 +163,11 @@ class AttachedBackend(AgentsBackend):
     ) -> None:
         self._faults, self._notice = running.faults, WaitNotice()
         if logs_waits:
-            facts.on_progress = partial(self._on_progress, facts.on_progress)
+            stream.on_progress = partial(self._on_progress, stream.on_progress)
         self._ledger = running.faults.ledger
-        facts.observer = fan_out([partial(_note_in_ledger, self._ledger), facts.observer])
+        stream.sink = fan_out([partial(_note_in_ledger, self._ledger), stream.sink])
         bind(running.place, client, nursery)
-        super().__init__(facts, AttachedFleet(running), nursery)
+        super().__init__(stream, AttachedFleet(running), nursery)
         self._prefix = ""
         """The prefix of everything that this run writes."""
         self._fence = ""
@@ -175,7 +175,7 @@ class AttachedBackend(AgentsBackend):
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         await super().open(cluster, network)
-        self.do_at(self.now, AddedMembers(self._faults.place, self._facts, self._watch).follow)
+        self.do_at(self.now, AddedMembers(self._faults.place, self._stream, self._watch).follow)
 
     def outside(self) -> OutsideReport | None:
         return self._faults.place.outside()

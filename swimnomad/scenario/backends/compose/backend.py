@@ -39,7 +39,7 @@ from swimnomad.scenario.backends.compose.project import (
     network_of,
     with_seeds,
 )
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 
 READY_TIMEOUT = 120.0
@@ -54,9 +54,11 @@ def compose_agents(keep_in: Path | None) -> Iterator[MakeBackend]:
     docker = engine.ContainerEngine.find()
     with TemporaryDirectory(prefix="swimnomad-") as directory:
 
-        def make(facts: Facts, client: httpx.AsyncClient, nursery: trio.Nursery) -> AgentsBackend:
+        def make(
+            stream: EventStream, client: httpx.AsyncClient, nursery: trio.Nursery
+        ) -> AgentsBackend:
             fleet = ComposeFleet(client, nursery, docker, Path(directory), keep_in)
-            return AgentsBackend(facts, fleet, nursery)
+            return AgentsBackend(stream, fleet, nursery)
 
         yield make
 

@@ -33,9 +33,15 @@ from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBacken
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.backends.hosts.node import check_executables
-from swimnomad.scenario.facts.applications import AppError
+from swimnomad.scenario.facts.applications import (
+    AppError,
+    AppFailed,
+    ProgramExited,
+    ProgramFinished,
+    ProgramPrinted,
+)
 from swimnomad.scenario.facts.events import OnProgress
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.programs import programs_of, requirements_of
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
@@ -52,8 +58,8 @@ class HostsBackend(AgentsBackend):
 
     fleet: HostsFleet
 
-    def __init__(self, facts: Facts, fleet: HostsFleet, nursery: trio.Nursery) -> None:
-        super().__init__(facts, fleet, nursery)
+    def __init__(self, stream: EventStream, fleet: HostsFleet, nursery: trio.Nursery) -> None:
+        super().__init__(stream, fleet, nursery)
         self._limited: set[str] = set()
         """The nodes that have a CPU limit."""
         self._disks: dict[str, tuple[bool, float]] = {}
@@ -64,7 +70,7 @@ class HostsBackend(AgentsBackend):
     def _follow_program(self, name: str) -> None:
         node = self.fleet.nodes[name]
         node.on_finished = partial(self._on_finished, name)
-        node.on_output = self._facts.last_output[name].append
+        node.on_output = lambda line: self._stream.emit(ProgramPrinted(self.now, name, line))
         node.on_error = partial(self._on_error, name)
 
     async def prepare(self, name: str, settings: NodeSettings) -> None:
@@ -82,20 +88,20 @@ class HostsBackend(AgentsBackend):
         await self.fleet.start_tests()
 
     def _on_finished(self, name: str) -> None:
-        self._facts.saw_finish(self.now, name)
-        self._facts.set_lives(self.now, {name: "left"})
+        self._stream.emit(ProgramFinished(self.now, name))
+        self._stream.set_life(self.now, name, "left")
         self._watch.stopped(name)
 
     def _on_restartable_exit(self, name: str, delay: float) -> None:
-        self._facts.on_exit(name, delay)
+        self._stream.emit(ProgramExited(self.now, name, delay))
         self._watch.stopped(name)
 
     def _on_error(self, name: str, headline: str, details: ProgramFailed) -> None:
-        if not self._facts.app_errors:  # The run ends at the first.
+        if not self._facts.apps.errors:  # The run ends at the first.
             headline = printable(redact(headline))[:TAIL_WIDTH]
             origin = headline.partition(":")[0]
             error = AppError(name, round(self.now, 6), headline, origin, str(details))
-            self._facts.app_errors[error] = None
+            self._stream.emit(AppFailed(self.now, error))
 
     async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
         """Replace the faults of a node's disk. A program may exit because its disk is full."""
@@ -106,7 +112,7 @@ class HostsBackend(AgentsBackend):
         await node.set_disk(full=full, slow=slow)
 
     def _on_exit(self, name: str) -> None:
-        self._facts.set_lives(self.now, {name: "killed"})
+        self._stream.set_life(self.now, name, "killed")
         self._watch.stopped(name)
 
     async def restart(
@@ -160,9 +166,12 @@ def hosts_agents(scenario: Scenario, keep_in: Path | None) -> Iterator[MakeBacke
 
 
 def _make_backend(
-    fleet: partial[HostsFleet], facts: Facts, client: httpx.AsyncClient, nursery: trio.Nursery
+    fleet: partial[HostsFleet],
+    stream: EventStream,
+    client: httpx.AsyncClient,
+    nursery: trio.Nursery,
 ) -> HostsBackend:
-    return HostsBackend(facts, fleet(client, nursery), nursery)
+    return HostsBackend(stream, fleet(client, nursery), nursery)
 
 
 def in_sandbox(

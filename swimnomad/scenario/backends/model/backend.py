@@ -18,7 +18,7 @@ from swimnomad.scenario.backends.model.nodes import NodeNumbers
 from swimnomad.scenario.backends.model.stalls import ModelStalls
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.backend import SimBackend
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.base.backend import Usage, Work, run_to_end
 from swimnomad.scenario.steps.base.kinds import Scenario
@@ -38,7 +38,7 @@ class ModelBackend:
 
     name = "model"
 
-    def __init__(self, scenario: Scenario, facts: Facts, seed: int, excuse_grace: float) -> None:
+    def __init__(self, scenario: Scenario, stream: EventStream, seed: int) -> None:
         spec, network = scenario.cluster, scenario.network
         places = spec.node_places
         swim = gossip_settings(spec.profile, spec.scale, spec.settings)
@@ -57,7 +57,7 @@ class ModelBackend:
             reconnect_interval=serf.reconnect_interval,
             tcp=tcp_settings(spec.settings) if spec.definition.packets == "tcp" else None,
         )
-        self.facts = ModelFacts(self.cluster, NodeNumbers(places, facts.hits), facts, excuse_grace)
+        self.facts = ModelFacts(self.cluster, NodeNumbers(places, stream.facts.nodes.hits), stream)
         self._stalls = [
             ModelStalls(network, number, places, self.facts, seed)
             for number in range(len(network.stalls))
@@ -93,6 +93,7 @@ class ModelBackend:
             self.cluster.run_until(stalls.next_time)
             stalls.begin()
         self.cluster.run_until(time)
+        self.facts.report()
         return True
 
     async def total_usage(self) -> Usage:
@@ -102,6 +103,9 @@ class ModelBackend:
 
     async def collect_warnings(self) -> None:
         """Do nothing: warnings are not modelled."""
+
+    def report_counters(self) -> None:
+        """Do nothing: packets are not modelled one by one."""
 
     def journal_sha256(self) -> None:
         """Return None: the model keeps no journal."""
@@ -127,7 +131,7 @@ def message_sizes(
     count = min(nodes, SAMPLE_MAX)
     settings: dict[str, object] = {"compression": is_compressed, "probe_interval": 0.0}
     sample = ScenarioCluster(nodes=count, overrides=settings, start="converged", compat=compat)
-    backend = SimBackend(Facts(0.0), 0, None, has_journal=False, has_invariants=False)
+    backend = SimBackend(EventStream(), 0, has_journal=False)
     run_to_end(backend.open(sample, NetworkSpec()))
     hosts = list(backend.world.hosts.values())
     while not (state := max(host.traffic.stream_bytes_sent for host in hosts)):

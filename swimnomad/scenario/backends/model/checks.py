@@ -48,7 +48,7 @@ def _missing_reports(missing: tuple[int, Mask], scene: Scene, status: str) -> st
 
 class _Converged(ConvergedCheck, tag="converged"):
     def begin(self, scene: Scene) -> None:
-        self.scene = scene
+        CheckKind.begin(self, scene)
         self._views = _facts(scene).watch(_facts(scene).truth)
 
     def judge(self) -> Judgement:
@@ -65,7 +65,7 @@ class _Converged(ConvergedCheck, tag="converged"):
 
 class _Status(StatusCheck, tag="status"):
     def begin(self, scene: Scene) -> None:
-        self.scene = scene
+        CheckKind.begin(self, scene)
         nodes, of, by, seen = _facts(scene).nodes, self.of, self.by, self.seen
 
         # Not a method: the watch should end with this check, so it must not refer back to it.
@@ -117,7 +117,7 @@ class _Agree(AgreeCheck, tag="agree"):
 
 class _Detected(failures.DetectedCheck, tag="detected"):
     def begin(self, scene: Scene) -> None:
-        self.scene = scene
+        CheckKind.begin(self, scene)
         self._followed: list[tuple[ModelOutage, Mask]] = []
         self._is_followed = np.zeros_like(_running(scene))
         _facts(scene).outage_followers.append(self._take)
@@ -167,7 +167,7 @@ class _Detected(failures.DetectedCheck, tag="detected"):
 
 class _Dissemination(failures.DisseminationCheck, tag="dissemination"):
     def begin(self, scene: Scene) -> None:
-        self.scene = scene
+        CheckKind.begin(self, scene)
         self._reports = FirstReports(len(_running(scene)))
         if self.seen != "left":  # The model has no graceful leave.
             _facts(scene).listeners.append(self._take)
@@ -196,7 +196,7 @@ class _Dissemination(failures.DisseminationCheck, tag="dissemination"):
 
 class _FalsePositives(failures.FalsePositivesCheck, tag="false-positives"):
     def begin(self, scene: Scene) -> None:
-        self.scene = scene
+        CheckKind.begin(self, scene)
         self._before = _facts(scene).false_positives
 
     def judge(self) -> Judgement:

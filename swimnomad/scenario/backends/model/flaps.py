@@ -5,94 +5,66 @@ from __future__ import annotations
 from typing import NamedTuple
 
 import numpy as np
+from msgspec.structs import replace
 
-from swimnomad.scenario.backends.model.nodes import MaskedNames, NodeNumbers
-from swimnomad.scenario.backends.model.reports import ReportBatch
-from swimnomad.scenario.facts.faults import FaultLog
-from swimnomad.scenario.facts.flaps import FlapEpisode, FlapLog
-from swimnomad.sim.model.arrays import Ints, Mask, Times, select
+from swimnomad.scenario.backends.model.nodes import NodeNumbers
+from swimnomad.scenario.facts.faults import Accusation
+from swimnomad.scenario.facts.flaps import FlapModelled, new_flap
+from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.sim.model.arrays import Ints, Mask, Times
 from swimnomad.sim.model.cluster import ModelCluster
 
 
 class _Open(NamedTuple):
-    episode: FlapEpisode
+    number: int
     marked: Mask
     listing: Mask
 
 
 class ModelFlaps:
-    """Groups the model's failure events into the episodes of a `FlapLog`."""
+    """Groups the model's failure events into episodes, and emits them."""
 
-    def __init__(
-        self, cluster: ModelCluster, nodes: NodeNumbers, log: FlapLog, faults: FaultLog
-    ) -> None:
-        self._cluster = cluster
-        self._nodes = nodes
-        self._log = log
-        self._faults = faults
+    def __init__(self, cluster: ModelCluster, nodes: NodeNumbers, stream: EventStream) -> None:
+        self._cluster, self._nodes, self._stream = cluster, nodes, stream
+        self._episodes = stream.facts.flaps.episodes
         self._open: dict[tuple[int, bool], _Open] = {}
 
-    def listen(self, reports: ReportBatch) -> None:
-        """Process a batch of changed views."""
-        members = self._cluster.members
-        is_live = members.is_running[reports.subjects] | members.is_paused[reports.subjects]
-        live = ReportBatch(*select(is_live, *reports))
-        order = np.lexsort((live.times, live.subjects))
-        for rows in np.split(order, np.flatnonzero(np.diff(live.subjects[order])) + 1):
-            if len(rows):
-                its = ReportBatch._make(column[rows] for column in live)
-                self._take(int(its.subjects[0]), its)
-
-    def stopped(self, nodes: Mask, *, is_killed: bool) -> None:
-        """Close the episodes that end because these nodes are paused or killed."""
-        for (subject, is_across), tracked in list(self._open.items()):
-            if is_killed:
-                tracked.listing[nodes] = False
-            if (nodes[subject] and (is_killed or not is_across)) or not tracked.listing.any():
-                self._close(self._cluster.now, (subject, is_across))
-
-    def _take(self, subject: int, reports: ReportBatch) -> None:
-        times, observers = select(reports.is_failed, reports.times, reports.observers)
-        if len(times):
-            is_across = self._are_across(float(times[0]), subject, observers)
-            for across in np.unique(is_across).tolist():
-                self._mark((subject, across), *select(is_across == across, times, observers))
-        times, observers = select(~reports.is_failed, reports.times, reports.observers)
-        for key in ((subject, False), (subject, True)) if len(times) else ():
-            if (tracked := self._open.get(key)) is not None:
-                tracked.listing[observers] = False
-                if not tracked.listing.any():
-                    self._close(float(times[-1]), key)
-
-    def _are_across(self, now: float, subject: int, observers: Ints) -> Mask:
-        """Return a mask of the observers that a partition separates from the subject."""
-        names, found = self._nodes.names, np.zeros(len(observers), np.bool_)
-        for fault in self._faults.recent(now):
-            near, far = fault.nodes, fault.other_side
-            if isinstance(near, MaskedNames) and isinstance(far, MaskedNames):
-                is_apart = (near.mask[subject] & far.mask[observers]) | (
-                    far.mask[subject] & near.mask[observers]
-                )
-                if is_apart.any():
-                    # The answer is the same for the whole side, so check only one observer.
-                    first = names[observers[is_apart.argmax()]]
-                    found |= (
-                        is_apart & self._faults.blame(now, first, names[subject]).across_partition
-                    )
-        return found
-
-    def _mark(self, key: tuple[int, bool], times: Times, observers: Ints) -> None:
+    def mark(
+        self, key: tuple[int, bool], accusation: Accusation, times: Times, observers: Ints
+    ) -> None:
+        """Note that observers on one side of any partition have marked a live member failed."""
         now, running = float(times[0]), self._cluster.members.is_running
         if key in self._open and self._open[key].marked[observers].any():
             self._close(now, key)
         if key not in self._open:
             node, first = (self._nodes.names[one] for one in (key[0], observers[0]))
             peers = int(np.count_nonzero(running)) - int(running[key[0]])
-            episode = FlapEpisode(node, now, peers, first, self._faults.blame(now, first, node))
-            self._open[key] = _Open(self._log.add(episode), *np.zeros((2, len(running)), np.bool_))
-        tracked = self._open[key]
-        tracked.marked[observers] = tracked.listing[observers] = True
-        tracked.episode.observers += len(observers)
+            blame = self._stream.facts.faults.blame(accusation, now, first, node)
+            number = len(self._episodes)
+            self._open[key] = _Open(number, *np.zeros((2, len(running)), np.bool_))
+            self._stream.emit(FlapModelled(now, number, new_flap(now, node, first, peers, blame)))
+        number, marked, listing = self._open[key]
+        marked[observers] = listing[observers] = True
+        self._update(now, number, observers=self._episodes[number].observers + len(observers))
+
+    def unmark(self, subject: int, times: Times, observers: Ints) -> None:
+        """Note that observers no longer list a live member as failed."""
+        for key in ((subject, False), (subject, True)):
+            if (tracked := self._open.get(key)) is not None:
+                tracked.listing[observers] = False
+                if not (tracked.listing & self._cluster.members.is_running).any():
+                    self._close(float(times[-1]), key)
+
+    def stopped(self, nodes: Mask, *, is_killed: bool, is_brief: bool = False) -> None:
+        """Close the episodes that end because these nodes are paused or killed."""
+        running = self._cluster.members.is_running
+        for (subject, is_across), tracked in list(self._open.items()):
+            is_unlisted = not (is_brief or (tracked.listing & running).any())
+            if is_unlisted or (nodes[subject] and (is_killed or not is_across)):
+                self._close(self._cluster.now, (subject, is_across))
 
     def _close(self, now: float, key: tuple[int, bool]) -> None:
-        self._open.pop(key).episode.end = now
+        self._update(now, self._open.pop(key).number, end_s=round(now, 6))
+
+    def _update(self, now: float, number: int, **changes: object) -> None:
+        self._stream.emit(FlapModelled(now, number, replace(self._episodes[number], **changes)))

@@ -13,8 +13,12 @@ from msgspec.structs import replace
 from swimnomad.scenario.backends.model.backend import ModelBackend
 from swimnomad.scenario.backends.model.checks import modelled
 from swimnomad.scenario.backends.model.steps import ModelSteps
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.events import ClusterReady
+from swimnomad.scenario.facts.lists import ModelAdvancing
+from swimnomad.scenario.facts.nodes import NodesChosen
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.results.result import Load, Result
+from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.scenario.steps.base.kinds import Condition, Scenario, TimedStep
@@ -32,29 +36,30 @@ class _Context(StepContext):
 class ModelRun(Run[Backend]):
     """One run of a scenario that was validated for the `model` backend."""
 
-    def __init__(self, scenario: Scenario, seed: int, excuse_grace: float) -> None:
+    def __init__(self, scenario: Scenario, seed: int, stream: EventStream) -> None:
         expect = tuple(replace(check, args=modelled(check.args)) for check in scenario.expect)
-        # These facts hold no member lists, only step targets, faults and flaps.
-        facts = Facts(excuse_grace)
-        self._model = ModelBackend(scenario, facts, seed, excuse_grace)
+        # The run's facts hold no member lists, only step targets, faults and flaps.
+        self._model = ModelBackend(scenario, stream, seed)
         backend = cast("Backend", self._model)
-        super().__init__(replace(scenario, expect=expect), backend, facts, seed)
-        rng = self._context.rng
-        self._context = _Context(scenario.cluster, backend, facts, self._agenda, rng)
-        self._steps = ModelSteps(self._model.facts, self._agenda, rng)
+        super().__init__(replace(scenario, expect=expect), backend, stream, seed)
+        agenda, rng = self._context.agenda, self._context.rng
+        self._context = _Context(scenario.cluster, backend, stream, agenda, rng)
+        self._steps = ModelSteps(self._model.facts, agenda, rng)
         self._counted_hits: dict[str, tuple[str, ...]] = {}
         self._model.before_advance = self._before_advance
 
     def complete(self) -> Result:
         """Run the scenario, and return its result."""
-        return self._model.tasks.run(self.run())
+        return self._model.tasks.run(Player(self).play())
 
     async def open(self) -> None:
         """Let the cluster settle, then start the checks that apply from the start of the run."""
+        self.stream.emit(ClusterReady(0.0, self.scenario.settle))
+        self.loop.calm_since = self.origin
         await self.loop.start()
         await self.wait_until(self.origin)
         self._settled = await self._model.total_usage(), self._model.node_seconds
-        await self._checker.open(self.origin)
+        await self.checker.open(self.origin)
         self.loop.wake()
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
@@ -65,20 +70,20 @@ class ModelRun(Run[Backend]):
 
     def _before_advance(self, time: float) -> None:
         # A `repeat` updates its nodes between steps, and checks may refer to them.
-        if self.facts.hits != self._counted_hits:
+        if self.facts.nodes.hits != self._counted_hits:
             self._recount()
-        self.facts.before_change(time, "nodes")  # The model changes its arrays in batches.
+        self.stream.emit(ModelAdvancing(time))
 
     async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
         hit = self._steps.do(step.args, step.id or f"step-{place}", place)
         names = self._model.facts.nodes.names_of(hit)
         if step.id:
-            self.facts.set_hits(self._model.now, step.id, names)
+            self.stream.emit(NodesChosen(self._model.now, step.id, names))
         self._recount()
         return names
 
     def _recount(self) -> None:
-        self._counted_hits = dict(self.facts.hits)
+        self._counted_hits = dict(self.facts.nodes.hits)
         self._model.facts.recount()
 
     async def _select(self, args: RollingStep | RolloutStep) -> tuple[str, ...]:
@@ -89,16 +94,10 @@ class ModelRun(Run[Backend]):
             names.update(dict.fromkeys(nodes.names_of(chosen)))
         return tuple(names)
 
-    def _node_count(self) -> int:
-        return self._model.cluster.members.count
-
-    def _converged_since(self) -> float | None:
-        return self._model.facts.converged.holds_since
-
-    def _figures(self) -> Result:
+    def with_own_figures(self, result: Result) -> Result:
         facts = self._model.facts
         return replace(
-            super()._figures(),
+            result,
             detection=facts.detection(),
             failure_spread=facts.failure_spread(),
             false_positives=facts.false_positives,
@@ -110,11 +109,9 @@ class ModelRun(Run[Backend]):
             failed_members=facts.failed_members(),
         )
 
-    async def _result(self) -> Result:
-        load = await self._load() if self.scenario.settle else None
-        return replace(await super()._result(), load=load)
-
-    async def _load(self) -> Load | None:
+    async def load(self) -> Load | None:
+        if not self.scenario.settle:
+            return None
         (before, since), usage = self._settled, await self._model.total_usage()
         if not (seconds := self._model.node_seconds - since):
             return None

@@ -53,5 +53,5 @@ class ModelStalls:
             targets = np.zeros_like(peers)
             if len(running := where(cluster.members.is_running)):
                 targets[running[self._rng.randrange(len(running))]] = True
-        self._facts.log_fault(NETWORK_STALL, targets).end = until
+        self._facts.log_fault(NETWORK_STALL, targets, end=until)
         cluster.network.faults.append(stall_fault(targets, peers, spec.packets, until))

@@ -12,7 +12,6 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.model.facts import ModelFacts
 from swimnomad.scenario.backends.model.network import delay_of
 from swimnomad.scenario.backends.model.stalls import stall_fault
-from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.kinds import StepKind
 from swimnomad.scenario.steps.links import HealStep, LinkStep, PartitionStep, StallStep
@@ -24,7 +23,8 @@ from swimnomad.sim.model.network import ModelFault
 class _Cause(NamedTuple):
     step: str
     isolates: bool
-    logged: Fault
+    number: int
+    """Its index in the run's `FaultLog`."""
 
 
 class ModelSteps:
@@ -37,8 +37,8 @@ class ModelSteps:
         self._all_nodes = facts.nodes.all_nodes
         self._draw = partial(facts.nodes.draw, rng=rng)
         self._faults: dict[ModelFault, _Cause] = {}
-        self._pauses: dict[Fault, Mask] = {}
-        """The nodes that are still paused, by pause fault."""
+        self._pauses: dict[int, Mask] = {}
+        """The nodes that are still paused, by the number of their fault."""
 
     def do(self, args: StepKind, step: str, place: str) -> Mask:
         """Execute a step and return the nodes that it acted on.
@@ -60,8 +60,8 @@ class ModelSteps:
                 hit = self._choose(args.target, running, "running")
                 cluster.pause(where(hit))
                 facts.begin_outage("pause", place, hit, ~hit)
-                facts.mark_faulty(hit)
-                facts.flaps.stopped(hit, is_killed=False)
+                is_brief = (args.lasting or math.inf) < cluster.members.config.probe_timeout
+                facts.flaps.stopped(hit, is_killed=False, is_brief=is_brief)
                 self._pause(facts.log_fault(args.fault_kind, hit), hit.copy(), args.lasting, step)
             case ResumeStep():
                 hit = self._choose(args.target, paused, "paused")
@@ -74,11 +74,12 @@ class ModelSteps:
                 isolates = fault.is_blocked and not isinstance(args, StallStep)
                 is_total = isolates and fault.is_mutual and fault.transport == "both"
                 far = fault.receivers if is_total or isinstance(args, PartitionStep) else None
-                logged = facts.log_fault(args.fault_kind, hit, far)
-                self._add(fault, _Cause(step, isolates, logged))
+                blocked = (fault.senders, fault.receivers) if isolates else None
+                number = facts.log_fault(args.fault_kind, hit, far, blocked)
+                self._add(fault, _Cause(step, isolates, number))
         return hit
 
-    def _pause(self, fault: Fault, nodes: Mask, lasting: float | None, step: str) -> None:
+    def _pause(self, fault: int, nodes: Mask, lasting: float | None, step: str) -> None:
         async def end() -> None:
             if fault in self._pauses:
                 self._resume(self._pauses[fault].copy())
@@ -91,14 +92,13 @@ class ModelSteps:
     def _resume(self, nodes: Mask) -> None:
         self._cluster.resume(where(nodes))
         self._facts.end_outages("pause", nodes)
-        self._facts.clear_faulty(nodes & ~self._isolated())
         self._end_pauses(nodes)
 
     def _end_pauses(self, nodes: Mask) -> None:
         for fault, paused in list(self._pauses.items()):
             paused &= ~nodes
             if not paused.any():
-                fault.end = self._cluster.now
+                self._facts.end_fault(fault)
                 del self._pauses[fault]
 
     def _choose(self, targets: Sequence[str], eligible: Mask, allowed: str) -> Mask:
@@ -143,8 +143,6 @@ class ModelSteps:
         earlier = [one for one, its in self._faults.items() if its.step == cause.step]
         self._faults[fault] = cause
         self._cluster.network.faults.append(fault)
-        if cause.isolates:
-            self._facts.mark_faulty(fault.senders | fault.receivers)
         if fault.until < math.inf:
             self._agenda.add(fault.until, cause.step, end)
         elif earlier:  # In a `repeat`, replace the fault from the previous iteration.
@@ -154,10 +152,8 @@ class ModelSteps:
         network, healed = self._cluster.network, self._nodes_of(faults)
         network.faults = [one for one in network.faults if one not in faults]
         for fault in faults:
-            self._faults.pop(fault).logged.end = self._cluster.now
-        free = healed & ~self._isolated()
-        self._facts.end_outages("partition", free)
-        self._facts.clear_faulty(free & ~self._cluster.members.is_paused)
+            self._facts.end_fault(self._faults.pop(fault).number)
+        self._facts.end_outages("partition", healed & ~self._isolated())
         return healed
 
     def _isolated(self) -> Mask:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -23,9 +24,20 @@ from swimnomad.scenario.backends.sim.app_views import AppViews
 from swimnomad.scenario.backends.sim.application import Application, NodeStart
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.backends.sim.program_members import MemberReader
-from swimnomad.scenario.facts.applications import AppError, never_awaited
+from swimnomad.scenario.facts.applications import (
+    AppError,
+    AppErrorLogged,
+    AppFailed,
+    AppNoted,
+    AppSimulated,
+    AppTaskChanged,
+    ProgramExited,
+    ProgramFinished,
+    never_awaited,
+)
 from swimnomad.scenario.facts.events import AppLogged, CheckDecided
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.lists import AddressesTracked, ListsDescribed
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.results.app_failures import app_check
 from swimnomad.sim.app.function.session import Bind
 from swimnomad.sim.app.member_list import MembersListed
@@ -37,6 +49,16 @@ from swimnomad.sim.cluster import CoreFactory, NodeSpec, SimCluster
 from swimnomad.sim.host import Host, core_seed
 from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
+
+
+class AppOutputs(NamedTuple):
+    """What receives the output of the user's code, besides the run's events."""
+
+    traffic: Traffic
+    """Counts what its own sockets send to other nodes."""
+    logs: NodeLogs | None
+    on_effect: Callable[[float, str, Value], None] | None
+    """Called with the time, the node and each effect."""
 
 
 class AppCluster(SimCluster):
@@ -52,24 +74,26 @@ class AppCluster(SimCluster):
         make_core: CoreFactory,
         app: Application,
         program_of: Callable[[str], Program],
-        facts: Facts,
+        stream: EventStream,
         names: dict[str, str],
-        logs: NodeLogs | None,
+        outputs: AppOutputs,
     ) -> None:
         super().__init__(world, make_core)
         self.app = app
         self.addresses: Mapping[str, str] = {}
         self._program_of = program_of
-        self._facts, self._names, self._logs = facts, names, logs
+        self._stream, self._facts, self._names = stream, stream.facts, names
+        self._traffic, self._logs, self._on_effect = outputs
         self._nodes: dict[str, TurnScheduler] = {}
         self._readers: dict[str, MemberReader] = {}
         self._starts: Counter[str] = Counter()
         self._wiped: set[str] = set()
         """The nodes whose next start has an empty data directory."""
         self._interfaces: dict[str, Interface] = {}
-        self._views = AppViews(facts)
+        self._views = AppViews(stream)
         self.app_lists = self._views.lists
-        facts.has_app, facts.has_membership = True, app.has_members
+        stream.emit(AppSimulated(world.now))
+        stream.emit(ListsDescribed(world.now, has_membership=app.has_members))
         self.connect_client()
 
     def connect_client(self) -> None:
@@ -111,8 +135,8 @@ class AppCluster(SimCluster):
         if (node := self._nodes.pop(name, None)) is None:
             return
         node.kill()
-        for crashed in self._facts.caught.take_crashed(name):  # They might have been awaited.
-            self._facts.caught.add_logged(crashed)
+        for event in self._facts.apps.abandoned_tasks(self.world.now, name):
+            self._stream.emit(event)  # They might have been awaited.
         self._views.lists.pop(name, None)
         if self._cores.pop(name, None):
             node.host.kill()
@@ -154,11 +178,9 @@ class AppCluster(SimCluster):
         if self.app.has_members:
             self._views.lists[name] = {}
         if self.app.has_members or program.command:
-            self._facts.lists_keep_dead = False
+            self._stream.emit(ListsDescribed(self.world.now, keep_dead=False))
             # Its lists need not have addresses, so none of them counts as outdated.
-            for observer in sorted(self._facts.wrong_addresses.get(name, ())):
-                self._facts.saw_address(self.world.now, observer, name, is_right=True)
-            self._facts.timeline.put(self._facts.wrong_addresses, name, None)
+            self._stream.emit(AddressesTracked(self.world.now, name, is_tracked=False))
         self._nodes[name] = node = TurnScheduler(self, interface, self.app.process(start))
         if program.command and not program.test:
             self._readers[name] = MemberReader(
@@ -173,7 +195,7 @@ class AppCluster(SimCluster):
 
     def _interface_of(self, host: Host) -> Interface:
         if (address := host.address.host) not in self._interfaces:
-            self._attach(host, self._facts.app_traffic)
+            self._attach(host, self._traffic)
             self._views.nodes |= {address: host.name, host.name: host.name}
             self.addresses = {**self.addresses, host.name: address}
         return self._interfaces[address]
@@ -184,8 +206,12 @@ class AppCluster(SimCluster):
         return interface
 
     def _on_list(self, name: str, entries: Iterable[MemberEntry]) -> None:
-        self._facts.has_membership = True
+        self._note_membership()
         self._views.update(self.world.now, name, self._views.statuses_in(entries))
+
+    def _note_membership(self) -> None:
+        if not self._facts.lists.has_membership:
+            self._stream.emit(ListsDescribed(self.world.now, has_membership=True))
 
     def _on_event(self, now: float, node: str, event: Event) -> None:
         if type(event) is PingCompleted:  # The only event of an idle member, which ignores it.
@@ -197,9 +223,9 @@ class AppCluster(SimCluster):
 
     def execute(self, name: str, effect: Value) -> None:
         """Execute an effect of a node's process."""
-        facts, now = self._facts, self.world.now
-        if facts.on_app_effect is not None:
-            facts.on_app_effect(now, name, effect)
+        facts, emit, now = self._facts, self._stream.emit, self.world.now
+        if self._on_effect is not None:
+            self._on_effect(now, name, effect)
         match effect:
             case SocketEffect():
                 self._nodes[name].interface.execute(effect)
@@ -209,24 +235,22 @@ class AppCluster(SimCluster):
                 except UsageError as invalid:
                     self.execute(name, Fail(invalid))
             case Bind(session):
-                facts.has_membership = True
+                self._note_membership()
                 self._bind(name, session)
             case Shutdown():
                 self.host(name).stop()
                 del self._cores[name]
                 self._nodes[name].events.clear()
-                loses_list = facts.lives[name] == "running" and not self.app.has_members
-                for peer in list(facts.views[name]) if loses_list else ():
-                    facts.saw(now, name, peer, "none")
-                    facts.observer(ViewChanged(now, name, peer, "none"))
+                loses_list = facts.nodes.lives[name] == "running" and not self.app.has_members
+                for peer in list(facts.lists.views[name]) if loses_list else ():
+                    emit(ViewChanged(now, name, peer, "none"))
             case Note(text):
-                facts.app_notes[text] = None
+                emit(AppNoted(now, text))
             case Log(level, logger, text):
                 if name in self._readers:
                     self._readers[name].read_output(text)
                 for line in redact(text).splitlines():
-                    facts.last_output[name].append(line)
-                    facts.observer(AppLogged(now, name, level, f"{logger}: {line}"))
+                    emit(AppLogged(now, name, level, f"{logger}: {line}", line))
                     if self._logs is not None:
                         self._logs.note_app(name, level, f"{logger}: {line}")
             case Fail(error, ago, is_fatal, is_new):
@@ -235,32 +259,38 @@ class AppCluster(SimCluster):
                 if is_fatal:
                     self._exit(name, "killed")
             case ExceptionLogged(text):
-                facts.caught.add_logged(self._error_at(name, text) if text else None)
+                emit(AppErrorLogged(now, self._error_at(name, text) if text else None))
             case TaskCrashed(number, text):
-                facts.caught.crashed_tasks[name, number] = self._error_at(name, text)
+                emit(AppTaskChanged(now, name, number, self._error_at(name, text)))
             case TaskAwaited(number):
-                facts.caught.crashed_tasks.pop((name, number), None)
+                emit(AppTaskChanged(now, name, number, None))
             case Exit() if delay := self._program_of(name).restart_after:
-                if facts.lives[name] in ("running", "paused"):
-                    facts.on_exit(name, delay)
+                if facts.nodes.is_live(name):
+                    emit(ProgramExited(now, name, delay))
                 self.kill(name)
             case Exit():
-                if facts.lives[name] == "running":  # No step has cut its work short.
-                    facts.saw_finish(now, name)
-                    for crashed in facts.caught.take_crashed(name):
-                        self._fail(never_awaited(crashed), None)
+                if facts.nodes.lives[name] == "running":  # No step has cut its work short.
+                    self._finish(name)
                 self._exit(name, "left")
             case _:
                 self.host(name).give(effect)
+
+    def _finish(self, name: str) -> None:
+        """Report that a process has ended by itself, with the tasks that nothing has awaited."""
+        self._stream.emit(ProgramFinished(self.world.now, name))
+        for (node, number), crashed in list(self._facts.apps.crashed_tasks.items()):
+            if node == name:
+                self._stream.emit(AppTaskChanged(self.world.now, name, number, None))
+                self._fail(never_awaited(crashed), None)
 
     def _error_at(self, name: str, text: ErrorText, ago: float = 0.0) -> AppError:
         time = round(max(self.world.now - ago, 0.0), 6)
         return AppError(name, time, text.headline, text.origin, text.traceback)
 
     def _fail(self, failure: AppError, cause: BaseException | None) -> None:
-        self._facts.app_errors[failure] = cause
+        self._stream.emit(AppFailed(self.world.now, failure, cause))
         self.execute(failure.node, Log("ERROR", "app", failure.traceback))
-        self._facts.observer(CheckDecided(self.world.now, app_check(failure, self.world.seed)))
+        self._stream.emit(CheckDecided(self.world.now, app_check(failure, self.world.seed)))
 
     def _bind(self, name: str, session: MemberSession) -> None:
         spec = replace(self.specs[name], serf=session.options.config, keys=session.options.keys)
@@ -274,6 +304,6 @@ class AppCluster(SimCluster):
         session.node = self._cores[name].serf
 
     def _exit(self, name: str, life: Life) -> None:
-        if self._facts.lives[name] == "running":
-            self._facts.set_lives(self.world.now, {name: life})
+        if self._facts.nodes.lives[name] == "running":
+            self._stream.set_life(self.world.now, name, life)
         self.kill(name)

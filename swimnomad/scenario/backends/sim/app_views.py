@@ -1,4 +1,4 @@
-"""Records the member lists of an application's own protocol in the facts of a run."""
+"""Emits the changes in the member lists of an application's own protocol."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from swimnomad.errors import UsageError
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import MemberEntry
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.sim.app.member_list import ListedStatus
 
 _KEPT: Mapping[str, ListedStatus] = {"alive": "alive", "failed": "failed", "left": "left"}
@@ -21,10 +21,10 @@ class AppViews:
         nodes: The node with each name and IP address, including earlier addresses.
     """
 
-    def __init__(self, facts: Facts) -> None:
+    def __init__(self, stream: EventStream) -> None:
         self.nodes: dict[str, str] = {}
         self.lists: dict[str, dict[str, ListedStatus]] = {}
-        self._facts = facts
+        self._stream = stream
 
     def statuses_in(self, entries: Iterable[MemberEntry]) -> dict[str, ListedStatus]:
         """Return the status of each node in a program's list, which may also name strangers."""
@@ -42,7 +42,7 @@ class AppViews:
         Raises:
             UsageError: If an entry is not a node.
         """
-        facts, before = self._facts, self.lists.get(observer, {})
+        facts, before = self._stream.facts, self.lists.get(observer, {})
         after: dict[str, ListedStatus] = {}
         for host, status in sorted(listed.items()):
             if host not in self.nodes:
@@ -53,7 +53,7 @@ class AppViews:
             if status in ("failed", "left"):
                 after.setdefault(node, status)
             else:
-                after.setdefault(node, "left" if facts.lives[node] == "left" else "failed")
+                after.setdefault(node, "left" if facts.nodes.lives[node] == "left" else "failed")
         # Some protocols list a configured peer as failed until it first replies.
         self.lists[observer] = after = {
             node: status
@@ -62,5 +62,4 @@ class AppViews:
         }
         for node, status in after.items():
             if status != before.get(node):
-                facts.saw(now, observer, node, "alive" if status == "suspect" else status)
-                facts.observer(ViewChanged(now, observer, node, status))
+                self._stream.emit(ViewChanged(now, observer, node, status))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from copy import copy
 from functools import cached_property, partial
 from itertools import product
 from pathlib import Path
@@ -16,7 +17,7 @@ from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import OPERATION_TIMEOUT, Operation, Value, host_of_ip
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
-from swimnomad.protocol.cluster_events import fan_out, ignore
+from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.serf.events import Outcome
 from swimnomad.protocol.serf.inputs import (
@@ -33,9 +34,12 @@ from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
+from swimnomad.scenario.facts.applications import AppSimulated, AppTimingsSet
 from swimnomad.scenario.facts.events import StartedConverged
-from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.history import Then, TokenRequest
+from swimnomad.scenario.facts.lists import AddressSeen, ConvergenceTracked, ListsDescribed
+from swimnomad.scenario.facts.messages import LinksCounted, ViolationFound
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.capacity import guard_memory
 from swimnomad.scenario.spec.bounds import bound_of
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, NodeSettings, ScenarioCluster
@@ -48,6 +52,7 @@ from swimnomad.sim.host import Host
 from swimnomad.sim.idle import IdleSkipper
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
+from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
 
 if TYPE_CHECKING:
@@ -74,7 +79,7 @@ class SimBackend(Backend):
 
     def __init__(
         self,
-        facts: Facts,
+        stream: EventStream,
         seed: int,
         journal_path: Path | None = None,
         make_core: CoreFactory | None = None,
@@ -85,13 +90,14 @@ class SimBackend(Backend):
         has_invariants: bool = False,
         logs: NodeLogs | None = None,
         app: Application | None = None,
+        on_app_effect: Callable[[float, str, Value], None] | None = None,
     ) -> None:
-        self._logs, self._app = logs, app
-        self._facts = facts
+        self._logs, self._app, self._on_app_effect = logs, app, on_app_effect
+        self._stream, self._facts = stream, stream.facts
+        self._app_traffic = Traffic()
         self._journal = Journal(seed, journal_path, on_disk_full) if has_journal else None
         self.world = World(seed, self._journal)
         self._observe = partial(observe, self.world) if observe else None
-        facts.mtu_counts = self.world.network.mtu_counts
         if logs is not None:
             logs.watch(self.world)
         self.tasks = VirtualTasks(self.world)
@@ -99,7 +105,7 @@ class SimBackend(Backend):
         """Checker that inspects every node after each of its steps; None if disabled."""
         if has_invariants:
             self.invariants = Invariants(self.world, self._bound, self.patience)
-            self.invariants.before_violation = lambda: facts.before_change(self.now, "errors")
+            self.invariants.before_violation = lambda: stream.emit(ViolationFound(self.now))
         self._core_factory = self._followed(make_core or self._make_core)
         if self.invariants is not None:
             self._core_factory = self.invariants.watch(self._core_factory)
@@ -111,7 +117,7 @@ class SimBackend(Backend):
         self._idle: IdleSkipper | None = None
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
-        """Publishes events to the run's observer; None if there is no observer."""
+        """Emits the traffic and the packets; None if the run has no sink."""
         self.cores = NodeCores(self._spec)
 
     @property
@@ -124,7 +130,7 @@ class SimBackend(Backend):
         """Nomad's clients."""
         from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
 
-        return ClientNodes(self.cluster, self._facts, self.client_hosts)
+        return ClientNodes(self.cluster, self._stream, self.client_hosts)
 
     def complete(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Return the result of a coroutine, and advance the simulated time while it waits."""
@@ -142,14 +148,14 @@ class SimBackend(Backend):
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self.cluster.join_retry = cluster.definition.join_retry
-        self._events = events = SimEvents(self._facts, self._names, self.host_of)
+        self._events = events = SimEvents(self._stream, self._names, self.host_of)
         self.world.observers.append(events.on_event)
         self.world.remark_observers.append(events.on_remark)
-        self._facts.close_calls.is_followed = not cluster.has_own_protocol
-        if self._facts.observer is not ignore:
+        has_swim = not cluster.has_own_protocol
+        self._stream.emit(ListsDescribed(0.0, show_suspicions=has_swim, show_probes=True))
+        if self._stream.is_watched:
             self.watch = self._make_watch()
             self.watch.follow_servers(self.cluster)
-            events.add_handlers(self.watch.handlers)
         self._sites = sites_in_turn(network.sites)
         if cluster.zones:
             self.world.network.places.update(cluster.all_places)
@@ -169,12 +175,11 @@ class SimBackend(Backend):
                 clusters.setdefault(cluster.label_of(name), []).append(host)
             for hosts in clusters.values():
                 converge(hosts)
-                self._facts.observer(StartedConverged(0.0, [host.name for host in hosts]))
-            self._facts.all_see_all(0.0)
+                self._stream.emit(StartedConverged(0.0, [host.name for host in hosts]))
             return
         firsts: dict[str, str] = {}
         regions = cluster.node_regions
-        for name in sorted(regions, key=self._facts.tests.__contains__):
+        for name in sorted(regions, key=self._facts.nodes.tests.__contains__):
             spec = self.cores.initial_spec(name, regions[name])
             first = firsts.setdefault(cluster.label_of(name), name)
             self.cluster.start(spec, join=(first,) if name != first else ())
@@ -190,16 +195,15 @@ class SimBackend(Backend):
         from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
         from swimnomad.scenario.backends.sim.watch import SimWatch
 
-        facts = self._facts
-        sockets = SocketMessages(facts.faults) if facts.has_app else None
+        sockets = SocketMessages(self._facts.faults) if self._facts.apps.is_simulated else None
         if sockets is not None:
-            facts.observer = fan_out([facts.observer, sockets.observe])
-        return SimWatch(self.world, facts.observer, self._names, facts.app_traffic, sockets)
+            self._stream.listen(ViewChanged, sockets.observe)
+        return SimWatch(self.world, self._stream, self._names, self._app_traffic, sockets)
 
     def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
         if cluster.runs_own_code:  # Importing the event loops would slow down every other run.
             from swimnomad.scenario.backends.sim.app_choice import application_of
-            from swimnomad.scenario.backends.sim.app_cluster import AppCluster
+            from swimnomad.scenario.backends.sim.app_cluster import AppCluster, AppOutputs
 
             self._app = app = self._app or application_of(cluster)
             program_of = self.cores.program_of
@@ -208,9 +212,9 @@ class SimBackend(Backend):
                 self._core_factory,
                 app,
                 program_of,
-                self._facts,
+                self._stream,
                 self._names,
-                self._logs,
+                AppOutputs(self._app_traffic, self._logs, self._on_app_effect),
             )
             nodes.add_hosts(cluster.node_regions.items())
             return nodes
@@ -219,14 +223,14 @@ class SimBackend(Backend):
         from swimnomad.scenario.backends.sim.server_cluster import ServerCluster, raft_settings
 
         settings = raft_settings(cluster, cluster.agent_values)
-        made = ServerCluster(self.world, self._core_factory, settings, self._facts)
+        made = ServerCluster(self.world, self._core_factory, settings, self._stream)
         if self.invariants is not None and made.servers is not None:
             made.servers.report = self.invariants.report
         return made
 
     def stop_recording(self) -> None:
         """Stop updating the facts, so that memory does not grow in a run that has no result."""
-        self._facts.watches.clear()
+        self._stream.emit(ConvergenceTracked(self.now, is_tracked=False))
         self.world.observers.remove(self._events.on_event)
         self.world.remark_observers.remove(self._events.on_remark)
         if self.cluster.servers is not None:
@@ -267,12 +271,12 @@ class SimBackend(Backend):
         spec = self.cores.configure(name, settings, region, 0)
         self._names[spec.member_name] = name
         places = self.world.network.places
-        if (origin := self._facts.origins.get(name, "")) in places:
+        if (origin := self._facts.nodes.origins.get(name, "")) in places:
             places[name] = places[origin]
         else:
             self._assign_sites(name)
         self.cluster.start(spec, join, copy_of)
-        for replaced, successor in self._facts.successors.items():
+        for replaced, successor in self._facts.nodes.successors.items():
             if successor == name and self.cluster.servers:
                 self.cluster.servers.retire(replaced)
 
@@ -320,10 +324,10 @@ class SimBackend(Backend):
         address = self.world.new_address() if renews_other else first.address
         first.move(second.address)
         second.move(address)
-        for name, peer in product((one, other), self._facts.lives):  # It may have moved back.
+        for name, peer in product((one, other), self._facts.nodes.lives):  # It may have moved back.
             member = self.cluster.members(peer).get(self.cluster.specs[name].member_name)
             if member is not None and host_of_ip(member.ip) == self.host_of(name):
-                self._facts.saw_address(self.now, peer, name, is_right=True)
+                self._stream.emit(AddressSeen(self.now, peer, name, is_right=True))
 
     def prepare_log(self, name: str, data: str) -> None:
         disk = self.cluster.disk(name)
@@ -503,7 +507,7 @@ class SimBackend(Backend):
     async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
         """Return the Raft status of those nodes that are running servers."""
         return {
-            name: msgspec.structs.replace(self._facts.raft[name], term=server.term)
+            name: msgspec.structs.replace(self._facts.raft.views[name], term=server.term)
             for name in names
             if (server := self.cluster.server(name))
         }
@@ -542,6 +546,13 @@ class SimBackend(Backend):
         usage = (await self.usage()).values()
         return Usage(sum(one.messages or 0 for one in usage), sum(one.bytes for one in usage))
 
+    def report_counters(self) -> None:
+        counts = {mtu: copy(one) for mtu, one in self.world.network.mtu_counts.items()}
+        self._stream.emit(LinksCounted(self.now, counts))
+        if self._facts.apps.is_simulated:
+            sent = self._app_traffic
+            self._stream.emit(AppSimulated(self.now, sent.sendings, sent.bytes_sent))
+
     def violations(self) -> Sequence[str]:
         """Return the invariant violations found so far."""
         return [str(one) for one in self.invariants.violations] if self.invariants else ()
@@ -564,7 +575,7 @@ class SimBackend(Backend):
     def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
         core = self.cores.make(spec, rng)
         if spec.serf is not None and bound_of(core.serf.config, 1) != self._spec.bound(1):
-            self._facts.has_app_timings = True
+            self._stream.emit(AppTimingsSet(self.now))
         return core
 
     def _followed(self, make_core: CoreFactory) -> CoreFactory:

@@ -11,7 +11,8 @@ from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import ProposalDone
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.nomad_clients import ClientsListed
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.host import Host
 from swimnomad.sim.nomad_clients import SimClient
@@ -28,9 +29,9 @@ class ClientNodes:
     It adds the host of each client to `hosts`.
     """
 
-    def __init__(self, cluster: SimCluster, facts: Facts, hosts: dict[str, Host]) -> None:
+    def __init__(self, cluster: SimCluster, stream: EventStream, hosts: dict[str, Host]) -> None:
         self._cluster = cluster
-        self._facts, self._clients = facts, facts.clients
+        self._stream, self._clients = stream, stream.facts.clients
         self._index = 0
         self._hosts = hosts
         self.registered_at: dict[str, float] = {}
@@ -90,7 +91,7 @@ class ClientNodes:
             self._index = index
             for record in changed:
                 self.registered_at.setdefault(record.name, self._cluster.world.epoch + now)
-            self._facts.saw_clients(now, {node.name: node.status for node in changed})
+            self._stream.emit(ClientsListed(now, {node.name: node.status for node in changed}))
 
 
 def _changed_nodes(state: StateStore, index: int) -> list[Node]:

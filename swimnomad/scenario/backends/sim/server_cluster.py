@@ -1,4 +1,4 @@
-"""Simulated Raft servers that record their events in the run's `Facts`."""
+"""Simulated Raft servers that emit their state to the run."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.leadership import LeadershipClaimed
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.cluster import CoreFactory, SimCluster
 from swimnomad.sim.host import Host
@@ -58,10 +59,10 @@ class ServerCluster(SimCluster):
     """Reports leader changes and unexpected server exits, such as after a disk failure."""
 
     def __init__(
-        self, world: World, make_core: CoreFactory, raft: RaftSettings, facts: Facts
+        self, world: World, make_core: CoreFactory, raft: RaftSettings, stream: EventStream
     ) -> None:
         super().__init__(world, make_core, raft)
-        self._facts = facts
+        self._stream, self._facts = stream, stream.facts
         assert self.servers is not None
         self.servers.observers.append(self._on_raft)
         self._nodes: dict[str, Host] = {}
@@ -71,13 +72,13 @@ class ServerCluster(SimCluster):
     def stop(self, name: str) -> None:
         """Shut a node down. A node that stops without leaving counts as killed."""
         super().stop(name)
-        self._facts.leadership.stepped_down(self.world.now, name)
-        if self._facts.lives.get(name) == "running":
-            self._facts.set_lives(self.world.now, {name: "killed"})
+        self._stream.emit(LeadershipClaimed(self.world.now, name, is_leader=False))
+        if self._facts.nodes.lives.get(name) == "running":
+            self._stream.set_life(self.world.now, name, "killed")
 
     def _on_raft(self, now: float, node: str, event: Event) -> None:
         if isinstance(event, BecameLeader | LostLeadership):
-            self._facts.saw_claim(now, node, is_leader=isinstance(event, BecameLeader))
+            self._stream.emit(LeadershipClaimed(now, node, isinstance(event, BecameLeader)))
 
     def _on_boot(self, host: Host) -> None:
         if self.servers is None or (server := self.server(host.name)) is None:
@@ -95,7 +96,8 @@ class ServerCluster(SimCluster):
             peers=tuple(name_of(peer.address) for peer in peers),
             non_voters=tuple(name_of(peer.address) for peer in peers if not peer.is_voter),
         )
-        self._facts.saw_raft(self.world.now, server.name, view)
+        if news := self._facts.raft.news(self.world.now, server.name, view):
+            self._stream.emit(news)
 
     def _name_of(self, address: Address) -> str:
         host = self._nodes.get(address.host)

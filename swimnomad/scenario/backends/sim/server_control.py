@@ -31,7 +31,7 @@ class SimServers:
         found: list[str] = []
 
         def observe(_now: float, node: str, emitted: Event) -> None:
-            if type(emitted) is EVENTS[event] and node in self._facts.lives:
+            if type(emitted) is EVENTS[event] and node in self._facts.nodes.lives:
                 found.append(node)
 
         self._servers.observers.append(observe)
@@ -46,7 +46,7 @@ class SimServers:
     def remove_peer(self, name: str) -> None:
         for leader, server_id in self._leaders_of(name):
             leader.core.remove_server(server_id, ANSWER_TIME, ignore)
-        if budget := self._servers.budgets.get(self._facts.regions[name]):
+        if budget := self._servers.budgets.get(self._facts.nodes.regions[name]):
             budget.note_loss()
 
     def _leaders_of(self, name: str) -> Iterator[tuple[SimServer, str]]:
@@ -54,7 +54,9 @@ class SimServers:
         if (server := self._cluster.server(name)) is None:
             raise UsageError(f"{name} is not a server")
         for other in list(self._servers.running.values()):
-            if other.leads and self._facts.pool_of(other.name) == self._facts.pool_of(name):
+            if other.leads and self._facts.nodes.pool_of(other.name) == self._facts.nodes.pool_of(
+                name
+            ):
                 yield other, server.node.config.id
 
     def repair_of(self, name: str) -> Literal["same", "empty", "empty-log"]:

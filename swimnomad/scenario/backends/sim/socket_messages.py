@@ -15,7 +15,7 @@ from swimnomad.base.faults import Transport
 from swimnomad.base.names import Address, Value
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
-from swimnomad.protocol.cluster_events import RunEvent, ViewChanged
+from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.scenario.facts.events import AppMessage, AppMessagesCaptured
 from swimnomad.scenario.facts.faults import FaultLog
 from swimnomad.sim.packet_log import PacketLog, SentPacket, Way
@@ -129,9 +129,9 @@ class SocketMessages:
         self._latest: dict[str, deque[_Sized]] = defaultdict(partial(deque, maxlen=LATEST_MAX))
         """Each node's most recent messages that are no longer in the log."""
 
-    def observe(self, event: RunEvent) -> None:
+    def observe(self, event: ViewChanged) -> None:
         """Note a suspicion or failure event, so that the messages around it are shown."""
-        if not isinstance(event, ViewChanged) or event.seen not in ("suspect", "failed"):
+        if event.seen not in ("suspect", "failed"):
             return
         # Other peers soon follow the first one, and need no selection of their own.
         is_known = any(

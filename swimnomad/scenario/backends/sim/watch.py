@@ -1,4 +1,4 @@
-"""Publishes the views, refutations and traffic of a simulation to the run's observer."""
+"""Emits what only the sinks of a simulation need: its traffic, packets and leaders' terms."""
 
 from __future__ import annotations
 
@@ -9,22 +9,16 @@ from swimnomad.protocol.cluster_events import (
     ClaimRefuted,
     HealthScoreChanged,
     LeadershipChanged,
-    RunObserver,
     TrafficSampled,
     ViewChanged,
 )
 from swimnomad.protocol.raft.effects import Event as RaftEvent
 from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
-from swimnomad.protocol.serf.events import (
-    MemberEvent,
-)
-from swimnomad.protocol.swim.effects import Event
-from swimnomad.protocol.swim.events import HealthChanged, NodeRecovered, NodeSuspected, SelfRefuted
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.swim.sent_kinds import SentCounts
-from swimnomad.scenario.backends.sim.events import SEEN, Handler
 from swimnomad.scenario.backends.sim.messages import SimMessages
 from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
@@ -40,7 +34,7 @@ class SimWatch:
 
     Args:
         world: The simulated world.
-        observer: Receives the events.
+        stream: The events of the run.
         names: Scenario node names, by member name. The caller may add entries later.
         app_traffic: The counters of the application's sockets.
         sockets: Selects the application's messages; None without an application.
@@ -49,18 +43,17 @@ class SimWatch:
     def __init__(
         self,
         world: World,
-        observer: RunObserver,
+        stream: EventStream,
         names: Mapping[str, str],
         app_traffic: Traffic,
         sockets: SocketMessages | None,
     ) -> None:
         self._app_traffic, self._app_sampled = app_traffic, (0, 0)
         self._world = world
-        self._observer = observer
-        self._names = names
+        self._emit = stream.emit
         self._nodes: dict[str, SwimNode] = {}
         """The SWIM layer of each node's most recent process."""
-        self.messages = SimMessages(world, observer, names, self._nodes, sockets)
+        self.messages = SimMessages(world, stream.emit, names, self._nodes, sockets)
         self._messages_due = MESSAGES_INTERVAL
         self._sent = SentCounts(is_shared=True)
         """Traffic since the previous sample."""
@@ -70,14 +63,9 @@ class SimWatch:
         """Time, old value and new value of the last health score change, by node."""
         self._leaders: dict[str, str] = {}
         """The current leader, by region."""
-        self.handlers: dict[type[Event], Handler] = {
-            **dict.fromkeys(SEEN, self._on_member),
-            NodeSuspected: self._on_suspected,
-            NodeRecovered: self._on_recovered,
-            SelfRefuted: self._on_refuted,
-            HealthChanged: self._on_health,
-        }
-        """Event handlers by event type. Other events are ignored."""
+        stream.listen(ViewChanged, self._on_view)
+        stream.listen(ClaimRefuted, self._on_refuted)
+        stream.listen(HealthScoreChanged, self._on_health)
         world.schedule.at(world.now + TICK, self._tick)
 
     def follow(self, node: str, swim: SwimNode) -> None:
@@ -98,55 +86,32 @@ class SimWatch:
 
     # --- events -----------------------------------------------------------------------------------
 
-    def _on_member(self, now: float, node: str, event: MemberEvent) -> None:
-        name = event.member.name
-        subject = self._names.get(name)
-        if subject is None or subject == node:
-            return
-        entry = self._nodes[node].table.get(name)
-        incarnation = None if entry is None else entry.incarnation
-        seen = SEEN[type(event)]
-        if seen == "alive" and incarnation == 1:  # Omit the default, to keep records small.
-            incarnation = None
-        self._observer(ViewChanged(now, node, subject, seen, incarnation))
-
-    def _on_suspected(self, now: float, node: str, event: NodeSuspected) -> None:
-        subject, accuser = self._short(event.name), self._short(event.accuser)
-        self._observer(ViewChanged(now, node, subject, "suspect", event.incarnation, accuser))
-        if subject not in self._suspected:
-            self._suspected.add(subject)
+    def _on_view(self, event: ViewChanged) -> None:
+        if event.accuser is not None and event.subject not in self._suspected:
+            self._suspected.add(event.subject)
             # A failed probe raises the node's own score first, so use the score from before it.
-            changed, before, after = self._health.get(node, (0.0, 0, 0))
-            score = before if changed == now else after
-            self.messages.explain_suspicion(now, subject, accuser, score)
+            changed, before, after = self._health.get(event.observer, (0.0, 0, 0))
+            score = before if changed == event.time else after
+            self.messages.explain_suspicion(event.time, event.subject, event.accuser, score)
 
-    def _on_recovered(self, now: float, node: str, event: NodeRecovered) -> None:
-        self._observer(ViewChanged(now, node, self._short(event.name), "alive", event.incarnation))
-
-    def _on_refuted(self, now: float, node: str, event: SelfRefuted) -> None:
-        accuser = self._short(event.accuser)
-        self._observer(ClaimRefuted(now, node, event.claim, accuser, event.incarnation))
-        self._suspected.discard(node)
+    def _on_refuted(self, event: ClaimRefuted) -> None:
+        self._suspected.discard(event.node)
         if event.claim != "alive":  # An outdated `alive` after a restart is not an accusation.
-            self.messages.explain_refutation(now, node, accuser)
+            self.messages.explain_refutation(event.time, event.node, event.accuser)
 
-    def _on_health(self, now: float, node: str, event: HealthChanged) -> None:
-        _, _, before = self._health.get(node, (0.0, 0, 0))
-        self._health[node] = now, before, event.score
-        self._observer(HealthScoreChanged(now, node, event.score))
+    def _on_health(self, event: HealthScoreChanged) -> None:
+        _, _, before = self._health.get(event.node, (0.0, 0, 0))
+        self._health[event.node] = event.time, before, event.score
 
     def _on_raft(self, now: float, node: str, event: RaftEvent) -> None:
         if isinstance(event, BecameLeader | LostLeadership):
             region = self._world.hosts[node].region
             if isinstance(event, BecameLeader):
                 self._leaders[region] = node
-                self._observer(LeadershipChanged(now, node, event.term, region))
+                self._emit(LeadershipChanged(now, node, event.term, region))
             elif self._leaders.get(region) == node:
                 del self._leaders[region]
-                self._observer(LeadershipChanged(now, None, event.term, region))
-
-    def _short(self, name: str) -> str:
-        return self._names.get(name, name)
+                self._emit(LeadershipChanged(now, None, event.term, region))
 
     # --- traffic ----------------------------------------------------------------------------------
 
@@ -156,7 +121,7 @@ class SimWatch:
         self._app_sampled = app.sendings, app.bytes_sent
         if self._app_sampled != (messages, size):
             kinds["app"] = app.sendings - messages, app.bytes_sent - size
-        self._observer(TrafficSampled(self._world.now, kinds))
+        self._emit(TrafficSampled(self._world.now, kinds))
 
     def _tick(self) -> None:
         now = self._world.now

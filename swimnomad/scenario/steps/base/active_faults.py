@@ -1,8 +1,9 @@
 """The active faults of a run, which last until a `heal` or for a set time.
 
 Link faults add up: each step has its own, which a `heal` with its ID removes. They belong to the
-links rather than to a process, so they survive a restart. A node has at most one fault of each
-other kind: a later step replaces the earlier one, along with its scheduled end.
+links rather than to a process. So they survive a restart, and apply to a node that starts later if
+their targets select it. A node has at most one fault of each other kind: a later step replaces the
+earlier one, along with its scheduled end.
 
 In a `repeat`, a link fault without `for` replaces that of the previous round. With `for`, each
 round's fault ends on its own schedule.
@@ -14,14 +15,20 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from msgspec.structs import replace
-
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST, Value
 from swimnomad.errors import OperationError
+from swimnomad.protocol.cluster_events import ErrorOccurred
 from swimnomad.scenario.facts.events import NetworkLossSet
-from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.faults import Fault, FaultKind
+from swimnomad.scenario.facts.faults import (
+    FaultInjected,
+    FaultKind,
+    FaultRemoved,
+    FaultWidened,
+    Links,
+)
+from swimnomad.scenario.facts.nodes import NodeAdded
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.base.agenda import Agenda
@@ -62,13 +69,15 @@ class LastingFaults:
 
     cluster: ScenarioCluster
     backend: Backend
-    facts: Facts
+    stream: EventStream
     agenda: Agenda
 
     def __post_init__(self) -> None:
+        self.facts = self.stream.facts
+        self.stream.listen(NodeAdded, self._admit)
         self._turns = 0
-        self._logged: dict[Cause, Fault] = {}
-        """The fault log entry for each active fault."""
+        self._logged: dict[Cause, int] = {}
+        """The index of each active fault in the run's `FaultLog`."""
         self._rules: dict[str, LinkRule] = {}
         """The rule of each link fault, by name."""
         self._causes: dict[str, Cause] = {}
@@ -88,7 +97,7 @@ class LastingFaults:
         has_links = capabilities(self.backend.name).simulates_links
         self._standing = standing_rules(network, names, has_links=has_links)
         for number, (text, nodes) in enumerate(lossy_links(network, names), 1):
-            self.facts.observer(NetworkLossSet(self.backend.now, f"network-{number}", text, nodes))
+            self.stream.emit(NetworkLossSet(self.backend.now, f"network-{number}", text, nodes))
         await self.install()
 
     async def set_standing(self, name: str, rule: LinkRule | None) -> None:
@@ -97,7 +106,7 @@ class LastingFaults:
             self._standing[name] = rule
         else:
             self._standing.pop(name, None)
-        await self.install()
+        await self._install_or_report()
 
     async def add(
         self, step: StepIdentity, rule: LinkRule, lasting: float | None, part: int = 0
@@ -106,15 +115,13 @@ class LastingFaults:
 
         `part` numbers the rules of a step that has several.
         """
-        if rule.fault.blocked and not rule.is_stall:
-            self.facts.excuse(rule.targets + rule.peers)
         cause = self._next_cause(step)
         name = f"{cause.step.name}~part{part}" if part else cause.step.name
         if lasting is not None and name in self._rules:
             name = f"{name}~{cause.turn}"  # The previous round's fault ends on its own schedule.
         self._rules[name] = rule
         self._causes[name] = cause
-        self._log(cause, rule.faulty, frozenset(rule.peers) if rule.is_cut else None)
+        self._log(cause, *_scope_of(rule))
         await self.install()
         self._end_later(lasting, cause)
 
@@ -131,7 +138,7 @@ class LastingFaults:
         for name in names:
             self._node_faults.pop((word, name), None)
             self._node_faults[word, name] = _NodeFault(cause, order, undo)
-        self._log(cause, names)
+        self._log(cause, frozenset(names))
         self._end_later(lasting, cause)
 
     async def heal(self, steps: Sequence[str]) -> tuple[str, ...]:
@@ -147,21 +154,22 @@ class LastingFaults:
         self._log_ends()
         return healed
 
-    async def install(self) -> None:
+    async def install(self, starting: str = "") -> None:
         """Update the link faults on all running nodes to match the active rules.
 
-        A paused node cannot take commands, so `resume` calls this again.
+        A paused node cannot take commands, so `resume` calls this again. Neither can the node
+        that is `starting`.
 
         Raises:
             OperationError: If a node could not be updated. The other nodes were.
         """
-        lives, installed = self.facts.link_ends, self._installed
+        lives, installed = self.facts.nodes.link_ends, self._installed
         all_nodes = tuple(lives)
         self._wanted = wanted = {
             (node, f"{rule_name}.{suffix}"): fault
             for rule_name, rule in (*self._standing.items(), *self._rules.items())
             for (node, suffix), fault in rule.faults(self._host_of, all_nodes).items()
-            if lives[node] == "running"
+            if lives[node] == "running" and node != starting
         }
         obsolete = [key for key in installed if key not in wanted]
         changed = [key for key, fault in wanted.items() if installed.get(key) != fault]
@@ -188,51 +196,50 @@ class LastingFaults:
             self._updating.remove(node)
 
     def _is_running(self, node: str) -> bool:
-        return node not in self.facts.life_faults
+        return node not in self.facts.faults.of_process
 
     def _host_of(self, name: str) -> str:
-        is_outside = name == OUTSIDE and self.facts.has_outside
+        is_outside = name == OUTSIDE and self.facts.nodes.has_outside
         return OUTSIDE_HOST if is_outside else self.backend.host_of(name)
 
-    async def node_runs(self, node: str) -> None:
-        """Install the active link faults on a node that has started or resumed."""
-        if node in self.cut_off():
-            self.facts.excuse((node,))
-        await self.install()
-
-    def inherit(self, old: str, new: str) -> None:
-        """Extend the link faults of a node to the node that replaces it."""
-
-        def extended(names: Collection[str]) -> tuple[str, ...]:
-            return (*names, new) if old in names else tuple(names)
-
+    def _admit(self, added: NodeAdded) -> None:
+        """Extend the link faults to a new node."""
         for rules in (self._standing, self._rules):
             for name, rule in rules.items():
-                rules[name] = replace(
-                    rule, targets=extended(rule.targets), peers=extended(rule.peers)
-                )
-        for cause in self._causes.values():
-            fault = self._logged[cause]
-            fault.nodes = fault.nodes and frozenset(extended(fault.nodes))
-            fault.other_side = fault.other_side and frozenset(extended(fault.other_side))
+                rules[name] = rule.admitting(added.node, added.replaces, self.facts.nodes.places)
+        for name, cause in self._causes.items():
+            scope = _scope_of(self._rules[name])
+            self.stream.emit(FaultWidened(added.time, self._logged[cause], *scope))
+        if added.is_up and self._rules:
+            self.backend.do_at(added.time, self._install_or_report)
+
+    async def _install_or_report(self) -> None:
+        """Like `install`, outside any step. A node that dies meanwhile does not fail the run."""
+        try:
+            await self.install()
+        except OperationError as error:
+            self.stream.emit(ErrorOccurred(self.backend.now, None, str(error)))
 
     def forget(self, node: str) -> None:
         """Forget the faults that were installed in a node's process, which has exited."""
         self._installed = {key: fault for key, fault in self._installed.items() if key[0] != node}
 
     def _log(
-        self, cause: Cause, nodes: Sequence[str] | None, other_side: Collection[str] | None = None
+        self,
+        cause: Cause,
+        nodes: Collection[str] | None,
+        other_side: Collection[str] | None = None,
+        blocked: Links | None = None,
     ) -> None:
         self._log_ends()  # The new fault may have replaced an earlier one.
-        faulty = None if nodes is None else frozenset(nodes)
-        fault = Fault(cause.step.kind, self.backend.now, faulty, other_side)
-        self._logged[cause] = self.facts.faults.add(fault)
+        self._logged[cause] = len(self.facts.faults.all)
+        now, kind = self.backend.now, cause.step.kind
+        self.stream.emit(FaultInjected(now, kind, nodes, other_side, blocked=blocked))
 
     def _log_ends(self) -> None:
-        self.facts.before_change(self.backend.now, "nodes")
         active = set(self._active_causes())
         for cause in [one for one in self._logged if one not in active]:
-            self._logged.pop(cause).end = self.backend.now
+            self.stream.emit(FaultRemoved(self.backend.now, self._logged.pop(cause)))
 
     def _next_cause(self, step: StepIdentity) -> Cause:
         self._turns += 1
@@ -255,16 +262,8 @@ class LastingFaults:
         healed = [self._rules.pop(rule) for rule in rules]
         for rule in rules:
             del self._causes[rule]
-        still_cut = self.cut_off()
         await self.install()
-        names = {name: None for rule in healed for name in rule.targets + rule.peers}
-        lives = self.facts.link_ends
-        free = [name for name in names if name not in still_cut]
-        for name in free:
-            self.facts.outages.end(name, "partition")
-        running = [name for name in free if lives[name] != "paused"]
-        self.facts.end_excuse(self.backend.now, running)
-        return tuple(names)
+        return tuple({name: None for rule in healed for name in rule.targets + rule.peers})
 
     async def _clear_node_faults(self, has_ended: Callable[[Cause], bool]) -> None:
         faults = self._node_faults
@@ -285,11 +284,11 @@ class LastingFaults:
 
         For a partition, that is the smaller side. A node that still has UDP or TCP is not isolated.
         """
-        members = self.facts.lives
+        members = self.facts.nodes.lives
         most = (len(members) - 1) / 2
         found: dict[str, None] = {}
         for rule in self._rules.values():
-            if not rule.fault.blocked or rule.fault.transport != "both" or rule.is_stall:
+            if not rule.blocks or rule.fault.transport != "both":
                 continue
             for names, others in ((rule.targets, rule.peers), (rule.peers, rule.targets)):
                 apart, near = members.keys() & others, filter(members.__contains__, names)
@@ -305,11 +304,12 @@ class LastingFaults:
         """Return the two sides of each active partition."""
         return [(rule.targets, rule.peers) for rule in self._rules.values() if rule.is_partition]
 
-    def cut_off(self) -> dict[str, None]:
-        """Return the nodes at either end of any blocked link."""
-        return {
-            name: None
-            for rule in self._rules.values()
-            if rule.fault.blocked and not rule.is_stall
-            for name in rule.targets + rule.peers
-        }
+
+def _scope_of(
+    rule: LinkRule,
+) -> tuple[Collection[str] | None, Collection[str] | None, Links | None]:
+    """Return the `nodes`, `other_side` and `blocked` of the `Fault` for a rule."""
+    nodes = None if rule.faulty is None else frozenset(rule.faulty)
+    if rule.is_cut:
+        return nodes, frozenset(rule.peers), None
+    return nodes, None, (frozenset(rule.targets), frozenset(rule.peers)) if rule.blocks else None

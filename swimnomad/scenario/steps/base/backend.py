@@ -50,7 +50,7 @@ class Alarm(Protocol):
 
 
 class Backend(Protocol):
-    """A cluster that the runner controls. It reports what its nodes observe to a `Facts`.
+    """A cluster that the runner controls. It emits what its nodes observe to an `EventStream`.
 
     Actions raise `OperationError` if they fail, and `UsageError` if a node is in the wrong state.
     """
@@ -156,7 +156,11 @@ class Backend(Protocol):
         return None
 
     async def collect_warnings(self) -> None:
-        """Add the nodes' new warnings to the facts. Called for each result."""
+        """Emit the nodes' new warnings. Called for each result."""
+        return
+
+    def report_counters(self) -> None:
+        """Emit the counters that are too frequent for an event each. Called for each summary."""
         return
 
     def outside(self) -> OutsideReport | None:

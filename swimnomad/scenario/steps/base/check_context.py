@@ -23,7 +23,8 @@ class Judgement(Value, frozen=True):
     it started, for `always`. `looked`: whether there was anything to check; a check that never had
     anything fails regardless of `holds`. `breach`: what happened at `broken`, if that is known.
     `still_fails`: a quick test that one cause of the failure remains, given the same nodes. It
-    spares a large cluster a whole evaluation after each change.
+    spares a large cluster a whole evaluation after each change. `shows_lost_data`: whether it has
+    found a lost or duplicated write, or a stale read.
     """
 
     holds: bool
@@ -32,6 +33,7 @@ class Judgement(Value, frozen=True):
     looked: bool = True
     breach: str = ""
     still_fails: Callable[[], bool] | None = None
+    shows_lost_data: bool = False
 
 
 class Counts(Value, frozen=True):
@@ -97,7 +99,7 @@ class TargetNodes:
     def __init__(self, targets: Sequence[str], facts: Facts) -> None:
         self.targets = tuple(targets)
         self._facts = facts
-        self._names = Names([one for one in targets if of_step(one) is None], facts.places)
+        self._names = Names([one for one in targets if of_step(one) is None], facts.nodes.places)
         self._steps = [step for one in targets if (step := of_step(one)) is not None]
         self._hits: dict[OfStep, tuple[tuple[str, ...], frozenset[str]]] = {}
 
@@ -114,7 +116,7 @@ class TargetNodes:
         return name in self._names or any(self._is_hit(name, step) for step in self._steps)
 
     def _is_hit(self, name: str, step: OfStep) -> bool:
-        hits = self._facts.hits.get(step.step)
+        hits = self._facts.nodes.hits.get(step.step)
         if hits is None:
             return False
         known = self._hits.get(step)
@@ -134,7 +136,7 @@ def wrong_views(watch: PairWatch, facts: Facts, *, alive: str = "alive") -> str:
     """Describe the first few views that a watch does not allow. `alive` names that status."""
     wrong = [
         (observer, _with_life(subject, facts), _status_text(observer, subject, seen, facts, alive))
-        for observer, subject, seen in watch.differences(facts.lives)
+        for observer, subject, seen in watch.differences(facts.nodes.lives)
     ]
     listed = grouped([one for one in wrong if one[2]], "{} lists {}{}", "{} list {}{}")
     missing = [one for one in wrong if not one[2]]
@@ -143,14 +145,14 @@ def wrong_views(watch: PairWatch, facts: Facts, *, alive: str = "alive") -> str:
 
 
 def _with_life(name: str, facts: Facts) -> str:
-    life = facts.lives[name]
+    life = facts.nodes.lives[name]
     return name if life == "running" else f"{name} ({life})"
 
 
 def _status_text(observer: str, subject: str, seen: str, facts: Facts, alive: str) -> str:
     if seen == "none":
         return ""
-    if facts.has_wrong_address(observer, subject):
+    if facts.lists.has_wrong_address(observer, subject):
         return f" as {seen} at an outdated address"
     return f" as {alive if seen == 'alive' else seen}"
 
@@ -160,7 +162,7 @@ def named(targets: Sequence[str], facts: Facts, everyone: str = "all nodes") -> 
     if tuple(targets) == ("*",):
         return everyone
     selected = TargetNodes(targets, facts)
-    names = [name for name in facts.lives if name in selected]
+    names = [name for name in facts.nodes.lives if name in selected]
     return some_names(names) if names else ", ".join(map(target_text, targets))
 
 

@@ -13,13 +13,15 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
+from typing import NamedTuple
 
-import msgspec
+from msgspec.structs import replace
 
+from swimnomad.protocol.cluster_events import ignore
 from swimnomad.scenario.facts.events import OperationEnded
-from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.history import Then, TokenAnswer, TokenRequest
+from swimnomad.scenario.facts.history import OperationStarted, Then, TokenAnswer, TokenRequest
 from swimnomad.scenario.facts.linearizability import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.targets import Names
 from swimnomad.scenario.steps.base.backend import Backend, RaftAccess, ability
 
@@ -33,6 +35,14 @@ KEPT = "kept"
 """Name prefix of the tokens that are written once."""
 
 
+class _Route(NamedTuple):
+    """The client and the node of a request; see `OperationStarted`."""
+
+    client: str
+    server: str
+    is_misdirected: bool = False
+
+
 class Clients:
     """The clients of one `write` step.
 
@@ -40,7 +50,7 @@ class Clients:
         count: The number of clients; None for as many as the rate needs.
         place: The step's position in the file, which is used in client names.
         backend: The cluster.
-        facts: Provides the servers, and records the history.
+        stream: Receives the operations.
         rng: Picks the client, operation and node of each request.
         source: The nodes whose agents the clients use; empty for all.
     """
@@ -50,15 +60,15 @@ class Clients:
         count: int | None,
         place: str,
         backend: Backend,
-        facts: Facts,
+        stream: EventStream,
         rng: random.Random,
         source: Sequence[str] = (),
     ) -> None:
         self._backend = backend
-        self._facts = facts
-        self._history = facts.history
+        self._stream, self._facts = stream, stream.facts
+        self._history = stream.facts.history
         self._rng = rng
-        self._source = Names(source or ("*",), facts.places)
+        self._source = Names(source or ("*",), self._facts.nodes.places)
         self._is_local = bool(source)
         self.prefix = f"client-{place}"
         """The part of the clients' names before their number."""
@@ -73,27 +83,24 @@ class Clients:
         """Send one request from an idle client; do nothing if there can be none."""
         if (client := self._take_client()) is None:
             return
-        rng, now = self._rng, self._backend.now
-        lives = self._facts.lives
-        nodes = [name for name in self._facts.current if name in self._source]
+        rng, lives = self._rng, self._facts.nodes.lives
+        nodes = [name for name in self._facts.nodes.current if name in self._source]
         server = rng.choice(nodes)
-        if lives[server] != "running" and any(lives[name] == "running" for name in nodes):
-            self._history.misdirected.add((client, now))
+        has_running = any(lives[name] == "running" for name in nodes)
+        route = _Route(client, server, lives[server] != "running" and has_running)
         if len(self._registers) + self._making < REGISTERS:
-            self._create(client, server, now, "register")
+            self._create(route, "register")
             return
         (action,) = rng.choices(list(SHARES), list(SHARES.values()))
         if action == "create" or not self._registers:
-            self._create(client, server, now, KEPT)
+            self._create(route, KEPT)
         else:
-            self._use(
-                client, server, now, rng.choice(list(self._registers)), is_read=action == "read"
-            )
+            self._use(route, rng.choice(list(self._registers)), is_read=action == "read")
 
     def write_through(self, server: str) -> None:
         """Like `turn`, but always write a new token, through this node."""
         if (client := self._take_client()) is not None:
-            self._create(client, server, self._backend.now, KEPT)
+            self._create(_Route(client, server), KEPT)
 
     def _take_client(self) -> str | None:
         """Return an idle client, which is then busy; None if there can be none."""
@@ -102,46 +109,44 @@ class Clients:
             self._idle.append(f"{self.prefix}.{self._count}")
         return self._idle.pop(self._rng.randrange(len(self._idle))) if self._idle else None
 
-    def _create(self, client: str, server: str, now: float, kind: str) -> None:
+    def _create(self, route: _Route, kind: str) -> None:
         """Create a register, or a token that is written only once."""
-        history, is_kept = self._history, kind == KEPT
-        name = history.next_name(kind)
-        access = KeyAccess(client, name, AccessKind.WRITE, name, now, None, AccessOutcome.UNKNOWN)
-        number = history.begin(access, is_kept=is_kept)
+        name, is_kept = self._history.next_name(kind), kind == KEPT
         self._making += not is_kept
 
         def then(answer: TokenAnswer) -> None:
-            history.end(number, self._backend.now, answer.outcome)
-            self._finish(server, access, answer.outcome)
             if not is_kept:
                 self._making -= 1
                 if answer.outcome is AccessOutcome.DONE:
                     self._registers[name] = answer.accessor
 
-        self._ask(server, TokenRequest("create", name=name), then)
+        self._send(route, name, TokenRequest("create", name=name), then, is_kept=is_kept)
 
-    def _use(self, client: str, server: str, now: float, key: str, *, is_read: bool) -> None:
+    def _use(self, route: _Route, key: str, *, is_read: bool) -> None:
         """Read or rename a register."""
-        history, accessor = self._history, self._registers[key]
-        value = None if is_read else history.next_name("value")
-        action = AccessKind.READ if is_read else AccessKind.WRITE
-        access = KeyAccess(client, key, action, value, now, None, AccessOutcome.UNKNOWN)
-        number = history.begin(access, is_kept=False)
+        value = "" if is_read else self._history.next_name("value")
+        request = TokenRequest("read" if is_read else "rename", self._registers[key], value)
+        self._send(route, key, request, ignore, is_kept=False)
 
-        def then(answer: TokenAnswer) -> None:
-            found = {"value": next(iter(answer.names), None)} if is_read else {}
-            history.end(number, self._backend.now, answer.outcome, **found)
-            self._finish(server, access, answer.outcome)
+    def _send(
+        self, route: _Route, key: str, request: TokenRequest, then: Then, *, is_kept: bool
+    ) -> None:
+        """Send a request, emit its start and its end, and then free its client."""
+        backend, number, is_read = (
+            self._backend,
+            self._history.next_number,
+            request.action == "read",
+        )
+        action, value = (AccessKind.READ, None) if is_read else (AccessKind.WRITE, request.name)
+        now = backend.now
+        access = KeyAccess(route.client, key, action, value, now, None, AccessOutcome.UNKNOWN)
+        self._stream.emit(OperationStarted(now, number, access, is_kept, route.is_misdirected))
 
-        request = TokenRequest("read" if is_read else "rename", accessor, value or "")
-        self._ask(server, request, then)
+        def finish(answer: TokenAnswer) -> None:
+            found = next(iter(answer.names), None) if is_read else value
+            ended = replace(access, value=found, returned=backend.now, outcome=answer.outcome)
+            self._stream.emit(OperationEnded(backend.now, route.server, ended, number))
+            self._idle.append(route.client)
+            then(answer)
 
-    def _ask(self, node: str, request: TokenRequest, then: Then) -> None:
-        ability(self._backend, RaftAccess).ask(node, request, then, is_local=self._is_local)
-
-    def _finish(self, server: str, access: KeyAccess, outcome: AccessOutcome) -> None:
-        """Report a completed operation to the observer, and free its client."""
-        now = self._backend.now
-        ended = msgspec.structs.replace(access, returned=now, outcome=outcome)
-        self._facts.observer(OperationEnded(now, server, ended))
-        self._idle.append(access.client)
+        ability(backend, RaftAccess).ask(route.server, request, finish, is_local=self._is_local)

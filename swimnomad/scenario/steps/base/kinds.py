@@ -6,7 +6,7 @@ Steps and checks select nodes with targets, which `spec/targets.py` describes.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import copy
 from types import ModuleType
 from typing import ClassVar, Literal, NamedTuple, Self, TypeVar
@@ -19,7 +19,7 @@ from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.facts.events import Unobserved
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import LEAVE, FaultKind
-from swimnomad.scenario.facts.timeline import Topic
+from swimnomad.scenario.facts.topic import Aspect, Change
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster, Setup, Targets
 from swimnomad.scenario.spec.problem import Problems
 from swimnomad.scenario.spec.targets import matching
@@ -221,7 +221,7 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     KIND: ClassVar[Literal["state", "news", "story", "count", ""]] = ""
     """What is checked: the current state, an arrival (`news`), a sequence (`story`), or a count
     that only grows. Steps can wait for the first two; the first three need time to pass."""
-    READS: ClassVar[tuple[Topic, ...]] = ("views",)
+    READS: ClassVar[tuple[Aspect, ...]] = ("views",)
     """The facts after whose changes the check is evaluated, besides `nodes`."""
     IS_SAMPLED: ClassVar[bool] = False
     """Whether the check is evaluated at intervals instead, after a call of `sample`."""
@@ -298,8 +298,9 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
         return check
 
     def begin(self, scene: Scene) -> None:
-        """Initialize the check's state, and start listening."""
+        """Initialize the check's state. To receive the changes of the facts, set `follow`."""
         self.scene = scene
+        self.follow: Callable[[Change], None] | None = None
 
     def expected(self) -> str:
         """Describe the expected outcome. By default this formats `EXPECTED`."""
@@ -316,7 +317,7 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
         """Return the first period in which a node that the check depends on was not observed."""
         facts = self.scene.facts
         observers = TargetNodes(getattr(self, "by", ("*",)), facts)
-        for gap in facts.unobserved:
+        for gap in facts.lists.unobserved:
             is_read = ("raft" if gap.state == "raft" else "views") in self.READS
             if is_read and gap.node in observers and gap.end_s > self.scene.start:
                 return gap
@@ -437,6 +438,11 @@ class Scenario(Setup, frozen=True):
     """Whether each kill, pause and partition waits for a healthy cluster, and is measured."""
     has_outside: bool = False
     """Whether real programs can join its simulated nodes. Scenario files cannot set this."""
+
+    @property
+    def lists_unfinished_steps(self) -> bool:
+        """Whether the record has the background steps that the end of the run has interrupted."""
+        return not self.exact_timing
 
     @property
     def waits_for_effects(self) -> bool:

@@ -16,6 +16,7 @@ from swimnomad.base.faults import Direction, LinkFault, carriers_part, partition
 from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
 from swimnomad.scenario.spec.cluster import LinkFields, NetworkSpec, Stalled
+from swimnomad.scenario.spec.targets import Names, Places
 from swimnomad.scenario.spec.units import write_share
 from swimnomad.scenario.spec.wiring import (
     TRANSPORTS,
@@ -50,6 +51,14 @@ class LinkRule(Value, frozen=True):
     positive."""
     tcp_fault: LinkFault | None = None
     """An additional TCP fault, if `fault` applies only to UDP."""
+    target_roles: tuple[str, ...] = ()
+    """The globs, zones and regions by which a node that starts later becomes a target."""
+    peer_roles: tuple[str, ...] = ()
+
+    @property
+    def blocks(self) -> bool:
+        """Whether the rule blocks some traffic, other than as a stall."""
+        return self.fault.blocked and not self.is_stall
 
     @property
     def is_cut(self) -> bool:
@@ -63,6 +72,21 @@ class LinkRule(Value, frozen=True):
         if self.is_cut or not self.for_all:
             return self.targets
         return None if self.with_all else self.peers
+
+    def admitting(self, name: str, replaces: str, places: Places) -> LinkRule:
+        """Return the rule for a cluster with a new node, which may replace another."""
+        if replaces:
+            is_target, is_peer = replaces in self.targets, replaces in self.peers
+        else:
+            is_target = name in Names(self.target_roles, places)
+            is_peer = name in Names(self.peer_roles, places)
+        return replace(
+            self,
+            targets=(*self.targets, name) if is_target else self.targets,
+            peers=(*self.peers, name)
+            if is_peer and not (is_target and self.is_partition)
+            else self.peers,
+        )
 
     def blocks_tcp(self, one: str, other: str) -> bool:
         """Return whether the rule stops TCP between two nodes, in either direction."""

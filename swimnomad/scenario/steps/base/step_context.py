@@ -13,7 +13,9 @@ import msgspec
 from swimnomad.base.names import OUTSIDE
 from swimnomad.errors import UsageError
 from swimnomad.protocol.cluster_events import Life
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.nodes import LabelChanged, NodeAdded, NodesChosen
+from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.targets import TARGET_FIELDS, of_step, raft_role, resolve
 from swimnomad.scenario.steps.base.active_faults import LastingFaults, StepIdentity
@@ -47,12 +49,13 @@ class StepContext:
 
     cluster: ScenarioCluster
     backend: Backend
-    facts: Facts
+    stream: EventStream
     agenda: Agenda
     rng: random.Random
 
     def __post_init__(self) -> None:
-        self.lasting = LastingFaults(self.cluster, self.backend, self.facts, self.agenda)
+        self.facts = self.stream.facts
+        self.lasting = LastingFaults(self.cluster, self.backend, self.stream, self.agenda)
         """The active faults."""
         self.settings = _SettingsByNode(self.cluster)
         """The settings of each node's latest start."""
@@ -67,7 +70,16 @@ class StepContext:
     def note_hit(self, names: Sequence[str]) -> None:
         """Record the step's nodes early, since running checks may refer to them."""
         if self._step_id:
-            self.facts.set_hits(self.backend.now, self._step_id, tuple(names))
+            self.stream.emit(NodesChosen(self.backend.now, self._step_id, tuple(names)))
+
+    def set_life(self, name: str, life: Life, place: str = "") -> None:
+        """Emit the new state of a process. Do that first, since real nodes may react at once."""
+        self.stream.set_life(self.backend.now, name, life, place)
+
+    def set_label(self, name: str, label: str) -> None:
+        """Emit the label with which a stopped node will start, if that is new."""
+        if label != self.facts.nodes.labels.get(name, ""):
+            self.stream.emit(LabelChanged(self.backend.now, name, label))
 
     def choose(
         self,
@@ -85,16 +97,18 @@ class StepContext:
             UsageError: If a target matches no node, or a node in another state.
         """
         facts, lives = self.facts, lives or ANY_LIFE
-        known = facts.processes if has_clients else facts.lives
-        eligible = [name for name in known if name not in facts.successors and known[name] in lives]
-        if facts.tests:
-            eligible = [name for name in eligible if name not in facts.tests]
+        known = facts.nodes.processes if has_clients else facts.nodes.lives
+        eligible = [
+            name for name in known if name not in facts.nodes.successors and known[name] in lives
+        ]
+        if facts.nodes.tests:
+            eligible = [name for name in eligible if name not in facts.nodes.tests]
         if among is not None:
             eligible = [name for name in eligible if name in among]
-        names = resolve(targets, list(known), eligible, self.rng, facts.places)
+        names = resolve(targets, list(known), eligible, self.rng, facts.nodes.places)
         for name in names:
-            if name in facts.successors and lives is not ANY_LIFE:
-                raise UsageError(f"{name} has been replaced by {facts.successor(name)}")
+            if name in facts.nodes.successors and lives is not ANY_LIFE:
+                raise UsageError(f"{name} has been replaced by {facts.nodes.successor(name)}")
             if known[name] not in lives:
                 allowed = " or ".join(lives)
                 raise UsageError(f"{name} is {known[name]}; it must be {allowed}")
@@ -103,11 +117,13 @@ class StepContext:
 
     def draw(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
         """Resolve targets, limiting globs and random picks to the eligible nodes."""
-        return resolve(targets, list(self.facts.processes), eligible, self.rng, self.facts.places)
+        return resolve(
+            targets, list(self.facts.nodes.processes), eligible, self.rng, self.facts.nodes.places
+        )
 
     def draw_ends(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
-        """Like `draw`, among `Facts.link_ends`. Only its name and `*` select the outside."""
-        if not self.facts.has_outside:
+        """Like `draw`, among `NodeTable.link_ends`. Only its name and `*` select the outside."""
+        if not self.facts.nodes.has_outside:
             return self.draw(targets, eligible)
         nodes = [name for name in eligible if name != OUTSIDE]
         drawn = self.draw([target for target in targets if target != OUTSIDE], nodes)
@@ -116,7 +132,7 @@ class StepContext:
 
     def seeds(self, name: str) -> list[str]:
         """Return the nodes that a booting node joins: the first few running in its cluster."""
-        return self.facts.running_with(name)[:JOIN_SEEDS_MAX]
+        return self.facts.nodes.running_with(name)[:JOIN_SEEDS_MAX]
 
     async def boot(
         self,
@@ -129,18 +145,17 @@ class StepContext:
         replaces: str = "",
     ) -> None:
         """Start a new node. It takes the place of the node that it replaces, if any."""
-        facts, settings = self.facts, msgspec.structs.replace(settings, joins=joins)
+        settings = msgspec.structs.replace(settings, joins=joins)
         await self.backend.prepare(name, settings)
-        if replaces:
-            facts.replace(replaces, name)
-            self.lasting.inherit(replaces, name)
         self.settings[name] = settings
-        facts.set_label(self.backend.now, name, settings.label)
-        facts.place(name, region, is_server=settings.is_server)
+        self.set_label(name, settings.label)
+        self.stream.emit(NodeAdded(self.backend.now, name, region, settings.is_server, replaces))
         seeds = self.seeds(name) if joins else []
-        facts.set_lives(self.backend.now, {name: "running"})
+        self.set_life(name, "running")
+        if not capabilities(self.backend.name).is_simulated:
+            await self.lasting.install(starting=name)  # Otherwise its join could cross a partition.
         await ability(self.backend, Growth).start(name, settings, region, seeds, copy_of)
-        await self.lasting.node_runs(name)
+        await self.lasting.install()
 
     async def settled(self, args: Args) -> Args:
         """Return the arguments with Raft roles and `of STEP` replaced by nodes or zones.
@@ -165,25 +180,27 @@ class StepContext:
             raft_role(target) for field in TARGET_FIELDS for target in _targets_in(args, field)
         ):
             return False
-        groups = self.facts.groups(self.facts.running_servers)
+        groups = self.facts.nodes.groups(self.facts.nodes.running_servers)
         return None in [await leading(self.backend, servers) for servers in groups]
 
     async def _resolve_target(self, target: str, taken: Container[str]) -> Sequence[str]:
         """Resolve a Raft role or `of STEP`; return any other target unchanged."""
         facts = self.facts
         if (step := of_step(target)) is not None:
-            if not (names := facts.hit_by(step)):
+            if not (names := facts.nodes.hit_by(step)):
                 raise UsageError(f"{target}: no matching node at this point of the run")
             return names
-        if (role := raft_role(target, facts.places)) is None:
+        if (role := raft_role(target, facts.nodes.places)) is None:
             return (target,)
         chosen: list[str] = []
-        for servers in facts.groups(facts.running_servers):
-            if role.region not in ("", facts.regions.get(servers[0])):
+        for servers in facts.nodes.groups(facts.nodes.running_servers):
+            if role.region not in ("", facts.nodes.regions.get(servers[0])):
                 continue
             if (leader := await leading(self.backend, servers)) is None:
                 raise UsageError(f"{target}: there is no leader at this point of the run")
-            place_of = {name: facts.places[name] if role.selects_zone else name for name in servers}
+            place_of = {
+                name: facts.nodes.places[name] if role.selects_zone else name for name in servers
+            }
             leaders_place = place_of[leader]
             others = [
                 place

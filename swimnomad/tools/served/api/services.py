@@ -124,7 +124,7 @@ class SimServices:
 
     async def begin_leave_step(self, step: LeaveStep) -> None:
         if step is LeaveStep.RECORD:
-            self._run.facts.set_lives(self._world.now, {self._host.name: "left"})
+            self._run.stream.set_life(self._world.now, self._host.name, "left")
 
     def request_stop(self, leave: bool) -> None:
         """Stop the process once the current request has its response."""

@@ -12,7 +12,7 @@ from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.protocol.swim.inputs import JoinTarget
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_cores import NodeCores
-from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.tools.served.gossip.admission import Admission
 from swimnomad.tools.served.gossip.cores import ServedCores
@@ -26,8 +26,8 @@ class ServedBackend(SimBackend):
         gateway: Its real gossip ports; None while they are closed.
     """
 
-    def __init__(self, facts: Facts, seed: int, tags: Mapping[str, str]) -> None:
-        super().__init__(facts, seed, has_journal=False)
+    def __init__(self, stream: EventStream, seed: int, tags: Mapping[str, str]) -> None:
+        super().__init__(stream, seed, has_journal=False)
         self.admission, self.outside_faults = Admission(), FaultTable()
         self.gateway: GossipGateway | None = None
         self._tags = tags

@@ -5,34 +5,25 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.scenario.expect.flap_text import describe_flaps, flap_rows
-from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.faults import Fault, FaultKind
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
+from tests.scenario.feed import Feed
 
 
 @pytest.fixture
-def facts():
-    facts = Facts(excuse_grace=10.0)
-    facts.set_lives(0.0, dict.fromkeys("abcd", "running"))
-    facts.all_see_all(0.0)
-    return facts
+def feed():
+    return Feed("abcd")
 
 
-def see(facts, now, observers, subject, seen):
-    for observer in observers:
-        facts.saw(now, observer, subject, seen)
-
-
-def test_episode_spans_first_failure_event_to_last_recovery(facts):
-    see(facts, 1.0, "b", "a", "failed")
-    see(facts, 2.0, "c", "a", "failed")
-    see(facts, 3.0, "b", "a", "alive")
-    assert facts.flaps.episodes[0].end_s is None
-    see(facts, 4.0, "c", "a", "alive")
-    (flap,) = facts.flaps.episodes
+def test_episode_spans_first_failure_event_to_last_recovery(feed):
+    feed.see(1.0, "b", "a", "failed")
+    feed.see(2.0, "c", "a", "failed")
+    feed.see(3.0, "b", "a", "alive")
+    assert feed.facts.flaps.episodes[0].end_s is None
+    feed.see(4.0, "c", "a", "alive")
+    (flap,) = feed.facts.flaps.episodes
     assert (flap.node, flap.start_s, flap.end_s, flap.observers, flap.peers) == ("a", 1, 4, 2, 3)
     assert (
         describe_flaps([flap])
@@ -40,50 +31,56 @@ def test_episode_spans_first_failure_event_to_last_recovery(facts):
     )
 
 
-def test_slow_peer_does_not_merge_two_flaps(facts):
-    see(facts, 1.0, "bc", "a", "failed")
-    see(facts, 2.0, "b", "a", "alive")
-    see(facts, 9.0, "b", "a", "failed")
-    assert facts.flaps.count == 2
+def test_slow_peer_does_not_merge_two_flaps(feed):
+    feed.see(1.0, "bc", "a", "failed")
+    feed.see(2.0, "b", "a", "alive")
+    feed.see(9.0, "b", "a", "failed")
+    assert feed.facts.flaps.count == 2
 
 
-def test_episode_ends_when_its_only_observer_stops(facts):
-    see(facts, 1.0, "b", "a", "failed")
-    facts.set_lives(2.0, {"b": "killed"})
-    assert facts.flaps.episodes[0].end_s == 2.0
+def test_episode_ends_when_its_only_observer_stops(feed):
+    feed.see(1.0, "b", "a", "failed")
+    feed.lives(2.0, "b", "killed")
+    assert feed.facts.flaps.episodes[0].end_s == 2.0
 
 
-def test_crash_detection_is_not_a_flap_even_after_the_restart(facts):
-    facts.set_lives(1.0, {"a": "killed"})
-    see(facts, 5.0, "b", "a", "failed")
-    facts.set_lives(6.0, {"a": "running"})
-    see(facts, 6.1, "c", "a", "failed")
-    assert facts.flaps.episodes == ()
+def test_crash_detection_is_not_a_flap_even_after_the_restart(feed):
+    feed.lives(1.0, "a", "killed")
+    feed.see(5.0, "b", "a", "failed")
+    feed.lives(6.0, "a", "running")
+    feed.see(6.1, "c", "a", "failed")
+    assert feed.facts.flaps.episodes == []
 
 
-def test_late_detected_restart_counts_as_a_flap(facts):
-    facts.set_lives(1.0, {"a": "killed"})
-    facts.set_lives(6.0, {"a": "running"})
-    see(facts, 6.1, "bc", "a", "failed")
-    (flap,) = facts.flaps.episodes
+def test_late_detected_restart_counts_as_a_flap(feed):
+    feed.lives(1.0, "a", "killed")
+    feed.lives(6.0, "a", "running")
+    feed.see(6.1, "bc", "a", "failed")
+    (flap,) = feed.facts.flaps.episodes
     assert (flap.fault, flap.fault_had_ended, flap.observers) == ("kill", True, 2)
 
 
-def test_graceful_leave_seen_as_failure_is_a_flap_but_not_a_false_positive(facts):
-    facts.set_lives(1.0, {"a": "left"})
-    see(facts, 5.0, "b", "a", "failed")
-    assert ([flap.fault for flap in facts.flaps.episodes], facts.false_positives) == (["leave"], [])
+def test_graceful_leave_seen_as_failure_is_a_flap_but_not_a_false_positive(feed):
+    feed.lives(1.0, "a", "left")
+    feed.see(5.0, "b", "a", "failed")
+    assert (
+        [flap.fault for flap in feed.facts.flaps.episodes],
+        feed.facts.failures.false_positives,
+    ) == (
+        ["leave"],
+        [],
+    )
 
 
-def test_only_cross_partition_failures_are_counted_separately(facts):
-    partition = facts.faults.add(Fault(FaultKind("partition"), 1.0, {"a", "b"}, {"c", "d"}))
-    see(facts, 5.0, "cd", "a", "failed")
-    partition.end = 6.0
-    see(facts, 7.0, "c", "b", "failed")
-    assert facts.flaps.count == 0
-    see(facts, 7.0, "b", "a", "failed")
-    see(facts, 17.0, "d", "b", "failed")
-    assert [(one.node, one.fault, one.across_partition) for one in facts.flaps.episodes] == [
+def test_only_cross_partition_failures_are_counted_separately(feed):
+    heal = feed.fault("partition", 1.0, {"a", "b"}, {"c", "d"})
+    feed.see(5.0, "cd", "a", "failed")
+    heal(6.0)
+    feed.see(7.0, "c", "b", "failed")
+    assert feed.facts.flaps.count == 0
+    feed.see(7.0, "b", "a", "failed")
+    feed.see(17.0, "d", "b", "failed")
+    assert [(one.node, one.fault, one.across_partition) for one in feed.facts.flaps.episodes] == [
         ("a", "partition", True),
         ("b", "partition", True),
         ("a", "partition", False),
@@ -91,14 +88,14 @@ def test_only_cross_partition_failures_are_counted_separately(facts):
     ]
 
 
-def test_flap_is_attributed_to_the_most_specific_fault(facts):
-    facts.faults.add(Fault(FaultKind("loss"), 1.0, None))
-    facts.faults.add(Fault(FaultKind("block"), 1.0, {"d"}))
-    facts.set_lives(1.0, {"a": "paused"})
-    see(facts, 5.0, "d", "a", "failed")
-    see(facts, 5.0, "d", "b", "failed")
-    see(facts, 5.0, "b", "c", "failed")
-    blamed = [(flap.fault, flap.fault_node) for flap in facts.flaps.episodes]
+def test_flap_is_attributed_to_the_most_specific_fault(feed):
+    feed.fault("loss", 1.0, None)
+    feed.fault("block", 1.0, {"d"})
+    feed.lives(1.0, "a", "paused")
+    feed.see(5.0, "d", "a", "failed")
+    feed.see(5.0, "d", "b", "failed")
+    feed.see(5.0, "b", "c", "failed")
+    blamed = [(flap.fault, flap.fault_node) for flap in feed.facts.flaps.episodes]
     assert blamed == [("pause", "a"), ("block", "d"), ("loss", None)]
 
 
@@ -183,19 +180,19 @@ expect: [{converged: , within: 60s}]
     assert [result.flaps for result in results] == [0] * 5
 
 
-def flap_once(facts, now, observer="b", subject="a"):
-    see(facts, now, observer, subject, "failed")
-    see(facts, now + 0.5, observer, subject, "alive")
+def flap_once(feed, now, observer="b", subject="a"):
+    feed.see(now, observer, subject, "failed")
+    feed.see(now + 0.5, observer, subject, "alive")
 
 
-def test_flaps_after_a_resume_are_counted_separately(facts):
-    facts.set_lives(1.0, {"a": "paused"})
-    flap_once(facts, 2.0)
-    facts.set_lives(3.0, {"a": "running"})
+def test_flaps_after_a_resume_are_counted_separately(feed):
+    feed.lives(1.0, "a", "paused")
+    flap_once(feed, 2.0)
+    feed.lives(3.0, "a", "running")
     for now in (4.0, 5.0, 6.0):
-        flap_once(facts, now)
+        flap_once(feed, now)
     timing = "once while paused, 3 times after resuming"
-    flaps = facts.flaps.episodes
+    flaps = feed.facts.flaps.episodes
     assert describe_flaps(flaps).startswith(f"a was marked failed 4 times ({timing}), by b")
     assert describe_flaps(flaps[1:]).startswith("a was marked failed 3 times after resuming, by b")
     assert flap_rows(flaps) == [("a", 4, "500 ms", timing)]
@@ -211,18 +208,18 @@ def test_flaps_after_a_resume_are_counted_separately(facts):
         ("network-stall", None, None, "a network stall"),
     ],
 )
-def test_flaps_after_any_fault_are_counted_separately(facts, word, nodes, other_side, noun):
-    facts.faults.add(Fault(FaultKind(word), 1.0, nodes, other_side, end=3.0))
+def test_flaps_after_any_fault_are_counted_separately(feed, word, nodes, other_side, noun):
+    feed.fault(word, 1.0, nodes, other_side, end=3.0)
     for now in (2.0, 4.0, 5.0):
-        flap_once(facts, now)
+        flap_once(feed, now)
     timing = f"(once during {noun}, twice after {noun} had ended)"
-    assert timing in describe_flaps(facts.flaps.episodes)
+    assert timing in describe_flaps(feed.facts.flaps.episodes)
 
 
-def test_flap_long_after_a_fault_is_not_attributed_to_it(facts):
-    facts.faults.add(Fault(FaultKind("loss"), 1.0, None, end=3.0))
-    flap_once(facts, 60.0)
-    assert "once with no direct cause" in describe_flaps(facts.flaps.episodes)
+def test_flap_long_after_a_fault_is_not_attributed_to_it(feed):
+    feed.fault("loss", 1.0, None, end=3.0)
+    flap_once(feed, 60.0)
+    assert "once with no direct cause" in describe_flaps(feed.facts.flaps.episodes)
 
 
 def test_instant_fault_is_not_said_to_end():

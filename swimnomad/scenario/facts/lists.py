@@ -1,0 +1,294 @@
+"""What each node reports about the members, and whether these lists are correct.
+
+When a node moves to another cluster, the members of its old one should eventually list it as
+failed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Hashable, Mapping, MutableMapping
+
+from swimnomad.base.overlay import Overlay
+from swimnomad.protocol.cluster_events import HealthScoreChanged, RunEvent, ViewChanged
+from swimnomad.protocol.cluster_views import Seen
+from swimnomad.scenario.facts.events import LeavingChanged, StartedConverged, Unobserved
+from swimnomad.scenario.facts.nodes import (
+    ModelObserved,
+    NodeMoving,
+    NodeTable,
+    ProcessChanged,
+    ProcessChanging,
+    RulesChanged,
+)
+from swimnomad.scenario.facts.pair_watch import PairWatch, Report
+from swimnomad.scenario.facts.timeline import Timeline
+from swimnomad.scenario.facts.topic import Aspect, Change, on
+
+DEAD: Container[str] = frozenset(("failed", "left", "none"))
+ALIVE: Container[str] = frozenset(("alive",))
+_LISTED: Mapping[str, Seen] = {
+    "alive": "alive",
+    "suspect": "alive",
+    "failed": "failed",
+    "left": "left",
+    "none": "none",
+}
+"""How a member list shows each status of a `ViewChanged`."""
+_NO_VIEWS: Mapping[str, Seen] = {}
+
+
+class ListsDescribed(RunEvent, frozen=True):
+    """The backend has learned what its nodes report. See `MemberLists`; None changes nothing."""
+
+    time: float
+    has_membership: bool | None = None
+    keep_dead: bool | None = None
+    show_suspicions: bool | None = None
+    show_probes: bool | None = None
+
+
+class ConvergenceTracked(RunEvent, frozen=True):
+    """From now on, the wrong entries of the lists are counted, or no longer counted."""
+
+    time: float
+    is_tracked: bool = True
+
+
+class ModelAdvancing(RunEvent, frozen=True):
+    """The model is about to change its member lists in one batch, up to `time`."""
+
+    time: float
+
+
+class StrangerListed(RunEvent, frozen=True):
+    """A simulated node lists a member that is not a node of the run."""
+
+    time: float
+    observer: str
+    member: str
+    seen: Seen
+
+
+class MemberReplaced(RunEvent, frozen=True):
+    """A simulated node has started a new member, which knows no strangers or leaving members."""
+
+    time: float
+    node: str
+
+
+class AddressSeen(RunEvent, frozen=True):
+    """A peer lists a node that has had several addresses at its current one, or at another."""
+
+    time: float
+    observer: str
+    subject: str
+    is_right: bool
+
+
+class AddressesTracked(RunEvent, frozen=True):
+    """From now on, the backend reports each peer's address for a node, or no longer does."""
+
+    time: float
+    node: str
+    is_tracked: bool
+
+
+class NodeUnobserved(RunEvent, frozen=True):
+    """A period without observations has started, or has become longer."""
+
+    time: float
+    period: Unobserved
+
+
+class MemberLists:
+    """The member list and the local health score of each node."""
+
+    def __init__(self, timeline: Timeline, nodes: NodeTable) -> None:
+        self._timeline, self._nodes = timeline, nodes
+        self.views: dict[str, MutableMapping[str, Seen]] = {}
+        self.other_views: dict[str, dict[str, str]] = {}
+        """What simulated nodes list beyond `views`: `leaving`, and members that are not nodes."""
+        self.wrong_addresses: dict[str, dict[str, bool]] = {}
+        """Maps each node that has had multiple addresses to the peers with an incorrect address."""
+        self.ever_failed: set[str] = set()
+        """The members that a node has marked failed at any time."""
+        self.health: dict[str, int] = {}
+        """The local health scores that are not 0."""
+        self.has_membership = True
+        """Whether any node has had a member list. The user's own code need not have one."""
+        self.keep_dead = True
+        """Whether all nodes list dead members for long enough to agree on them, as Serf does."""
+        self.show_suspicions = False
+        """Whether all nodes report the start and the end of each suspicion."""
+        self.show_probes = False
+        """Whether a node names itself as the accuser only after a probe of its own has failed."""
+        self.converged = PairWatch(nodes.lives, self.views, self, 0.0)
+        self.converged_since: float | None = 0.0
+        """The time since which every list has been correct; None while one is not."""
+        self._is_tracked = False
+        self._unobserved: dict[tuple[str, str, float], Unobserved] = {}
+
+    @property
+    def unobserved(self) -> tuple[Unobserved, ...]:
+        """The periods in which running agents could not be observed."""
+        return tuple(self._unobserved.values())
+
+    def status(self, observer: str, subject: str) -> Seen:
+        """Return the status of a member in a node's list."""
+        return self.views.get(observer, _NO_VIEWS).get(subject, "none")
+
+    def peer_views(self, name: str) -> list[Seen]:
+        """Return a node's status as seen by each running peer."""
+        peers = (one for one in self._nodes.running_with(name) if one != name)
+        return [self.views[peer].get(name, "none") for peer in peers]
+
+    def failed_members(self) -> list[str]:
+        """Return the members that at least one running node lists as failed."""
+        lists = [self.views[name] for name in self._nodes.running]
+        return [
+            name
+            for name in self._nodes.lives
+            if name in self.ever_failed and any(one.get(name) == "failed" for one in lists)
+        ]
+
+    def has_wrong_address(self, observer: str, subject: str) -> bool:
+        """Return whether a peer lists a running node at an outdated address."""
+        is_wrong = observer in self.wrong_addresses.get(subject, ())
+        return is_wrong and self._nodes.lives.get(subject) == "running"
+
+    def allowed(self, observer: str, subject: str) -> Container[str] | None:
+        """Return the correct statuses for a pair; None if any is valid, as for a paused member."""
+        lives = self._nodes.lives
+        if lives.get(observer) != "running" or observer == subject:
+            return None
+        match lives.get(subject, "absent"):
+            case "running":
+                if self._nodes.is_apart(observer, subject):
+                    return DEAD
+                return () if observer in self.wrong_addresses.get(subject, ()) else ALIVE
+            case "killed" | "left":
+                return DEAD
+            case _:
+                return None
+
+    def kind_of(self, subject: str) -> Hashable:
+        """Return the properties of a subject that `allowed` depends on."""
+        if subject in self.wrong_addresses:
+            return subject
+        return self._nodes.lives.get(subject), self._nodes.labels.get(subject, "")
+
+    def aspects_of(self, event: ViewChanged) -> tuple[Aspect, ...]:
+        """Return what a new status changes. A suspicion changes no member list."""
+        observer, subject, servers = event.observer, event.subject, self._nodes.places.servers
+        if self.views.get(observer, _NO_VIEWS).get(subject, "none") == _LISTED[event.seen]:
+            return ()
+        are_servers = subject in servers and observer in servers
+        return ("views", "server-views") if are_servers else ("views",)
+
+    @on(ViewChanged)
+    def _on_view(self, event: ViewChanged) -> Change | None:
+        observer, subject, seen = event.observer, event.subject, _LISTED[event.seen]
+        views = self.views.setdefault(observer, {})
+        before = views.get(subject, "none")
+        if before == seen or observer == subject:
+            return None
+        if seen == "failed":
+            self.ever_failed.add(subject)
+        self._timeline.put(views, subject, seen)
+        return Report(event.time, observer, subject, seen, before, event.incarnation)
+
+    @on(ProcessChanged)
+    def _on_process(self, change: ProcessChanged) -> None:
+        if change.is_start:
+            self._timeline.put(self.views, change.node, {})
+            self._timeline.put(self.health, change.node, None)
+        elif change.is_exit:
+            for observers in self.wrong_addresses.values():
+                self._timeline.put(observers, change.node, None)
+
+    @on(Report)
+    @on(ProcessChanging)
+    @on(ProcessChanged)
+    @on(RulesChanged)
+    def _count_wrong_entries(self, change: Change) -> None:
+        if self._is_tracked:
+            self.converged.follow(change)
+            self.converged_since = self.converged.holds_since
+
+    @on(ConvergenceTracked)
+    def _on_tracked(self, event: ConvergenceTracked) -> Change:
+        self._is_tracked = event.is_tracked
+        return RulesChanged(event.time, is_step=False)
+
+    @on(StartedConverged)
+    def _on_started_converged(self, event: StartedConverged) -> Change:
+        everyone: dict[str, Seen] = dict.fromkeys(event.nodes, "alive")
+        for observer in event.nodes:
+            self.views[observer] = Overlay(everyone)
+            del self.views[observer][observer]
+        return RulesChanged(event.time, is_step=False)
+
+    @on(ModelAdvancing, "nodes")
+    def _before_batch(self, event: ModelAdvancing) -> None:
+        """Change nothing: the model's checks read its arrays."""
+
+    @on(ModelObserved)
+    def _on_model(self, event: ModelObserved) -> None:
+        self.converged_since = event.converged_since
+
+    @on(LeavingChanged, "views")
+    def _on_leaving(self, event: LeavingChanged) -> None:
+        self._set_other(event.observer, event.subject, "leaving" if event.is_leaving else None)
+
+    @on(StrangerListed, "views")
+    def _on_stranger(self, event: StrangerListed) -> None:
+        self._set_other(event.observer, event.member, None if event.seen == "none" else event.seen)
+
+    def _set_other(self, observer: str, member: str, status: str | None) -> None:
+        if observer not in self.other_views:
+            self._timeline.put(self.other_views, observer, {})
+        self._timeline.put(self.other_views[observer], member, status)
+
+    @on(MemberReplaced, "views", "health")
+    def _on_member_replaced(self, event: MemberReplaced) -> None:
+        self._timeline.put(self.other_views, event.node, None)
+        self._timeline.put(self.health, event.node, None)
+
+    @on(HealthScoreChanged, "health")
+    def _on_health(self, event: HealthScoreChanged) -> None:
+        self._timeline.put(self.health, event.node, event.score or None)
+
+    @on(NodeMoving)
+    def _on_moving(self, event: NodeMoving) -> None:
+        observers = {one: True for one, views in self.views.items() if event.node in views}
+        self._timeline.put(self.wrong_addresses, event.node, observers)
+
+    @on(AddressesTracked, "views")
+    def _on_addresses_tracked(self, event: AddressesTracked) -> Change | None:
+        observers = self.wrong_addresses.get(event.node, {})
+        self._timeline.put(
+            self.wrong_addresses, event.node, observers if event.is_tracked else None
+        )
+        return RulesChanged(event.time, is_step=False) if observers else None
+
+    @on(AddressSeen, "views")
+    def _on_address(self, event: AddressSeen) -> Change | None:
+        observer, subject = event.observer, event.subject
+        observers = self.wrong_addresses[subject]
+        if (observer not in observers) == event.is_right or observer == subject:
+            return None
+        self._timeline.put(observers, observer, None if event.is_right else True)
+        # With any other status the view is wrong, or right, at either address.
+        is_alive = self.status(observer, subject) == "alive"
+        return RulesChanged(event.time, is_step=False) if is_alive else None
+
+    @on(ListsDescribed)
+    def _on_described(self, event: ListsDescribed) -> None:
+        for name in event.__struct_fields__:
+            if name != "time" and (value := getattr(event, name)) is not None:
+                setattr(self, name, value)
+
+    @on(NodeUnobserved)
+    def _on_unobserved(self, event: NodeUnobserved) -> None:
+        period = event.period
+        self._unobserved[period.node, period.state, period.start_s] = period

@@ -1,0 +1,300 @@
+"""The nodes of a run: their processes, where they run, and which steps have acted on them.
+
+Nodes with different labels are in different clusters.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from itertools import count
+
+from swimnomad.base.names import OUTSIDE
+from swimnomad.protocol.cluster_events import Life, LifeChanged, RunEvent
+from swimnomad.scenario.facts.nomad_clients import NomadClients
+from swimnomad.scenario.facts.timeline import Timeline
+from swimnomad.scenario.facts.topic import Change, on
+from swimnomad.scenario.spec.targets import NodePlaces, OfStep
+
+
+class ClusterDeclared(RunEvent, frozen=True):
+    """The initial nodes are about to start. The fields match the attributes of `NodeTable`."""
+
+    time: float
+    regions: Mapping[str, str]
+    places: NodePlaces
+    labels: Mapping[str, str] = {}
+    tests: Collection[str] = ()
+    has_outside: bool = False
+
+
+class NodeAdded(RunEvent, frozen=True):
+    """A new node is about to start, in place of the node that it `replaces`, if any.
+
+    It `is_up` already if no step starts it, as in an attached cluster that is scaled up.
+    """
+
+    time: float
+    node: str
+    region: str
+    is_server: bool
+    replaces: str = ""
+    is_up: bool = False
+
+
+class LabelChanged(RunEvent, frozen=True):
+    """A stopped node will start with this label."""
+
+    time: float
+    node: str
+    label: str
+
+
+class NodeMoving(RunEvent, frozen=True):
+    """A stopped node gives up the IP address `host`, and will start at another."""
+
+    time: float
+    node: str
+    host: str
+
+
+class LeavePending(RunEvent, frozen=True):
+    """Nodes that count as left are still stopping, or no longer are."""
+
+    time: float
+    nodes: Collection[str]
+    is_pending: bool
+
+
+class ForcedOut(RunEvent, frozen=True):
+    """A step has requested that a node is forced to leave, or pruned."""
+
+    time: float
+    node: str
+
+
+class NodesChosen(RunEvent, frozen=True):
+    """The step with the ID `step` acts on these nodes."""
+
+    time: float
+    step: str
+    nodes: tuple[str, ...]
+
+
+class ModelObserved(RunEvent, frozen=True):
+    """The state of the model, which has too many nodes and member lists to report each."""
+
+    time: float
+    nodes: int
+    converged_since: float | None
+
+
+class ProcessChanging(Change, frozen=True):
+    """The process of a member is about to change."""
+
+    node: str
+
+
+class ProcessChanged(Change, frozen=True):
+    """The process of a member has changed; see `LifeChanged`."""
+
+    time: float
+    node: str
+    life: Life
+    before: Life
+    place: str
+
+    @property
+    def is_start(self) -> bool:
+        """Whether the node has a new process."""
+        return self.life == "running" and self.before != "paused"
+
+    @property
+    def is_exit(self) -> bool:
+        """Whether the node was killed, or has started to leave."""
+        return self.life in ("killed", "left")
+
+
+class RulesChanged(Change, frozen=True):
+    """A step has chosen its nodes, or the correct entries of member lists have changed."""
+
+    time: float
+    is_step: bool
+
+
+class NodeTable:
+    """The processes of the members, and their roles."""
+
+    def __init__(self, timeline: Timeline, clients: NomadClients) -> None:
+        self._timeline, self._clients = timeline, clients
+        self.lives: dict[str, Life] = {}
+        """The process of each member of the gossip pool."""
+        self.boots: dict[str, int] = {}
+        """The number of each node's latest start, among the starts of all nodes."""
+        self.boot_count = 0
+        self.ended: dict[str, float] = {}
+        """When the process of each node last exited, even if it is running again."""
+        self.leaving: set[str] = set()
+        """The nodes that count as left, but whose process has not stopped yet."""
+        self.labels: dict[str, str] = {}
+        """The label of each node that has one."""
+        self.regions: dict[str, str] = {}
+        self.places = NodePlaces()
+        """Zone of every node, or its region if it is in no zone."""
+        self.successors: dict[str, str] = {}
+        """The node that has replaced each replaced node."""
+        self.origins: dict[str, str] = {}
+        """For each replacement, the first node in its line."""
+        self.former_hosts: dict[str, str] = {}
+        """The node that had each IP address before it restarted at another."""
+        self.tests: Collection[str] = ()
+        """The nodes that run test programs. Globs and random picks do not stop them."""
+        self.has_outside = False
+        self.hits: dict[str, tuple[str, ...]] = {}
+        """The nodes that each step with an ID acted on most recently."""
+        self.forced_out: set[str] = set()
+        """The targets of `force-leave` and `prune` steps."""
+        self.count = 0
+        """The number of nodes that have not been replaced, whether they run or not."""
+        self.peak_count = 0
+        """The largest `count` so far, plus the replaced nodes that were still running then."""
+        self._overlapping: set[str] = set()
+
+    @property
+    def processes(self) -> Mapping[str, Life]:
+        """The process of each member and of each Nomad client."""
+        clients = self._clients.lives
+        return {**self.lives, **clients} if clients else self.lives
+
+    @property
+    def link_ends(self) -> Mapping[str, Life]:
+        """The `processes`, and the outside of a simulated cluster with real gossip ports."""
+        return {**self.processes, OUTSIDE: "running"} if self.has_outside else self.processes
+
+    @property
+    def running(self) -> list[str]:
+        """The nodes that are running and not paused, in order of first boot."""
+        return [name for name, life in self.lives.items() if life == "running"]
+
+    @property
+    def running_servers(self) -> list[str]:
+        """The running nodes that take part in Raft."""
+        return [name for name in self.running if name in self.places.servers]
+
+    @property
+    def current(self) -> list[str]:
+        """The nodes that have not been replaced, in order of first boot."""
+        return [name for name in self.lives if name not in self.successors]
+
+    def is_live(self, name: str) -> bool:
+        """Return whether a node is running or paused."""
+        return self.lives.get(name) in ("running", "paused")
+
+    def successor(self, name: str) -> str:
+        """Return the node that has a node's place now."""
+        while name in self.successors:
+            name = self.successors[name]
+        return name
+
+    def successor_name(self, name: str) -> str:
+        """Return the name for the node that replaces this one."""
+        origin = self.origins.get(name, name)
+        return next(one for turn in count(1) if (one := f"{origin}-r{turn}") not in self.lives)
+
+    def is_apart(self, one: str, other: str) -> bool:
+        """Return whether two nodes have different labels, and so are in different clusters."""
+        labels = self.labels
+        return bool(labels) and labels.get(one, "") != labels.get(other, "")
+
+    def running_with(self, name: str) -> list[str]:
+        """Return the running nodes in the same cluster as a node, including the node itself."""
+        return [one for one in self.running if not self.is_apart(one, name)]
+
+    def hit_by(self, step: OfStep) -> list[str]:
+        """Return the nodes that `of STEP` or `not of STEP` selects; none before the step."""
+        hit = self.hits.get(step.step)
+        if hit is None:
+            return []
+        return [name for name in self.processes if (name in hit) != step.others]
+
+    def pool_of(self, name: str) -> str:
+        """Return the name of a node's Raft cluster, derived from its region and label."""
+        return "/".join(filter(None, (self.regions.get(name), self.labels.get(name))))
+
+    def groups(self, names: Iterable[str]) -> list[list[str]]:
+        """Group nodes by region and label, that is, into Raft clusters."""
+        found: dict[tuple[str, str], list[str]] = {}
+        for name in names:
+            key = self.regions.get(name, ""), self.labels.get(name, "")
+            found.setdefault(key, []).append(name)
+        return list(found.values())
+
+    @on(ClusterDeclared)
+    def _on_declared(self, event: ClusterDeclared) -> None:
+        self.regions.update(event.regions)
+        self.places = NodePlaces(event.places, event.places.servers)
+        self.labels.update(event.labels)
+        self.tests, self.has_outside = event.tests, event.has_outside
+
+    @on(NodeAdded, "nodes")
+    def _on_added(self, event: NodeAdded) -> None:
+        name, old = event.node, event.replaces
+        if old:
+            self._timeline.put(self.successors, old, name)
+            self.origins[name] = self.origins.get(old, old)
+            if self.is_live(old):
+                self._overlapping.add(old)
+        self.regions[name] = event.region
+        self.places[name] = self.places.get(old, event.region)
+        if event.is_server:
+            self.places.servers.add(name)
+
+    @on(LifeChanged, "nodes")
+    def _announce_life(self, event: LifeChanged) -> Change:
+        return ProcessChanging(event.node)
+
+    @on(LifeChanged)
+    def _on_life(self, event: LifeChanged) -> Change:
+        name, put = event.node, self._timeline.put
+        before = self.lives.get(name, "absent")
+        change = ProcessChanged(event.time, name, event.life, before, event.place)
+        put(self.lives, name, event.life)
+        if change.is_start:
+            self.boot_count += 1
+            put(self.boots, name, self.boot_count)
+        elif change.is_exit:
+            put(self.ended, name, event.time)
+            self._overlapping.discard(name)
+        self.count = len(self.lives) - len(self.successors)
+        self.peak_count = max(self.peak_count, self.count + len(self._overlapping))
+        return change
+
+    @on(LabelChanged, "nodes")
+    def _on_label(self, event: LabelChanged) -> None:
+        assert not self.is_live(event.node)
+        self._timeline.put(self.labels, event.node, event.label or None)
+
+    @on(NodeMoving)
+    def _on_moving(self, event: NodeMoving) -> None:
+        self.former_hosts[event.host] = event.node
+
+    @on(LeavePending)
+    def _on_leave(self, event: LeavePending) -> None:
+        if event.is_pending:
+            self.leaving.update(event.nodes)
+        else:
+            self.leaving.difference_update(event.nodes)
+
+    @on(ForcedOut)
+    def _on_forced_out(self, event: ForcedOut) -> None:
+        self.forced_out.add(event.node)
+
+    @on(NodesChosen, "nodes")
+    def _on_chosen(self, event: NodesChosen) -> Change | None:
+        if self.hits.get(event.step) == event.nodes:
+            return None
+        self._timeline.put(self.hits, event.step, event.nodes)
+        return RulesChanged(event.time, is_step=True)
+
+    @on(ModelObserved)
+    def _on_model(self, event: ModelObserved) -> None:
+        self.count = self.peak_count = event.nodes

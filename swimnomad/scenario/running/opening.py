@@ -1,0 +1,105 @@
+"""Starts the cluster of a run, and waits for the conditions of `start: ready`."""
+
+from __future__ import annotations
+
+from swimnomad.base.prose import listed, some_names
+from swimnomad.errors import OperationError
+from swimnomad.scenario.facts.events import ClusterReady
+from swimnomad.scenario.facts.lists import ConvergenceTracked
+from swimnomad.scenario.facts.nodes import ClusterDeclared
+from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
+from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.running.stalls import StallSource
+from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.spec.wiring import given_of
+from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Scenario
+from swimnomad.scenario.steps.base.step_context import StepContext
+
+INTERVAL = 0.5
+"""Seconds between two evaluations."""
+
+
+async def start_cluster(run: StepContext, scenario: Scenario, seed: int) -> None:
+    """Start the nodes and the faults of the network, and emit `ClusterReady`.
+
+    Raises:
+        OperationError: If the cluster could not be started.
+    """
+    backend, cluster, network = run.backend, scenario.cluster, scenario.network
+    run.stream.on_progress(f"starting {len(cluster.node_regions)} nodes")
+    declare_cluster(run.stream, cluster, has_outside=scenario.has_outside)
+    await backend.open(cluster, network)
+    origin = scenario.settle
+    if cluster.start == "ready":
+        await wait_until_ready(run, network)
+        if not scenario.exact_timing:  # A script's times are those of its events.
+            origin += backend.now
+    run.stream.emit(ClusterReady(backend.now, origin))
+    await run.lasting.install_network(network)
+    for number in range(len(network.stalls)):
+        StallSource(network, number, run.lasting, seed).plan()
+
+
+def declare_cluster(
+    stream: EventStream, cluster: ScenarioCluster, *, has_outside: bool = False
+) -> None:
+    """Emit the events with which the nodes of a cluster enter a run."""
+    regions, tests = cluster.node_regions, cluster.test_nodes
+    labels = {name: label for name in regions if (label := cluster.label_of(name))}
+    # With a label of its own, a test program is not expected in any member list.
+    labels |= {name: f"test {name}" for name in tests}
+    stream.emit(ClusterDeclared(0.0, regions, cluster.all_places, labels, tests, has_outside))
+    for name in cluster.client_places:
+        stream.emit(ClientLifeChanged(0.0, name, "running"))
+    for name in regions:
+        stream.set_life(0.0, name, "running")
+    stream.emit(ConvergenceTracked(0.0))
+
+
+async def wait_until_ready(run: StepContext, network: NetworkSpec) -> None:
+    """Wait for converged members, a leader, a vote for each server, and registered clients.
+
+    Raises:
+        OperationError: If that takes too long.
+    """
+    backend = run.backend
+    limit = backend.now + STEP_TIMEOUT
+    while awaited := _awaited(run):
+        if backend.now >= limit:
+            text = f"the cluster was not ready after {show_seconds(STEP_TIMEOUT)}"
+            text += f": still waiting for {awaited}"
+            if capabilities(backend.name).simulates_links and (keys := _link_keys(network)):
+                text += f". The simulated network applies from the start, so check {listed(keys)}"
+            raise OperationError(text, may_have_happened=False)
+        run.stream.on_progress(f"waiting for {awaited}")
+        await backend.wait_until(backend.now + INTERVAL)
+        backend.inspect_nodes()
+
+
+def _link_keys(network: NetworkSpec) -> list[str]:
+    """Return the keys of the `network` section that change the simulated links."""
+    keys = list(given_of(network))
+    if any(map(given_of, network.links)):
+        keys.append("links")
+    return [f"`network.{key}`" for key in keys]
+
+
+def _awaited(run: StepContext) -> str:
+    """Return the first condition that is not met; empty if the cluster is ready."""
+    facts = run.facts
+    if facts.apps.errors:  # The run reports it, and waiting would hide it.
+        return ""
+    has_lists = facts.lists.has_membership or run.cluster.declares_members
+    if has_lists and facts.lists.converged_since is None:
+        return "membership to converge"
+    for servers in facts.nodes.groups(facts.nodes.running_servers):
+        views = {name: facts.raft.views[name] for name in servers if name in facts.raft.views}
+        leaders = {views[name].leader if name in views else None for name in servers}
+        if len(leaders) > 1 or not leaders <= set(servers):
+            return "all servers to agree on a leader"
+        for view in views.values():
+            if others := [name for name in servers if name not in view.voters]:
+                return f"{some_names(others)} to get a vote"
+    return "" if facts.clients.are_settled else "the clients to register"

@@ -1,0 +1,181 @@
+"""Plays a scenario file: submits its steps when they are due, and waits for their effects."""
+
+from __future__ import annotations
+
+import math
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from swimnomad.scenario.facts.events import CheckDecided
+from swimnomad.scenario.results.app_failures import APP_PASSED, app_checks, lacks_member_lists
+from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.running.actions import Action
+from swimnomad.scenario.running.reporting import final_result
+from swimnomad.scenario.running.runner import Run
+from swimnomad.scenario.running.step_log import StepFailed
+from swimnomad.scenario.spec.bounds import heartbeat_bounds
+from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
+from swimnomad.scenario.steps.base.backend import Backend
+from swimnomad.sim.app.turns import AWAIT_SECONDS
+
+CLIENTS_POLL = 1.0
+"""Seconds between two evaluations of the clients' statuses."""
+
+
+class Player:
+    """Plays the scenario of a run.
+
+    Args:
+        run: The run, which has not been opened.
+        stops_without_quorum: Whether to end, with the checks undecided, once the quorum is lost.
+    """
+
+    def __init__(self, run: Run[Backend], *, stops_without_quorum: bool = False) -> None:
+        self._run, self._stops_without_quorum = run, stops_without_quorum
+        self._scenario, self._loop, self._checker = run.scenario, run.loop, run.checker
+        self._backend, self._facts, self._stream = run.backend, run.facts, run.stream
+        self._is_strict = not run.scenario.exact_timing
+        """Whether a failure ends the run. The script that a file repeats may have caught it."""
+
+    async def play(self) -> Result:
+        """Run the whole scenario and return its result, with `wall_seconds` left at 0.
+
+        Raises:
+            OperationError: If the cluster could not be started.
+        """
+        run, loop = self._run, self._loop
+        loop.must_stop = lambda: self._must_stop() or (self._is_strict and loop.has_failed_action)
+        try:
+            await run.open()
+            try:
+                await self.play_steps(stops_at_failure=self._is_strict)
+                await self._wait_for_end()
+            except StepFailed:  # Already recorded as a failure. The checks are still decided.
+                loop.must_stop = self._must_stop
+                with suppress(StepFailed):
+                    await self._wait_for_checks()
+            with suppress(StepFailed):
+                await wait_for_crashed_tasks(run)
+            if app_checks(self._scenario, self._facts, run.seed) == [APP_PASSED]:
+                self._stream.emit(CheckDecided(self._backend.now, APP_PASSED))
+            if not self._must_stop():
+                is_set_up = bool(run.log.executed or not self._is_strict or not run.log.failures)
+                await self._checker.finish(loop.calm_since, is_set_up=is_set_up)
+            result = await final_result(run)
+            # A run that stops there has had no time to recover.
+            return replace(result, recovered=None) if self._has_lost_quorum() else result
+        finally:
+            await run.close()
+
+    async def play_steps(self, *, stops_at_failure: bool = False) -> None:
+        """Submit the scenario's steps in order, each when it is due.
+
+        Raises:
+            StepFailed: With `stops_at_failure`, if a foreground step has failed.
+        """
+        run, backend = self._run, self._backend
+        for number, step in enumerate(self._scenario.steps, 1):
+            action = Action(backend.now, step, str(number), is_planned=True)
+            reached = backend.now - run.origin
+            try:
+                await run.wait_for(step, f"step {number}")
+            except StepFailed as failure:
+                if stops_at_failure:
+                    raise
+                action.at = action.ended = backend.now
+                action.problem = str(failure)
+                run.add_action(action)
+                continue
+            action.at = backend.now
+            started = action.at - run.origin
+            run.lateness.note_start(step, action.place, reached=reached, started=started)
+            await run.submit(action)
+            if action.problem and stops_at_failure and not step.background:
+                raise StepFailed(action.problem)
+
+    async def wait_for_timed_faults(self) -> None:
+        """After the last step, wait until the faults with `for` have ended."""
+        loop, checker = self._loop, self._checker
+        if not self._scenario.exact_timing:
+            await loop.wait_until(math.inf, lambda: not (loop.has_actions or checker.awaits_faults))
+        checker.after_faults(loop.calm_since)
+        loop.wake()
+
+    def _must_stop(self) -> bool:
+        return self._has_lost_quorum() or (self._is_strict and bool(self._facts.apps.errors))
+
+    def _has_lost_quorum(self) -> bool:
+        return self._stops_without_quorum and self._facts.raft.lost_quorum
+
+    async def _wait_for_end(self) -> None:
+        """After the last step, wait until its effects can be judged."""
+        run, scenario = self._run, self._scenario
+        end = run.origin + scenario.duration
+        if scenario.attached:  # There a lasting status is printed, so it must be current.
+            self._stream.on_progress("waiting for the scenario's duration and timed steps to end")
+        await run.wait_until(end)
+        await self.wait_for_timed_faults()
+        if scenario.waits_for_effects:
+            if scenario.attached:
+                self._stream.on_progress("waiting for peers to react to the last step")
+            await self._wait_for_effects()
+        if not run.log.failures:
+            await run.wait_for_recovery()
+        await self._wait_for_checks()
+        if scenario.waits_for_convergence:
+            await self._wait_for_summary()
+        run.lateness.finish(self._backend.now, end)
+
+    async def _wait_for_effects(self) -> None:
+        """Give peers time to react to the last step, then wait for convergence."""
+        bound = self._scenario.cluster.bound(self._facts.nodes.count)
+        await self._loop.wait_until(self._loop.calm_since + bound.detection)
+        await self._wait_for_convergence()
+        if self._facts.clients.lives:
+            await self._wait_for_clients()
+
+    async def _wait_for_checks(self) -> None:
+        """Wait until all timed checks are decided."""
+        if undecided := self._checker.undecided():
+            self._stream.on_progress(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
+        await self._loop.wait_until(math.inf, lambda: not self._checker.undecided())
+
+    async def _wait_for_summary(self) -> None:
+        """Let a cluster without active faults converge, so that the summary can say when it did."""
+        if "paused" in self._facts.nodes.lives.values() or self._run.lasting.steps_in_force():
+            return
+        # The run continues only for its summary, which must not fail a check.
+        if not self._facts.apps.errors:
+            await self._checker.finish_passing(self._loop.calm_since)
+        await self._wait_for_convergence()
+
+    async def _wait_for_clients(self) -> None:
+        """Wait until a missed heartbeat has had its effect, and all statuses are right again."""
+        clients = self._facts.clients
+        usual, longest = heartbeat_bounds(self._scenario.cluster.agent_values, len(clients.lives))
+        await self._loop.wait_until(self._loop.calm_since + usual)
+        while self._backend.now < self._loop.calm_since + longest - EPSILON:
+            # A new leader may still be waiting for a client that is cut off.
+            if clients.are_settled and not self._run.lasting.steps_in_force():
+                return
+            await self._loop.wait_until(self._backend.now + CLIENTS_POLL)
+
+    async def _wait_for_convergence(self) -> None:
+        facts = self._facts
+        if lacks_member_lists(self._scenario, facts):
+            return
+        limit = self._loop.calm_since + self._scenario.cluster.bound(facts.nodes.count).total
+        await self._loop.wait_until(limit, lambda: facts.lists.converged_since is not None)
+
+
+async def wait_for_crashed_tasks(run: Run[Backend]) -> None:
+    """Continue until each task that has raised an exception is awaited, or fails the run."""
+    apps, backend = run.facts.apps, run.backend
+    waiting, limit = dict(apps.crashed_tasks), backend.now + AWAIT_SECONDS
+    while not apps.errors and waiting.items() & apps.crashed_tasks.items():
+        if backend.now > limit:  # Its node is paused, or has a slow clock.
+            break
+        await run.wait_until(backend.now + POLL)
+    for event in apps.abandoned_tasks(backend.now):
+        run.stream.emit(event)

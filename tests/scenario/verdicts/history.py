@@ -71,6 +71,11 @@ class Step(NamedTuple):
     """The time of the next event after its line, which is written when it returns."""
     over: float
     """When its link fault ended."""
+    text: str
+
+    @property
+    def is_cut(self):
+        return self.word == "partition" or self.text.startswith("block all traffic to and from")
 
 
 class Change(NamedTuple):
@@ -86,14 +91,17 @@ class Change(NamedTuple):
 class History:
     def __init__(self, path):
         _, *lines, ending = map(json.loads, path.read_text().splitlines())
-        self.end = ending["end"]
+        self.lines, self.end = lines, ending["end"]
         self.numbers = {line[3]: line[2] for line in lines if line[1] == "node"}
         self.decided_at = {line[5]: line[0] for line in lines if line[1] == "check"}
         """The run's own claim, by the text of the result. The oracle does not read it."""
         self.states, self.changes, self.steps = [State()], [], []
+        self.transitions = []
+        """Each line, with the states before and after it."""
         over = {line[2]: line[0] for line in lines if line[1] == "over"}
         for position, line in enumerate(lines):
             before, state = self.states[-1], self.states[-1].after(*line)
+            self.transitions.append((line, before, state))
             if state is not before:
                 self.states.append(state)
             if line[1] in ("sees", "meets") and line[2] is not None:  # Not the initial lists.
@@ -103,13 +111,21 @@ class History:
                     if state.status(*pair) != before.status(*pair)
                 ]
             elif line[1] == "step":
-                start, _, name, word, _, nodes, _ = line
+                start, _, name, word, text, nodes, _ = line
                 later = (one[0] for one in lines[position:] if one[1] in ("sent", "sees", "life"))
                 ends = next(later, self.end), over.get(name, math.inf)
-                self.steps.append(Step(name, word, set(nodes), start, *ends))
+                self.steps.append(Step(name, word, set(nodes), start, *ends, text))
 
     def step(self, name):
         return next(step for step in self.steps if step.id == name)
+
+    def position(self, step):
+        """Return the index of the line of a step that does not wait."""
+        return next(n for n, line in enumerate(self.lines) if line[1:3] == ["step", step.id])
+
+    def at_step(self, step):
+        """Return the state at the line of such a step. It includes the step's own changes."""
+        return self.transitions[self.position(step)][1]
 
     def at(self, time):
         """Return the state after all lines up to a time."""
@@ -139,7 +155,7 @@ class History:
             is_down |= not step.nodes <= state.running
         return math.inf
 
-    def partitions(self, time, grace=0.0):
-        """Return the partitions that are active at a time, or ended at most `grace` before."""
-        steps = (step for step in self.steps if step.word == "partition")
-        return [step for step in steps if step.start <= time <= step.over + grace]
+    def partitions(self, time):
+        """Return the partitions that are active at a time."""
+        steps = (step for step in self.steps if step.is_cut)
+        return [step for step in steps if step.start <= time <= step.over]

@@ -6,14 +6,17 @@ evaluates both extremes, and has no verdict if they differ.
 """
 
 import math
+from functools import cache
 from itertools import groupby, pairwise, permutations
 from typing import NamedTuple
 
+from tests.scenario.verdicts.figures import LIVE, is_converged
 from tests.scenario.verdicts.history import RESOLUTION
 
 STEP_DOWN_TIME = 0.5
 STEADY_TIME = 0.1
 LIMIT_STARTS_AFTER_FAULT = ("converged", "agree", "peers")
+FAULTS = ("kill", "pause", "partition", "block", "loss")
 EVENT_CHECKS = ("detected", "transitions", "dissemination")
 
 
@@ -37,16 +40,23 @@ def unanimous(verdicts):
     return verdicts.pop() if len(verdicts) == 1 else None
 
 
+def origin_of(history, scenario):
+    first = scenario["steps"][0]
+    return history.step(first["id"]).start - first["at"]
+
+
 class Oracle:
     """Judges one check, which is given as in a scenario file, with times in seconds."""
 
-    def __init__(self, history, scenario, check, bounds):
-        self.history, self.check, self.bounds = history, check, bounds
+    def __init__(self, history, scenario, check, bounds, figures):
+        self.detected_pairs = cache(self.detected_pairs)
+        self.history, self.check, self.figures = history, check, figures
+        self.bounds = bounds
+        """The bounds for the initial number of nodes, and for the final one."""
         self.word, self.arguments = next(iter(check.items()))
         self.holds = getattr(self, self.word.replace("-", "_"))
         self.written = {step["id"]: next(iter(step.values())) for step in scenario["steps"]}
-        first = scenario["steps"][0]
-        self.origin = history.step(first["id"]).start - first["at"]
+        self.origin = origin_of(history, scenario)
         self.step = history.step(check["of"]) if "of" in check else None
         self.start = self.step.start if self.step else self.origin
 
@@ -79,7 +89,7 @@ class Oracle:
         if is_timed or (step.word == "rolling" and self.word not in EVENT_CHECKS):
             self.start = history.fault_end(step)
         deadline = self.start + self.check["within"]
-        shortest, longest = self.watch_times(deadline)
+        (shortest, _), (_, longest) = (self.watch_times(deadline, one) for one in self.bounds)
         steady = STEADY_TIME if self.word in ("leader", "peers") else 0
         possible = [
             since
@@ -111,19 +121,16 @@ class Oracle:
             return False
         return "alive" in self.arguments.get("as", ["alive"])
 
-    def watch_times(self, deadline):
+    def watch_times(self, deadline, bounds):
         """Return the earliest and the latest end of the time in which a pass proves nothing."""
-        history, step, bounds = self.history, self.step, self.bounds
+        history, step = self.history, self.step
         shortest = longest = self.start + 2 * RESOLUTION
         if self.word in EVENT_CHECKS:
             return shortest, longest
         slowest = bounds.detection if self.expects_health else bounds.convergence
         reaction = bounds.election if self.word == "leader" else slowest
         if self.expects_health:
-            faults = [
-                one for one in history.steps if one.word in ("kill", "pause", "partition", "loss")
-            ]
-            for fault in faults:
+            for fault in (one for one in history.steps if one.word in FAULTS):
                 if fault.start <= max(step.returned_by, self.start):
                     longest = max(longest, fault.start + reaction)
                 end = history.fault_end(fault) + (0 if fault.word == "kill" else bounds.grace)
@@ -160,11 +167,7 @@ class Oracle:
         return state.running & {self.history.numbers[name] for name in names}
 
     def converged(self, state):
-        return all(
-            (state.status(observer, node) == "alive") == (node in state.running)
-            for observer in state.running
-            for node in state.nodes("running", "killed", "left")
-        )
+        return is_converged(state)
 
     def agree(self, state):
         return all(
@@ -224,58 +227,57 @@ class Oracle:
         is_complete = state.running - {self.subject} <= {event.observer for event in events}
         return is_complete and events[-1].time - events[0].time <= self.arguments["max"]
 
-    def detected_pairs(self):
-        running, nodes = self.history.at(self.start).running, self.step.nodes
-        pairs = {(peer, node) for peer in running - nodes for node in nodes}
-        return pairs | {pair[::-1] for pair in pairs if self.step.word == "partition"}
+    def detected_pairs(self, time):
+        """Return each peer that must have detected a node by a time, with that node."""
+        history, nodes = self.history, self.step.nodes
+        first, end = history.at_step(self.step), min(time, history.fault_end(self.step))
+        pairs = {
+            (peer, node)
+            for peer in first.nodes("running", "paused")
+            for node in (first.running if self.step.word == "partition" else nodes)
+            if (peer in nodes) != (node in nodes)
+        }
+        subjects = {node for _, node in pairs}
+        for _, before, state in history.transitions[history.position(self.step) :]:
+            if state.time > time:
+                break
+            pairs = {pair for pair in pairs if state.lives[pair[0]] in ("running", "paused")}
+            # A new process takes part once it has heard of the node.
+            pairs |= {
+                (peer, node)
+                for peer in state.running
+                for node in subjects
+                if state.time <= end
+                and (peer in nodes) != (node in nodes)
+                and before.status(peer, node) != state.status(peer, node) == "alive"
+            }
+        return pairs
 
     def detected_events(self, time):
-        firsts, pairs = {}, self.detected_pairs()
+        firsts = {}
         for event in self.changes(self.start, min(time, self.history.fault_end(self.step))):
             pair = event.observer, event.subject
-            if event.status == "failed" and pair in pairs and event.observer in event.state.running:
+            is_counted = event.status == "failed" and event.observer in event.state.running
+            if is_counted and pair in self.detected_pairs(event.time):
                 firsts.setdefault(pair, event)
         return list(firsts.values())
 
     def detected(self, state):
         known = {(event.observer, event.subject) for event in self.detected_events(state.time)}
-        since = [one for one in self.history.states if self.start < one.time <= state.time]
-        peers = state.running.difference(*(one.nodes("killed", "left") for one in since))
+        first = self.history.at_step(self.step)
         return all(
-            pair in known or self.history.at(self.start).status(*pair) == "failed"
-            for pair in self.detected_pairs()
-            if pair[0] in peers
+            pair in known or (first.status(*pair) == "failed" and first.lives[pair[0]] in LIVE)
+            for pair in self.detected_pairs(state.time)
+            if pair[0] in state.running
         )
 
     # --- counts, as a lower and an upper bound ----------------------------------------------------
 
-    def failure_events(self, start, end, *lives):
-        return [
-            event
-            for event in self.changes(start, end)
-            if event.status == "failed"
-            and event.observer in event.state.running
-            and event.subject in event.state.nodes(*lives)
-        ]
-
     def flaps(self, start, end):
-        certain, possible = set(), 0
-        for event in self.failure_events(start, end, "running", "paused", "left"):
-            sides = [step.nodes for step in self.history.partitions(event.time)]
-            possible += all((event.observer in one) == (event.subject in one) for one in sides)
-            if not self.history.partitions(event.time, math.inf):
-                certain.add(event.subject)
-        return len(certain), possible
+        return sorted(sum(start <= t <= end for t in one.flap_starts) for one in self.figures)
 
     def false_positives(self, start, end):
-        def is_exempt(event, grace):
-            recent = self.history.between(event.time - grace, event.time)
-            was_down = any(event.subject not in state.running for state in recent)
-            return was_down or self.history.partitions(event.time, grace)
-
-        events = self.failure_events(start, end, "running")
-        graces = math.inf, self.bounds.grace
-        return [sum(not is_exempt(event, grace) for event in events) for grace in graces]
+        return sorted(sum(start <= t <= end for t in one.false_positives) for one in self.figures)
 
     def leader_changes(self, start, end):
         count = sum(start <= time <= end for time, _ in elections(self.history)[1:])

@@ -1,4 +1,7 @@
-"""Scenarios in which slow steps overlap with timed faults and checks. Times are in seconds."""
+"""Scenarios in which slow steps and new nodes overlap with faults. Times are in seconds."""
+
+import json
+import re
 
 from hypothesis import strategies as st
 
@@ -6,7 +9,7 @@ NODES = [f"node-{number}" for number in range(1, 6)]
 BYSTANDER = NODES[-1]
 """No step acts on it, so it can always send a query and observe the others."""
 DELAYS = st.sampled_from([0.03, 0.25, 0.7, 1.5, 4])
-LENGTHS = st.sampled_from([0.2, 1, 2.6, 6, 12])
+LENGTHS = st.sampled_from([0.001, 0.2, 1, 2.6, 6, 12])
 LIMITS = st.sampled_from([0.05, 0.6, 1.9, 3.1, 5.3, 9, 17])
 TIMES = st.integers(2, 40).map(lambda halves: halves / 2 + 0.01)
 STATUSES = st.sampled_from(["alive", "failed", "left"])
@@ -16,24 +19,34 @@ STATUSES = st.sampled_from(["alive", "failed", "left"])
 def steps(draw):
     free, later, found = list(draw(st.permutations(NODES[:-1])))[:3], [], []
     for number in range(draw(st.integers(2, 5))):
-        words = ["leave", "kill", "pause", "partition", "loss", "rolling"] if free else []
-        word = draw(st.sampled_from([*words, "query", *["undo"] * 2 * bool(later)]))
+        words = (
+            ["leave", "kill", "kill", "pause", "partition", "block", "loss", "rolling"]
+            if free
+            else []
+        )
+        word = draw(st.sampled_from([*words, "query", "start", *["undo"] * 2 * bool(later)]))
         name = f"{word}-{number}"
         if word == "undo":
             step = later.pop(0)
         elif word == "query":
             step = {word: {"name": name, "target": BYSTANDER}}
+        elif word == "start":
+            step = {word: {"target": f"extra-{number}"}}
         else:
             node = free.pop()
             arguments = {"side" if word == "partition" else "target": node}
             step = {word: arguments}
             if word == "loss":
                 arguments |= {"rate": 0.9, "transport": "both"}
+            if word == "loss" and draw(st.booleans()):
+                del arguments["target"]
+            if word == "block":
+                arguments["direction"] = draw(st.sampled_from(["both", "in"]))
             if word == "rolling":
                 arguments["steps"] = [{"pause": {"target": "each", "for": draw(LENGTHS)}}]
             elif word != "leave" and draw(st.integers(0, 2)):
                 arguments["for"] = draw(LENGTHS)
-            elif word in ("partition", "loss"):
+            elif word in ("partition", "block", "loss"):
                 later.append({"heal": {"step": name}})
             elif word != "leave":
                 later.append({"resume" if word == "pause" else "restart": {"target": node}})
@@ -86,3 +99,8 @@ def scenarios(draw):
     planned = draw(steps())
     expect = draw(st.lists(checks(planned, "raft" in cluster), min_size=8, max_size=8))
     return {"cluster": cluster, "steps": planned, "duration": 45, "expect": expect}
+
+
+def with_units(document):
+    text = json.dumps(document)
+    return re.sub(r'("(?:at|after|for|within|duration)": |", "max": )([\d.]+)', r'\1"\2s"', text)

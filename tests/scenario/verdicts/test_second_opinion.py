@@ -1,35 +1,33 @@
-"""Generated scenarios get the oracle's verdicts, and the same ones from every caller.
+"""Generated scenarios get the oracle's verdicts and figures, and the same ones from every caller.
 
 For a long search, with the counts: `pytest THIS_FILE --hypothesis-profile verdicts -s`.
 """
 
 import json
-import re
+import math
 from collections import Counter
 from contextlib import suppress
 
 import pytest
 from hypothesis import assume, given, note, settings
 from hypothesis import strategies as st
+from msgspec.structs import astuple
 
 from swimnomad import ExpectationFailed, Simulation
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, excuse_grace, run_scenario
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, probe_timing, run_scenario
+from swimnomad.scenario.running.reporting import preview
 from swimnomad.scenario.spec.bounds import election_bound
 from swimnomad.scripting.arguments import CheckSpec, python_name
 from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.report.recorder import Recorder
+from tests.scenario.verdicts.figures import Figures, Timing
 from tests.scenario.verdicts.history import RESOLUTION, History
-from tests.scenario.verdicts.oracle import Bounds, Oracle, longest_time_without_leader
-from tests.scenario.verdicts.scenarios import NODES, scenarios
+from tests.scenario.verdicts.oracle import Bounds, Oracle, longest_time_without_leader, origin_of
+from tests.scenario.verdicts.scenarios import NODES, scenarios, with_units
 
 pytestmark = pytest.mark.slow
 SEEDS = st.integers(1, 10**6)
-
-
-def with_units(document):
-    text = json.dumps(document)
-    return re.sub(r'("(?:at|after|for|within|duration)": |", "max": )([\d.]+)', r'\1"\2s"', text)
 
 
 def run_as_file(document, seed, options=NO_JOURNAL):
@@ -40,10 +38,45 @@ def run_as_file(document, seed, options=NO_JOURNAL):
     return scenario, result
 
 
-def bounds_of(scenario):
-    bound = scenario.cluster.bound(len(NODES))
+def bounds_of(scenario, nodes):
+    bound = scenario.cluster.bound(nodes)
     election = election_bound(scenario.cluster.agent_values["raft_multiplier"])
-    return Bounds(bound.detection, bound.total, election, excuse_grace(scenario))
+    return Bounds(bound.detection, bound.total, election, probe_timing(scenario).grace)
+
+
+def compare_figures(result, opinions, history, counts):
+    """Require each figure to be that of one opinion. They differ only next to a threshold."""
+
+    def near(value):
+        return pytest.approx(value, abs=2 * RESOLUTION)
+
+    def episodes(figures):
+        return [
+            (one.node, one.is_across, len(one.marked), near(one.start), near(one.end))
+            for one in figures.episodes
+        ]
+
+    def detection(figures):
+        times = figures.detection_times
+        ranks = (math.ceil(rate * len(times)) - 1 for rate in (0.5, 0.9, 0.99, 1))
+        return len(times), *(near(times[rank]) if times else None for rank in ranks)
+
+    flaps = [
+        (history.numbers[one.node], one.across_partition, one.observers, one.start_s, one.end_s)
+        for one in result.flap_episodes
+    ]
+    assert flaps in [episodes(one) for one in opinions]
+    assert result.flaps in [len(one.flap_starts) for one in opinions]
+    assert result.false_positives in [len(one.false_positives) for one in opinions]
+    assert result.excused_reports in [one.excused for one in opinions]
+    assert result.close_calls in [one.close_calls for one in opinions]
+    assert astuple(result.detection) in [detection(one) for one in opinions]
+    assert result.convergence_s in [near(one.convergence()) for one in opinions]
+    assert result.nodes == len(history.numbers)
+    counts["flaps"] += result.flaps
+    counts["false positives"] += result.false_positives
+    counts["close calls"] += result.close_calls
+    counts["detections"] += result.detection.count
 
 
 def compare_with_oracle(document, seed, path, counts):
@@ -54,8 +87,12 @@ def compare_with_oracle(document, seed, path, counts):
         len({step.id for step in history.steps} & {step.id for step in scenario.steps})
         == len(scenario.steps)
     )
+    timing, origin = Timing(*probe_timing(scenario)), origin_of(history, document)
+    figures = [Figures(history, timing, origin, margin) for margin in (-RESOLUTION, RESOLUTION)]
+    compare_figures(result, figures, history, counts)
+    bounds = [bounds_of(scenario, nodes) for nodes in (len(NODES), len(history.numbers))]
     for written, check in zip(document["expect"], result.checks, strict=True):
-        opinion = Oracle(history, document, written, bounds_of(scenario)).opinion()
+        opinion = Oracle(history, document, written, bounds, figures).opinion()
         counts[opinion.passed] += 1
         assert opinion.passed in (check.passed, None), (written, check)
         if opinion.times:
@@ -81,7 +118,8 @@ def test_verdicts_times_and_fault_lengths_match_the_oracle(tmp_path):
 
     search()
     print(f"{counts[True]} passed, {counts[False]} failed, {counts[None]} undecidable")
-    assert counts[None] < 0.05 * counts.total()
+    print({name: count for name, count in counts.items() if isinstance(name, str)})
+    assert counts[None] < 0.05 * (counts[True] + counts[False])
 
 
 def play_script(document, seed, end, stride):
@@ -132,7 +170,7 @@ def compare_callers(document, seed, stride):
 
     stage = SimStage(scenario, seed)
     stage.advance(end)
-    assert stage.sim.complete(stage.run.preview()).checks == result.checks
+    assert stage.sim.complete(preview(stage.run)).checks == result.checks
     stage.close()
 
     sim, added = play_script(document, seed, end, stride)

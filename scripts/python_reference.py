@@ -11,6 +11,7 @@ from itertools import pairwise
 from typing import Any
 
 import swimnomad
+from swimnomad.scenario.results.result import Result, declared_figures
 
 INTRODUCTION = """# Python API
 
@@ -60,7 +61,13 @@ def annotated_fields(kind: type) -> list[str]:
             if isinstance(below, ast.Expr):
                 text = " ".join(ast.literal_eval(below.value).split())
                 lines += textwrap.wrap(text, 100, initial_indent="# ", subsequent_indent="# ")
-            line = f"{ast.unparse(field.target)}: {ast.unparse(field.annotation)}"
+            name, annotation = ast.unparse(field.target), field.annotation
+            if kind is Result and name in declared_figures():
+                assert isinstance(annotation, ast.Subscript)
+                assert isinstance(annotation.slice, ast.Tuple)
+                annotation = annotation.slice.elts[0]
+                lines.append(f"# {declared_figures()[name].about}")
+            line = f"{name}: {ast.unparse(annotation)}"
             lines.append(line.replace("'", '"'))
     return lines
 

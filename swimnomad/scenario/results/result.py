@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import builtins
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from enum import Enum
+from functools import cache
+from typing import Annotated, NamedTuple, get_type_hints
 
 import msgspec
 
@@ -26,6 +29,47 @@ SPREAD_FIELDS = ("event_spread", "failure_spread")
 """The fields of a result that hold a `Spread`."""
 SPREAD_STEPS = 20
 """Number of points on the curve of a `Spread`."""
+
+
+class Quantity(Enum):
+    """The kind of value that a figure or measure has."""
+
+    SECONDS = "s"
+    PERIOD = "s, if observed"
+    """Seconds too, but a missing value means that it was not observed, rather than "never"."""
+    TOTAL = "s in a run"
+    COUNT = "in a run"
+    FRACTION = "of the runs"
+    RATE = "1/s"
+    BYTES = "B/s"
+    HOURLY = "1/h"
+
+
+class Figure(NamedTuple):
+    """Declares a numeric field of `Result` as a figure: `Annotated[int | None, Figure(…)]`.
+
+    Sweeps, the summary of many runs, reports and the reference show every figure that has a value.
+
+    Attributes:
+        label: Its name, as it appears inside a sentence.
+        quantity: Its unit, which also decides how many runs are summarized.
+        about: Its definition, as a noun phrase without the final period.
+        heading: A shorter name for the tables and charts of a sweep.
+        column: Its name in a sweep's files, if that is not the name of the field.
+        lower_bound: The field `…_is_lower_bound` that applies to it, if there is one.
+    """
+
+    label: str
+    quantity: Quantity
+    about: str
+    heading: str = ""
+    column: str = ""
+    lower_bound: str = ""
+
+    @property
+    def title(self) -> str:
+        """The label with a capital letter."""
+        return self.label[0].upper() + self.label[1:]
 
 
 class Detection(Value, frozen=True):
@@ -222,30 +266,84 @@ class Result(Value, frozen=True):
     nodes: int
     journal_sha256: str | None
     detection: Detection
-    false_positives: int
+    false_positives: Annotated[
+        int,
+        Figure(
+            "false positives",
+            Quantity.COUNT,
+            "failure events about live nodes that were not paused, partitioned or just restarted",
+        ),
+    ]
     messages: int | None
     bytes: int | None
     load: Load | None = None
     busy_seconds: float | None = None
-    close_calls: int | None = None
+    close_calls: Annotated[
+        int | None,
+        Figure("close calls", Quantity.COUNT, "suspicions of live nodes that were refuted in time"),
+    ] = None
     closest_call: CloseCall | None = None
     convergence_s: float | None = None
     excused_reports: int = 0
     reserve_s: float | None = None
-    flaps: int = 0
+    flaps: Annotated[
+        int,
+        Figure(
+            "flaps",
+            Quantity.COUNT,
+            "episodes in which at least one peer marked a live node failed, except across a"
+            " partition",
+        ),
+    ] = 0
     flap_episodes: tuple[Flap, ...] = ()
     warnings: dict[str, int] | None = None
     summary: tuple[str, ...] = ()
-    leader_changes: int | None = None
-    leaderless_s: float | None = None
-    write_outage_s: float | None = None
+    leader_changes: Annotated[
+        int | None, Figure("leader changes", Quantity.COUNT, "elections after the first")
+    ] = None
+    leaderless_s: Annotated[
+        float | None,
+        Figure(
+            "longest without a leader",
+            Quantity.PERIOD,
+            "the longest time without a leader",
+            heading="leaderless",
+            lower_bound="leaderless_is_lower_bound",
+        ),
+    ] = None
+    write_outage_s: Annotated[
+        float | None,
+        Figure(
+            "longest write outage",
+            Quantity.PERIOD,
+            "the longest time without a successful write",
+            heading="write outage",
+            lower_bound="write_outage_is_lower_bound",
+        ),
+    ] = None
     write_outages: tuple[WriteOutage, ...] = ()
-    failed_members: int | None = None
+    failed_members: Annotated[
+        int | None,
+        Figure(
+            "failed members at the end",
+            Quantity.COUNT,
+            "members that are listed as failed at the end",
+            heading="failed members",
+        ),
+    ] = None
     mtu: tuple[MtuTraffic, ...] = ()
     skipped: SkippedTime | None = None
     settings: dict[str, str] | None = None
     clients_down: int | None = None
-    running_clients_down: int | None = None
+    running_clients_down: Annotated[
+        int | None,
+        Figure(
+            "running clients marked down",
+            Quantity.COUNT,
+            "Nomad clients that were marked down while they were running",
+            heading="clients down",
+        ),
+    ] = None
     client_down_periods: tuple[ClientDown, ...] = ()
     app_errors: tuple[AppError, ...] = ()
     headline: str = ""
@@ -259,8 +357,26 @@ class Result(Value, frozen=True):
     lost_data: bool = False
     recovered: bool | None = None
     lost_quorum: bool | None = None
-    write_outage_count: int | None = None
-    write_outage_total_s: float | None = None
+    write_outage_count: Annotated[
+        int | None,
+        Figure(
+            "write outages",
+            Quantity.COUNT,
+            "periods of at least a second without a successful write",
+            heading="outages",
+            column="write_outages",
+        ),
+    ] = None
+    write_outage_total_s: Annotated[
+        float | None,
+        Figure(
+            "write outages in total",
+            Quantity.TOTAL,
+            "the sum of the periods of at least a second without a successful write",
+            heading="outage total",
+            lower_bound="write_outage_is_lower_bound",
+        ),
+    ] = None
     write_outage_is_lower_bound: bool = False
     leaderless_is_lower_bound: bool = False
     has_membership: bool = True
@@ -273,6 +389,16 @@ class Result(Value, frozen=True):
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""
         return msgspec.json.encode(self)
+
+
+@cache
+def declared_figures() -> Mapping[str, Figure]:
+    """Return the figures of a result, by field."""
+    return {
+        field: declaration
+        for field, hint in get_type_hints(Result, include_extras=True).items()
+        for declaration in getattr(hint, "__metadata__", ())
+    }
 
 
 def detection_of(times: Sequence[float]) -> Detection:

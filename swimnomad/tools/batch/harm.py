@@ -16,10 +16,10 @@ from typing import NamedTuple
 
 from swimnomad.base.prose import abbreviated, all_of, plural
 from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Quantity, Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import measures
-from swimnomad.tools.batch.measures import NEVER, Quantity, show_number
+from swimnomad.tools.batch.measures import NEVER, show_number
 from swimnomad.tools.batch.sample import FAILED, Sample
 from swimnomad.tools.batch.statistics import nearest_rank
 

@@ -10,11 +10,12 @@ median is often 0. The methods are in `statistics.py`.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from enum import Enum
+from operator import attrgetter
 
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Figure, Quantity, Result, declared_figures
+from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.statistics import Estimate, mean_count, percentile, wilson_interval
 
 NEVER = math.inf
@@ -29,22 +30,7 @@ LOST_QUORUM, OUTAGES, OUTAGE_TOTAL = "lost_quorum", "write_outages", "write_outa
 HEALTHY_FLAPS, FAULTY_FLAPS = "healthy_flaps", "faulty_flaps"
 CONVERGENCE, EVENT_SPREAD = "convergence_s", "event_spread_all_s"
 FALSE_POSITIVE_RATE = "false_positives_per_node_hour"
-_WRITES_UNENDED, _LEADERLESS_UNENDED = "write_outage_unended", "leaderless_unended"
 """Names of the measures that summaries and charts use."""
-
-
-class Quantity(Enum):
-    """The kind of value that a measure produces."""
-
-    SECONDS = "s"
-    PERIOD = "s, if observed"
-    """Seconds too, but a missing value means that it was not observed, rather than "never"."""
-    TOTAL = "s in a run"
-    COUNT = "in a run"
-    FRACTION = "of the runs"
-    RATE = "1/s"
-    BYTES = "B/s"
-    HOURLY = "1/h"
 
 
 @dataclass(frozen=True)
@@ -106,7 +92,47 @@ def _faulty_flaps(result: Result) -> int:
     return sum(one.fault_node == one.node for one in result.flap_episodes)
 
 
-MEASURES: Mapping[str, Measure] = {
+def _unended_column(figure: Figure) -> str:
+    return figure.lower_bound.replace("_is_lower_bound", "_unended")
+
+
+def _declared(*fields: str) -> dict[str, Measure]:
+    """Return the measures of these figures of a result, by column."""
+    figures = {field: declared_figures()[field] for field in fields}
+    return {
+        figure.column or field: Measure(
+            figure.heading or figure.label,
+            figure.quantity,
+            figure.about,
+            attrgetter(field),
+            unended=_unended_column(figure),
+            is_shown=field != FLAPS,  # Tables divide them into healthy and faulty flaps.
+        )
+        for field, figure in figures.items()
+    }
+
+
+def _unended(
+    field: str, about: str = "runs in which its end was not observed"
+) -> dict[str, Measure]:
+    """Return the measure that says whether a figure is only a lower bound, by column."""
+    figure = declared_figures()[field]
+
+    def read(result: Result) -> bool | None:
+        return None if getattr(result, field) is None else getattr(result, figure.lower_bound)
+
+    title = f"{figure.heading or figure.label} unended"
+    return {_unended_column(figure): Measure(title, Quantity.FRACTION, about, read, is_shown=False)}
+
+
+def _every_figure() -> Iterator[tuple[str, Measure]]:
+    for field, figure in declared_figures().items():
+        yield from _declared(field).items()
+        if figure.lower_bound:
+            yield from _unended(field).items()
+
+
+_RELEASED: Mapping[str, Measure] = {
     "detection_p50_s": Measure(
         "detection by half",
         Quantity.SECONDS,
@@ -119,18 +145,7 @@ MEASURES: Mapping[str, Measure] = {
         "time from a crash until 99% of the peers have marked the node failed",
         lambda result: result.detection.p99_s,
     ),
-    "false_positives": Measure(
-        "false positives",
-        Quantity.COUNT,
-        "failure events about live nodes that were not paused, partitioned or just restarted",
-        lambda result: result.false_positives,
-    ),
-    "close_calls": Measure(
-        "close calls",
-        Quantity.COUNT,
-        "suspicions of live nodes that were refuted in time",
-        lambda result: result.close_calls,
-    ),
+    **_declared("false_positives", "close_calls"),
     "messages_per_node_second": Measure(
         "messages",
         Quantity.RATE,
@@ -143,51 +158,14 @@ MEASURES: Mapping[str, Measure] = {
         "bytes sent per node per second",
         lambda result: _per_node_second(_gossip(result.bytes, result.app_bytes), result),
     ),
-    FLAPS: Measure(
-        "flaps",
-        Quantity.COUNT,
-        "episodes in which at least one peer marked a live node failed, except across a partition",
-        lambda result: result.flaps,
-        is_shown=False,
-    ),
-    LEADER_CHANGES: Measure(
-        "leader changes",
-        Quantity.COUNT,
-        "elections after the first",
-        lambda result: result.leader_changes,
-    ),
-    LEADERLESS: Measure(
-        "leaderless",
-        Quantity.PERIOD,
-        "the longest time without a leader",
-        lambda result: result.leaderless_s,
-        unended=_LEADERLESS_UNENDED,
-    ),
-    WRITE_OUTAGE: Measure(
-        "write outage",
-        Quantity.PERIOD,
-        "the longest time without a successful write",
-        lambda result: result.write_outage_s,
-        unended=_WRITES_UNENDED,
-    ),
-    FAILED_MEMBERS: Measure(
-        "failed members",
-        Quantity.COUNT,
-        "members that are listed as failed at the end",
-        lambda result: result.failed_members,
-    ),
+    **_declared(FLAPS, LEADER_CHANGES, LEADERLESS, WRITE_OUTAGE, FAILED_MEMBERS),
     SKIPPED: Measure(
         "skipped",
         Quantity.PERIOD,
         "idle time that was skipped, in which traffic is extrapolated",
         lambda result: result.skipped.seconds if result.skipped else None,
     ),
-    CLIENTS_DOWN: Measure(
-        "clients down",
-        Quantity.COUNT,
-        "Nomad clients that were marked down while they were running",
-        lambda result: result.running_clients_down,
-    ),
+    **_declared(CLIENTS_DOWN),
     LOST_DATA: Measure(
         "lost data",
         Quantity.FRACTION,
@@ -213,19 +191,7 @@ MEASURES: Mapping[str, Measure] = {
         "runs in which too few voters caused an outage",
         lambda result: result.lost_quorum,
     ),
-    OUTAGES: Measure(
-        "outages",
-        Quantity.COUNT,
-        "periods of at least a second without a successful write",
-        lambda result: result.write_outage_count,
-    ),
-    OUTAGE_TOTAL: Measure(
-        "outage total",
-        Quantity.TOTAL,
-        "the sum of the periods of at least a second without a successful write",
-        lambda result: result.write_outage_total_s,
-        unended=_WRITES_UNENDED,
-    ),
+    **_declared("write_outage_count", OUTAGE_TOTAL),
     HEALTHY_FLAPS: Measure(
         "healthy flaps",
         Quantity.COUNT,
@@ -238,22 +204,8 @@ MEASURES: Mapping[str, Measure] = {
         "episodes in which a live node was marked failed because of its own fault, such as a pause",
         _faulty_flaps,
     ),
-    _WRITES_UNENDED: Measure(
-        "write outage unended",
-        Quantity.FRACTION,
-        "runs with a write outage whose end was not observed",
-        lambda result: (
-            None if result.write_outage_s is None else result.write_outage_is_lower_bound
-        ),
-        is_shown=False,
-    ),
-    _LEADERLESS_UNENDED: Measure(
-        "leaderless unended",
-        Quantity.FRACTION,
-        "runs that ended without a leader",
-        lambda result: None if result.leaderless_s is None else result.leaderless_is_lower_bound,
-        is_shown=False,
-    ),
+    **_unended(WRITE_OUTAGE, "runs with a write outage whose end was not observed"),
+    **_unended(LEADERLESS, "runs that ended without a leader"),
     CONVERGENCE: Measure(
         "convergence",
         Quantity.PERIOD,
@@ -293,6 +245,11 @@ MEASURES: Mapping[str, Measure] = {
         ),
     ),
 }
+"""The released columns, whose order is fixed. Measures that are not figures are defined here."""
+MEASURES: Mapping[str, Measure] = {
+    **_RELEASED,
+    **{name: measure for name, measure in _every_figure() if name not in _RELEASED},
+}
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
 APPENDED = tuple(MEASURES)[tuple(MEASURES).index(CONVERGENCE) :]
 """The measures whose columns follow all that a summary row had in version 0.6.0."""
@@ -322,6 +279,15 @@ def show_number(number: float | None, quantity: Quantity) -> str:
         return f"{number:.3g}" if number >= 0.001 else f"{number:.6f}"
     scale, unit = _unit(quantity, number)
     return f"{_digits(number, scale)}{unit}"
+
+
+def show_figure(number: float, quantity: Quantity, *, is_lower_bound: bool = False) -> str:
+    """Format a figure of one run as the run's summary does."""
+    if quantity in (Quantity.SECONDS, Quantity.PERIOD, Quantity.TOTAL):
+        text = show_seconds(number)
+    else:
+        text = f"{number:,}" if quantity is Quantity.COUNT else show_number(number, quantity)
+    return f"at least {text}" if is_lower_bound else text
 
 
 def show_round(number: float, quantity: Quantity) -> str:

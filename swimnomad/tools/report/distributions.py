@@ -10,9 +10,10 @@ import math
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
+from operator import attrgetter
 from xml.etree.ElementTree import Element
 
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Quantity, Result, declared_figures
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.runs_summary import show_interval
 from swimnomad.tools.batch.statistics import Estimate, percentile
@@ -67,8 +68,10 @@ def distributions_of(results: Sequence[Result]) -> list[Distribution]:
     add("Detection time of the median peer", lambda result: result.detection.p50_s, is_due=False)
     add("Convergence after the last step", lambda result: result.convergence_s, is_due=True)
     add("Longest flap", _longest_flap, is_due=False)
-    add("Longest time without a leader", lambda result: result.leaderless_s, is_due=False)
-    add("Longest write outage", lambda result: result.write_outage_s, is_due=False)
+    for field, figure in declared_figures().items():
+        if figure.quantity in (Quantity.SECONDS, Quantity.PERIOD):
+            is_due = figure.quantity is Quantity.SECONDS
+            add(figure.title, attrgetter(field), is_due=is_due)
     for place, title in _timed_checks(results):
         add(title, partial(_time_of, place=place), is_due=True)
     calls = {one.seed: one.closest_call.left_s for one in results if one.closest_call is not None}

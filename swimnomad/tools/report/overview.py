@@ -15,8 +15,9 @@ from xml.etree.ElementTree import Element
 
 from swimnomad.base.prose import plural
 from swimnomad.scenario.expect.flap_text import flap_rows
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Figure, Quantity, Result, declared_figures
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.batch.measures import show_figure
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import Estimate, wilson_interval
 from swimnomad.tools.report.distributions import distributions_of, histogram
@@ -146,30 +147,24 @@ def _figures(runs: RunSet) -> Element:
     pairs = [("Passed", tag("dd", rate, class_="passed" if passed == count else "failed"))]
     if count < runs.total:
         pairs.append(("Interrupted", tag("dd", f"after {count} of {runs.total} runs")))
-    pairs.append(("Flaps", tag("dd", _errors([result.flaps for result in runs.results]))))
-    false_positives = [result.false_positives for result in runs.results]
-    pairs.append(("False positives", tag("dd", _errors(false_positives))))
-    if any(result.close_calls is not None for result in runs.results):
-        calls = sum(result.close_calls or 0 for result in runs.results)
-        hit = sum(bool(result.close_calls) for result in runs.results)
-        text = f"{calls} in {plural(hit, 'run')}, smallest margin {_nearest(runs.results)}"
-        pairs.append(("Close calls", tag("dd", text if calls else "none")))
-    pairs += [(name, tag("dd", value)) for name, value in _availability(runs.results)]
+    for field, figure in declared_figures().items():
+        if known := [run for run in runs.results if getattr(run, field) is not None]:
+            pairs.append((figure.title, tag("dd", _figure(field, figure, known))))
     pairs.append(("Backend", tag("dd", runs.backend)))
     return tag("dl", *(tag("div", tag("dt", name), value) for name, value in pairs))
 
 
-def _availability(results: Sequence[Result]) -> Iterator[tuple[str, str]]:
-    """Yield the name and value of each availability figure that was observed."""
-    if any(run.leader_changes is not None for run in results):
-        yield "Leader changes", _total([run.leader_changes or 0 for run in results])
-        bound = "at least " if any(run.leaderless_is_lower_bound for run in results) else ""
-        yield "Longest without a leader", bound + _longest(run.leaderless_s for run in results)
-    if any(run.write_outage_s is not None for run in results):
-        bound = "at least " if any(run.write_outage_is_lower_bound for run in results) else ""
-        yield "Longest write outage", bound + _longest(run.write_outage_s for run in results)
-    if any(run.failed_members is not None for run in results):
-        yield "Failed members at the end", _total([run.failed_members or 0 for run in results])
+def _figure(field: str, figure: Figure, results: Sequence[Result]) -> Element | str:
+    """Return the total of a count, or the highest value of any other figure."""
+    values = [getattr(result, field) for result in results]
+    if figure.quantity is not Quantity.COUNT:
+        is_bound = any(getattr(result, figure.lower_bound, False) for result in results)
+        worst = show_figure(max(values), figure.quantity, is_lower_bound=is_bound)
+        return f"{worst} in the worst run" if len(results) > 1 else worst
+    if field == "close_calls" and any(values):
+        hit = plural(sum(map(bool, values)), "run")
+        return f"{sum(values)} in {hit}, smallest margin {_nearest(results)}"
+    return _errors(values) if field in ("flaps", "false_positives") else _total(values)
 
 
 def _errors(counts: Sequence[int]) -> Element:

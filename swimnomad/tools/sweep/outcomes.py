@@ -11,7 +11,13 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.scenario.results.result import SPREAD_FIELDS, SPREAD_STEPS, Result, SkippedTime
+from swimnomad.scenario.results.result import (
+    SPREAD_FIELDS,
+    SPREAD_STEPS,
+    Quantity,
+    Result,
+    SkippedTime,
+)
 from swimnomad.tools.batch.harm import Standing, rank
 from swimnomad.tools.batch.measures import (
     APPENDED,
@@ -23,7 +29,6 @@ from swimnomad.tools.batch.measures import (
     NEVER,
     UNRECOVERED,
     WRITE_OUTAGE,
-    Quantity,
     display_order,
     estimate,
     show_interval,

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from xml.etree.ElementTree import Element
 
+from swimnomad.scenario.results.result import Quantity
 from swimnomad.tools.batch.harm import SEVERITY
 from swimnomad.tools.batch.measures import (
     DETECTION,
@@ -18,7 +19,6 @@ from swimnomad.tools.batch.measures import (
     LEADERLESS,
     MEASURES,
     TRAFFIC,
-    Quantity,
     show_round,
 )
 from swimnomad.tools.report.distributions import nice_step

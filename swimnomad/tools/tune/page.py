@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element
 
-from swimnomad.tools.batch.measures import Quantity
+from swimnomad.scenario.results.result import Quantity
 from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.report.overview import table as html_table
 from swimnomad.tools.sweep.tradeoff import Point, scatter_chart, sweep_style

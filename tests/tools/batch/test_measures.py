@@ -6,7 +6,8 @@ import random
 
 import pytest
 
-from swimnomad.tools.batch.measures import NEVER, Quantity, estimate, show_interval, show_number
+from swimnomad.scenario.results.result import Quantity
+from swimnomad.tools.batch.measures import NEVER, estimate, show_interval, show_number
 from swimnomad.tools.batch.statistics import Estimate, is_changed, mean_count
 
 

@@ -7,8 +7,9 @@ is better than another only if it is worse in none of them.
 
 from __future__ import annotations
 
+import math
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from operator import le
@@ -24,6 +25,7 @@ from swimnomad.tools.batch.sample import FAILED, Sample
 from swimnomad.tools.batch.statistics import nearest_rank
 
 CHECKS_NAMED_MAX = 3
+_ABOVE_ZERO = math.ulp(0.0)
 
 
 @dataclass(frozen=True)
@@ -37,6 +39,7 @@ class Harm:
         margin: The amount by which it may do so in addition.
         is_median: Whether the score is that of the median run, instead of the mean.
         is_grave: Whether it is a failure rather than a cost, so that a summary must lead with it.
+        quoted: Returns the figure that `describe` starts with, if that is not the score.
     """
 
     name: str
@@ -45,6 +48,7 @@ class Harm:
     margin: float = 0.0
     is_median: bool = False
     is_grave: bool = False
+    quoted: Callable[[Sample], float] | None = None
 
     def score(self, sample: Sample) -> float:
         """Return how harmful a sample is; lower is better."""
@@ -58,9 +62,16 @@ class Harm:
 
     def tiers(self, samples: Sequence[Sample], places: Sequence[int]) -> list[list[int]]:
         """Group the samples with these indexes by equal harm, starting with the least."""
-        scores = {place: self.score(samples[place]) for place in places}
+        return self._tiers({place: self.score(samples[place]) for place in places})
+
+    def quoted_tiers(self, samples: Sequence[Sample], places: Sequence[int]) -> list[list[int]]:
+        """Group samples like `tiers`, but by the figure that their descriptions quote."""
+        quoted = self.quoted or self.score
+        return self._tiers({place: quoted(samples[place]) for place in places})
+
+    def _tiers(self, scores: Mapping[int, float]) -> list[list[int]]:
         tiers: list[list[int]] = []
-        for place in sorted(places, key=scores.__getitem__):
+        for place in sorted(scores, key=scores.__getitem__):
             if not tiers or self._exceeds(scores[place], scores[tiers[-1][0]]):
                 tiers.append([])
             tiers[-1].append(place)
@@ -99,12 +110,17 @@ def _failed(sample: Sample) -> str:
     return f"{clause} ({abbreviated(names, CHECKS_NAMED_MAX)})" if len(names) > 1 else clause
 
 
+def _median(name: str, least: float, sample: Sample) -> float:
+    """Return the median of a time over the runs in which it reached `least`; 0 without any."""
+    return nearest_rank([time for time in sample.observed(name) if time >= least] or [0.0], 0.5)
+
+
 def _median_and_worst(name: str, sample: Sample, least: float, subject: str) -> str:
     """Describe a time over the runs in which it reached `least`. `subject` leads up to it."""
     pairs = zip(sample.values(name), sample.seeds, strict=True)
     runs = [(value, seed) for value, seed in pairs if least <= value < NEVER]
     bound = "at least " if sample.is_lower_bound(name) else ""
-    median = bound + show_seconds(nearest_rank([value for value, _ in runs], 0.5))
+    median = bound + show_seconds(_median(name, least, sample))
     worst, seed = max(runs, key=lambda run: run[0])
     which = "the median run" if len(runs) == len(sample.seeds) else "the median of those"
     text = f"{median} in {which}, and {bound}{show_seconds(worst)} in the worst"
@@ -131,10 +147,10 @@ def _write_outage(sample: Sample) -> str:
 
 
 def _leaderless(sample: Sample) -> str:
-    if not (gaps := [gap for gap in sample.observed(measures.LEADERLESS) if gap]):
+    if not sample.runs_with(measures.LEADERLESS):
         return "no time without a leader was observed"
     subject = "the longest time without a leader was"
-    return _median_and_worst(measures.LEADERLESS, sample, min(gaps), subject)
+    return _median_and_worst(measures.LEADERLESS, sample, _ABOVE_ZERO, subject)
 
 
 def _count(name: str, noun: str, verb: str, sample: Sample) -> str:
@@ -159,7 +175,11 @@ def _time(name: str, subject: str, absent: str, sample: Sample) -> str:
 
 
 def _timed(name: str, subject: str, absent: str, margin: float = 0.0) -> Harm:
-    return Harm(name, partial(_time, name, subject, absent), 0.1, margin, is_median=True)
+    def quoted(sample: Sample) -> float:
+        return _median(name, 0.0, sample) if sample.observed(name) else NEVER
+
+    describe = partial(_time, name, subject, absent)
+    return Harm(name, describe, 0.1, margin, is_median=True, quoted=quoted)
 
 
 def _traffic(sample: Sample) -> str:
@@ -185,8 +205,18 @@ DAMAGES = (
     ),
     Harm(FAILED, _failed, is_grave=True),
     _grave(measures.LOST_QUORUM, "the quorum was lost in", "no outage was due to a lost quorum"),
-    Harm(measures.OUTAGE_TOTAL, _write_outage, tolerance=0.1),
-    Harm(measures.LEADERLESS, _leaderless, tolerance=0.1),
+    Harm(
+        measures.OUTAGE_TOTAL,
+        _write_outage,
+        tolerance=0.1,
+        quoted=partial(_median, measures.WRITE_OUTAGE, NOTABLE_OUTAGE),
+    ),
+    Harm(
+        measures.LEADERLESS,
+        _leaderless,
+        tolerance=0.1,
+        quoted=partial(_median, measures.LEADERLESS, _ABOVE_ZERO),
+    ),
     _counted(measures.CLIENTS_DOWN, "running client", "was marked down"),
     _counted(measures.HEALTHY_FLAPS, "healthy node", "was marked failed"),
 )

@@ -187,6 +187,8 @@ class _Conclusion:
             if harm.name in self._told or harm not in harms:
                 continue
             least, *more = split(self._samples, places, harm)
+            if not more:  # One figure may stand for all only if each combination has that figure.
+                least, *more = harm.quoted_tiers(self._samples, places)
             if more:
                 yield self._with([more[-1], least], harm)
             elif harm.name not in (TRAFFIC, CONVERGENCE):

@@ -47,6 +47,16 @@ steps:
   - {after: leader, write: {rate: 10, for: 90s}}
   - {after: 20s, kill: a}
 """
+OVERLAPPING_FAULTS = """\
+cluster: {nodes: 5, start: ready, product: consul, raft: true}
+steps:
+  - {at: 0.50s, id: writes, write: {rate: 2, for: 32s}}
+  - {at: 2.39s, id: f0, kill: {target: node-1, for: 8.61s}}
+  - {at: 7.54s, id: f1, kill: {target: node-4, for: 18.16s}}
+  - {at: 11.99s, id: f2, starve: {target: node-5, delay: {uniform: [100ms, 2.88s]}, for: 17.51s}}
+  - {at: 17.09s, id: news, event: news}
+duration: 42s
+"""
 KEY = "cluster.overrides.suspicion_mult"
 HEADINGS = {KEY: "suspicion_mult"}
 
@@ -240,6 +250,28 @@ def test_shared_failure_leads_the_first_sentence():
     assert table.conclusion[0].startswith(
         "Whatever the settings, `detected` failed in all 40 runs;"
     )
+
+
+def test_equal_totals_do_not_hide_a_difference_in_the_longest_outage():
+    split_up = replace(run(outage=10.0), write_outage_s=4.0, write_outage_count=3)
+    (sentence,) = conclusion_of(table_of(split_up, run(outage=10.0)))
+    assert sentence.startswith("With #2, writes stopped for 10 s in the median run")
+    assert "; with #1, the longest write outage lasted 4 s in the median run" in sentence
+
+
+def test_equal_means_do_not_hide_a_difference_in_the_median_time_without_a_leader():
+    rows = [[run(leaderless_s=gap) for gap in gaps] for gaps in ((1.0, 1.0, 10.0), (4.0,) * 3)]
+    (sentence,) = conclusion_of(outcomes_of(*rows).table())
+    assert sentence.startswith("With #2, the longest time without a leader was 4 s in the median")
+
+
+def test_outage_quoted_for_all_settings_is_that_of_every_row(swimnomad):
+    Path("faults.yaml").write_text(OVERLAPPING_FAULTS)
+    options = "--set cluster.overrides.raft_multiplier=1,5 --seeds 1..6 --jobs 1 --json -"
+    table = swimnomad("sweep", "faults.yaml", *options.split()).json()
+    low, high = sorted(row["measures"]["write_outage_s"]["value"] for row in table["combinations"])
+    (sentence,) = (one for one in table["conclusion"] if re.search("outage|writes stopped", one))
+    assert not sentence.startswith("Whatever the settings") or high <= 1.1 * low
 
 
 def test_dead_clusters_are_not_ranked_or_praised():

@@ -76,6 +76,8 @@ FIELDS = [
     "outside",
     "late_steps",
     "unobserved",
+    "product",
+    "profile",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

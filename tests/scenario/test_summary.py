@@ -30,7 +30,7 @@ def test_summary_without_checks_describes_detection_and_recovery():
         result.headline,
     )
     assert result.facts == {"Flaps": "no live node was marked failed"}
-    assert result.notes == ("Ran 5 nodes; killed node-2 for 20 s.",)
+    assert result.notes == ("Ran 5 nodes (local profile); killed node-2 for 20 s.",)
     assert result.summary == (result.headline, "No live node was marked failed.", *result.notes)
 
 
@@ -179,7 +179,7 @@ duration: 30s
 def test_faults_from_separate_steps_are_not_described_as_simultaneous(targets, text):
     steps = ", ".join(f"{{after: 2s, pause: {{target: {one}, for: 1s}}}}" for one in targets)
     result = run(f"cluster: {{nodes: [a, b, c]}}\nsteps: [{steps}]\nduration: 10s")
-    assert result.notes == (f"Ran 3 nodes; paused {text}.",)
+    assert result.notes == (f"Ran 3 nodes (local profile); paused {text}.",)
 
 
 @pytest.mark.parametrize(
@@ -198,7 +198,7 @@ def test_faults_from_separate_steps_are_not_described_as_simultaneous(targets, t
 def test_skew_that_heal_ends_is_described_with_its_duration(skew, text):
     steps = f"{{at: 2s, skew: {{target: a, {skew}}}}}, {{at: 5s, heal: }}"
     result = run(f"cluster: {{nodes: [a, b, c]}}\nsteps: [{steps}]\nduration: 10s")
-    assert result.notes == (f"Ran 3 nodes; {text}.",)
+    assert result.notes == (f"Ran 3 nodes (local profile); {text}.",)
 
 
 @pytest.mark.parametrize(
@@ -234,7 +234,7 @@ def test_skew_is_narrated_with_a_duration_only_if_that_ends_it(skew, text):
 def test_disk_step_is_described_with_all_its_faults(disk, text):
     step = f"{{at: 5s, disk: {{target: a, {disk}, for: 3s}}}}"
     result = run(f"cluster: {{nodes: [a, b, c], raft: true}}\nsteps: [{step}]\nduration: 10s")
-    assert result.notes[0] == f"Ran 3 nodes; {text} for 3 s."
+    assert result.notes[0] == f"Ran 3 nodes (local profile); {text} for 3 s."
 
 
 def test_tcp_read_timeouts_are_not_called_invalid_packets():

@@ -298,6 +298,7 @@ def _show(comparison: Comparison, results: Mapping[str, Sequence[Result]]) -> No
     from swimnomad.base.prose import listed
     from swimnomad.cli.common.output import echo_wrapped
     from swimnomad.cli.simulate.run_summary import seed_line
+    from swimnomad.scenario.results.executed import describe_timings
     from swimnomad.tools.batch.compare import YARDSTICK
 
     real = [backend for backend in results if backend != YARDSTICK]
@@ -307,6 +308,8 @@ def _show(comparison: Comparison, results: Mapping[str, Sequence[Result]]) -> No
     for backend, its in results.items():
         if failure := next((result for result in its if not result.passed), None):
             echo_wrapped(f"{backend}, {seed_line(failure)}")
+    for line in describe_timings((run.product, run.profile) for run in results[YARDSTICK]):
+        echo_wrapped(line)
     click.echo()
     _echo_rows(comparison)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from swimnomad.base.prose import (
@@ -14,6 +14,7 @@ from swimnomad.base.prose import (
     some_names,
     times,
 )
+from swimnomad.products.catalog import product_named
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.expect.nodes import EventDeliveredCheck
 from swimnomad.scenario.facts.events import CheckResult
@@ -23,6 +24,7 @@ from swimnomad.scenario.facts.outage_causes import OutageCause
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
+from swimnomad.scenario.spec.settings import changed_settings
 from swimnomad.scenario.spec.units import show_seconds, write_share
 from swimnomad.scenario.steps.base.kinds import CheckKind, Scenario, StepKind, word_of
 from swimnomad.scenario.steps.boots import RestartStep
@@ -102,7 +104,8 @@ class ObservedRun(NamedTuple):
 def describe_steps(run: ObservedRun) -> str:
     """Return a sentence on the cluster, and the steps executed so far."""
     cluster, network = run.scenario.cluster, _network(run.scenario.network)
-    ran = f"Ran {_product(cluster, run.result)}{_size(cluster)}{network}"
+    nodes = _product(cluster, run.result) + _size(cluster) + _profile(cluster, run.result)
+    ran = f"Ran {nodes}{network}"
     phrases = list(_phrases(run))
     if not phrases:
         return f"{ran} for {show_seconds(run.now)}{'' if network else ' without faults'}."
@@ -110,6 +113,18 @@ def describe_steps(run: ObservedRun) -> str:
         shown = phrases[: PHRASES_MAX - 1]
         phrases = [*shown, f"ran {plural(len(phrases) - len(shown), 'more kind')} of step"]
     return f"{ran}; {listed(phrases)}."
+
+
+def describe_timings(setups: Iterable[tuple[str | None, str | None]]) -> list[str]:
+    """Return a sentence that names the products and profiles of some runs, if they have any."""
+    names = [
+        f"{product_named(product).title}'s {profile} profile"
+        if product
+        else f"the {profile} profile"
+        for product, profile in dict.fromkeys(setups)
+        if profile
+    ]
+    return [f"The timings are based on {listed(names)}."] if names else []
 
 
 def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> str:
@@ -220,6 +235,15 @@ def _product(cluster: ScenarioCluster, result: Result) -> str:
         changes = f" ({settings})" if result.settings else ""
         return f"swimnomad with {title}'s settings{changes} on "
     return f"{title} ({settings}) on "
+
+
+def _profile(cluster: ScenarioCluster, result: Result) -> str:
+    """Return a suffix with the profile and the changed settings of a cluster without a product."""
+    if result.product or not result.profile:
+        return ""
+    settings = changed_settings(cluster)
+    changes = (f", {name} = {value}" for name, value in settings.items() if name != "profile")
+    return f" ({result.profile} profile{''.join(changes)})"
 
 
 def _network(network: NetworkSpec) -> str:

@@ -15,7 +15,7 @@ from swimnomad.scenario.facts.nomad_clients import clients_in
 from swimnomad.scenario.facts.tokens import Workload
 from swimnomad.scenario.results.result import MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.spec.cluster import NetworkSpec, Setup
-from swimnomad.scenario.spec.settings import changed_settings
+from swimnomad.scenario.spec.settings import changed_settings, profile_of
 
 NOTABLE_OUTAGE = 1.0
 """Minimum length in seconds of a write outage that gets a cause and enters the headline."""
@@ -41,6 +41,8 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
         failed_members=len(facts.failed_members()),
         mtu=_mtu_traffic(scenario.network, facts),
         settings=changed_settings(scenario.cluster) if scenario.cluster.product else None,
+        product=scenario.cluster.product or None,
+        profile=profile_of(scenario.cluster) if facts.has_membership else None,
     )
     if facts.clients.lives:
         result = replace(

@@ -254,6 +254,8 @@ class Result(Value, frozen=True):
         outside: The real members of a simulated cluster; null unless its gossip ports are open.
         late_steps: The steps that started after their `at`.
         unobserved: The periods in which running agents could not be observed.
+        product: The product whose settings the nodes had, such as `consul`; null without one.
+        profile: The nodes' timing profile; null if they ran the user's own protocol, or none.
     """
 
     scenario: str
@@ -385,6 +387,8 @@ class Result(Value, frozen=True):
     outside: OutsideReport | None = None
     late_steps: tuple[LateStep, ...] = ()
     unobserved: tuple[Unobserved, ...] = ()
+    product: str | None = None
+    profile: str | None = None
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

@@ -104,6 +104,11 @@ def changed_settings(cluster: ScenarioCluster) -> dict[str, str]:
     return setting_texts(product, changed)
 
 
+def profile_of(cluster: ScenarioCluster) -> str | None:
+    """Return the timing profile, or None if the user's own protocol has timings of its own."""
+    return None if cluster.has_own_protocol and not cluster.product else cluster.profile
+
+
 def override_problems(profile: str, overrides: Mapping[str, object], key: str) -> Problems:
     """Yield errors for overrides that the simulator accepts but real agents do not."""
     try:

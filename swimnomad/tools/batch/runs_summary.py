@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 
 from swimnomad.base.prose import plural
 from swimnomad.scenario.expect.flap_text import describe_flaps
+from swimnomad.scenario.results.executed import describe_timings
 from swimnomad.scenario.results.result import Result, SkippedTime, WriteOutage
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.harm import harms_in, is_safe_rollout, runs_text
@@ -29,6 +30,7 @@ def summarize_runs(results: Sequence[Result], *, is_rollout: bool = False) -> It
         yield f"{runs} ended with {most} listed as failed."
     if skipping := describe_skipping([run.skipped for run in results if run.skipped]):
         yield skipping
+    yield from describe_timings((run.product, run.profile) for run in results)
 
 
 def harm_sentences(sample: Sample) -> list[str]:

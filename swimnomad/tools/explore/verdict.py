@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from swimnomad.base.prose import listed, plural
+from swimnomad.scenario.results.executed import describe_timings
 from swimnomad.scenario.running.isolation import CAN_ISOLATE
 from swimnomad.scenario.running.repeatability import USUAL_CAUSES
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.settings import profile_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.explore.repertoire import Repertoire
 from swimnomad.tools.explore.search import SearchReport
@@ -42,6 +44,7 @@ def closing_lines(report: SearchReport, cluster: ScenarioCluster) -> Iterator[st
         yield f"warning: only the text of a log line is not repeatable: {report.log_difference}"
     if report.cut_short:
         yield f"ended early, first at {report.first_cut_short}"
+    yield from describe_timings([(cluster.product, None if cluster.app else profile_of(cluster))])
     if report.repertoire and report.runs:
         if cluster.runs_own_code and not report.found:
             yield from _coverage(report, report.repertoire, cluster)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.scenario.results.executed import describe_timings
 from swimnomad.scenario.results.result import (
     SPREAD_FIELDS,
     SPREAD_STEPS,
@@ -184,6 +185,8 @@ class Outcomes:
         self.scenario_name = ""
         self._skipped: set[SkippedTime] = set()
         """The distinct outcomes of `skip-idle`, without their amounts."""
+        self._timings: dict[int, tuple[str | None, str | None]] = {}
+        """The product and the profile of each combination."""
         self._failed_checks: defaultdict[int, dict[str, None]] = defaultdict(dict)
         self._curves: defaultdict[int, dict[str, array[float]]] = defaultdict(dict)
         """The concatenated `times_s` of each combination's runs, by the field of the result."""
@@ -197,6 +200,7 @@ class Outcomes:
         self._failed_checks[combination].update(dict.fromkeys(failed_checks(result)))
         self._numbers[combination, result.seed - self.seeds[0]] = numbers
         self.scenario_name = result.scenario
+        self._timings[combination] = result.product, result.profile
         for field in SPREAD_FIELDS:
             if spread := getattr(result, field):
                 times = self._curves[combination].setdefault(field, array("d"))
@@ -233,6 +237,7 @@ class Outcomes:
             for place, sample, standing in zip(places, samples, standings, strict=True)
         ]
         sentences = conclusion(samples, variants) if places else []
+        sentences += describe_timings(self._timings[place] for place in places)
         skipping = describe_skipping(self._skipped)
         return SweepTable(
             self.scenario_name,

@@ -274,6 +274,23 @@ def test_outage_quoted_for_all_settings_is_that_of_every_row(swimnomad):
     assert not sentence.startswith("Whatever the settings") or high <= 1.1 * low
 
 
+@pytest.mark.parametrize(
+    ("setting", "timings"),
+    [
+        ("cluster.nodes=3,5", "the local profile"),
+        ("cluster.profile=local,lan", "the local profile and the lan profile"),
+        ("cluster.product=consul", "Consul's lan profile"),
+    ],
+)
+def test_text_and_page_name_the_profile_or_product(swimnomad, setting, timings):
+    Path("kill.yaml").write_text("steps: [{after: converged, kill: node-1}]")
+    options = "--seeds", "1..1", "--jobs", "1", "--report", "out"
+    outcome = swimnomad("sweep", "kill.yaml", "--set", setting, *options)
+    sentence = f"The timings are based on {timings}."
+    assert sentence in words(outcome.out)
+    assert sentence in PageReader(Path("out/index.html").read_text()).text
+
+
 def test_dead_clusters_are_not_ranked_or_praised():
     table = table_of(run(outage=9.0, recovered=False), run(outage=70.0, recovered=False, flaps=1))
     assert [one.rank for one in table.combinations] == [1, 1]

@@ -87,12 +87,17 @@ class SuspicionResolved(RunEvent, frozen=True):
     """A node stopped suspecting the member `ended.node`.
 
     `is_close_call` is whether the result counts a close call, or None if there is no result.
+    The other fields are the cause of a close call, as in the result.
     """
 
     time: float
     observer: str
     ended: SuspicionEnded
     is_close_call: bool | None = None
+    fault: str | None = None
+    fault_node: str | None = None
+    fault_start_s: float | None = None
+    fault_had_ended: bool = False
 
 
 class ClaimRefuted(RunEvent, frozen=True):

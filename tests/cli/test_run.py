@@ -78,6 +78,8 @@ FIELDS = [
     "unobserved",
     "product",
     "profile",
+    "notable_write_outages",
+    "leaderless_periods",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

@@ -68,6 +68,20 @@ def flap_rows(flaps: Sequence[Flap]) -> list[tuple[str, int, str, str]]:
     return rows
 
 
+def describe_cause(flap: Flap) -> str:
+    """Say during or after which fault an episode started."""
+    return _cause(flap, has_ended=flap.fault_had_ended)
+
+
+def describe_fault(fault: str | None, node: str | None, start: float | None) -> str:
+    """Name the cause of a close call. Whether it had ended by the refutation matters little."""
+    if fault is None:
+        return "no direct cause"
+    where = f" on {node}" if node else ""
+    when = "" if start is None else f", starting at {show_seconds(start)}"
+    return f"{FAULT_NOUNS.get(fault, fault)}{where}{when}"
+
+
 def _by_cause(flaps: Sequence[Flap]) -> list[list[Flap]]:
     """Group flaps by their cause, starting with the most common."""
     groups: dict[str, list[Flap]] = {}
@@ -98,7 +112,7 @@ def _clause(group: Sequence[Flap], name_nodes: NameNodes) -> str:
 def _phases(group: Sequence[Flap]) -> Counter[str]:
     """Count the flaps of one cause that started during the fault, and those that started later."""
     in_order = sorted(group, key=lambda flap: flap.fault_had_ended)
-    return Counter(_cause(flap, has_ended=flap.fault_had_ended) for flap in in_order)
+    return Counter(map(describe_cause, in_order))
 
 
 def _timing(group: Sequence[Flap]) -> str:
@@ -123,7 +137,7 @@ def _observers(group: Sequence[Flap]) -> str:
 def _cause(flap: Flap, *, has_ended: bool) -> str:
     if flap.fault is None:  # A fault on a third node may still have started the suspicion.
         return "with no direct cause"
-    fault, step = FAULT_NOUNS[flap.fault], STEPS.get(flap.fault)
+    fault, step = FAULT_NOUNS.get(flap.fault, flap.fault), STEPS.get(flap.fault)
     if flap.fault_node not in (None, flap.node):
         fault = f"{fault} on {flap.fault_node}"
     elif step and (own_words := step.FLAP_AFTER if has_ended else step.FLAP_DURING):

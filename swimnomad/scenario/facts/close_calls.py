@@ -17,6 +17,7 @@ class CloseCall(Value, frozen=True):
 
     `time_s`: when it was refuted; `left_s`: the seconds left until the observer would have marked
     the member failed; `confirmations`: the number of other accusers known to the observer.
+    The other fields are its cause, as in a `Flap`.
     """
 
     time_s: float
@@ -24,6 +25,10 @@ class CloseCall(Value, frozen=True):
     member: str
     left_s: float
     confirmations: int
+    fault: str | None = None
+    fault_node: str | None = None
+    fault_start_s: float | None = None
+    fault_had_ended: bool = False
 
 
 class CloseCalls:

@@ -45,7 +45,15 @@ from swimnomad.scenario.facts.agent_warnings import AgentWarnings
 from swimnomad.scenario.facts.caught import AppError, CaughtErrors
 from swimnomad.scenario.facts.close_calls import CloseCall, CloseCalls
 from swimnomad.scenario.facts.events import OnProgress, RaftViewChanged, Unobserved
-from swimnomad.scenario.facts.fault_log import CRASH, LEAVE, PAUSE, Fault, FaultKind, FaultLog
+from swimnomad.scenario.facts.fault_log import (
+    CRASH,
+    LEAVE,
+    PAUSE,
+    Blame,
+    Fault,
+    FaultKind,
+    FaultLog,
+)
 from swimnomad.scenario.facts.flaps import FlapLog, FlapTracker
 from swimnomad.scenario.facts.leadership import Leadership
 from swimnomad.scenario.facts.nomad_clients import NomadClients
@@ -512,12 +520,13 @@ class Facts:
     def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
         """Record that an observer no longer suspects a member; see `SuspicionResolved`."""
         self.on_suspicion_ended(ended)
-        is_close_call = False
+        is_close_call, cause = False, Blame(None).cause(now)
         if ended.outcome == "refuted" and not self.is_apart(observer, ended.node):
             left = round(max(ended.left, 0.0), 6)
-            call = CloseCall(round(now, 6), observer, ended.node, left, ended.confirmations)
+            cause = self.faults.blame(now, observer, ended.node).cause(now)
+            call = CloseCall(round(now, 6), observer, ended.node, left, ended.confirmations, *cause)
             is_close_call = self.close_calls.refuted(call, round(ended.reserve, 6))
-        self.observer(SuspicionResolved(now, observer, ended, is_close_call))
+        self.observer(SuspicionResolved(now, observer, ended, is_close_call, *cause))
 
     def saw_user_event(self, now: float, observer: str, name: str) -> None:
         """Record that a user event reached a node."""

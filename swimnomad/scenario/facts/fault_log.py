@@ -72,6 +72,13 @@ class Blame(NamedTuple):
     """Which of the two nodes has the fault; None if it is not specific to either."""
     across_partition: bool = False
 
+    def cause(self, now: float) -> tuple[str | None, str | None, float | None, bool]:
+        """Return the `fault`, `fault_node`, `fault_start_s` and `fault_had_ended` of a result."""
+        if (fault := self.fault) is None:
+            return None, None, None, False
+        start = round(fault.start, 6) if fault.start > -math.inf else None
+        return fault.kind.word, self.node, start, fault.end <= now
+
 
 class FaultLog:
     """All faults of a run, in the order in which they started.

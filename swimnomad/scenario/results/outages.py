@@ -13,7 +13,7 @@ from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.facts.nomad_clients import clients_in
 from swimnomad.scenario.facts.tokens import Workload
-from swimnomad.scenario.results.result import MtuTraffic, Result, WriteOutage
+from swimnomad.scenario.results.result import LeaderlessPeriod, MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.spec.cluster import NetworkSpec, Setup
 from swimnomad.scenario.spec.settings import changed_settings, profile_of
 
@@ -62,6 +62,7 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
         leader_changes=leadership.changes,
         leaderless_s=round(max(gaps, default=result.cluster_seconds), 6),
         leaderless_is_lower_bound=is_leaderless,
+        leaderless_periods=tuple(_leaderless_periods(facts, now)),
         recovered=not (is_leaderless or has_stalled),
         lost_quorum=facts.lost_quorum or any(lacked_voters),
     )
@@ -85,6 +86,7 @@ def _with_write_outages(result: Result, outages: Sequence[WriteOutage]) -> Resul
         result,
         write_outage_s=max(outage.outage_s for outage in outages),
         write_outages=tuple(by_step.values()),
+        notable_write_outages=tuple(sorted(notable, key=lambda outage: outage.start_s)),
         write_outage_count=count,
         write_outage_total_s=round(total, 6),
         write_outage_is_lower_bound=any(outage.is_lower_bound for outage in notable),
@@ -104,6 +106,17 @@ def _is_final(outage: WriteOutage, writes_end: float, facts: Facts, now: float) 
     ]
     # A change in the last moment cannot have had its effect either.
     return not any(writes_end - NOTABLE_OUTAGE < time <= now for time in changes)
+
+
+def _leaderless_periods(facts: Facts, now: float) -> Iterator[LeaderlessPeriod]:
+    for region in facts.leadership.regions.values():
+        name = facts.regions.get(region.leaders[0], "")
+        for start, length in zip(region.gap_starts, region.gaps, strict=True):
+            yield LeaderlessPeriod(name, round(start, 6), round(length, 6), is_lower_bound=False)
+        if (since := region.leaderless_since) is not None:
+            yield LeaderlessPeriod(
+                name, round(since, 6), round(now - since, 6), is_lower_bound=True
+            )
 
 
 def _quorum_gaps(facts: Facts) -> Iterator[bool]:

@@ -115,7 +115,7 @@ class Load(Value, frozen=True):
 
 
 class WriteOutage(Value, frozen=True):
-    """The longest time without a successful write for the clients of one `write` step.
+    """A time without a successful write for the clients of one `write` step.
 
     Attributes:
         step: The step's position in the file.
@@ -132,6 +132,15 @@ class WriteOutage(Value, frozen=True):
     is_lower_bound: bool
     reason: str | None = None
     lost_quorum: bool = False
+
+
+class LeaderlessPeriod(Value, frozen=True):
+    """A time in which a region had no leader. It is a lower bound if it lasted until the end."""
+
+    region: str
+    start_s: float
+    length_s: float
+    is_lower_bound: bool
 
 
 class FaultCost(Value, frozen=True):
@@ -256,6 +265,9 @@ class Result(Value, frozen=True):
         unobserved: The periods in which running agents could not be observed.
         product: The product whose settings the nodes had, such as `consul`; null without one.
         profile: The nodes' timing profile; null if they ran the user's own protocol, or none.
+        notable_write_outages: Every write outage of at least a second, in order of its start.
+            `write_outages` has the longest of each step, however short.
+        leaderless_periods: Every time without a leader after a region's first election.
     """
 
     scenario: str
@@ -389,6 +401,8 @@ class Result(Value, frozen=True):
     unobserved: tuple[Unobserved, ...] = ()
     product: str | None = None
     profile: str | None = None
+    notable_write_outages: tuple[WriteOutage, ...] = ()
+    leaderless_periods: tuple[LeaderlessPeriod, ...] = ()
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

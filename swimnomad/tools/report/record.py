@@ -131,6 +131,8 @@ class SuspicionLine(RecordLine, frozen=True, array_like=True):
     Attributes:
         seconds_left: Time that remained before the member would have been marked failed.
         is_close_call: Whether the result counts it as a close call; null if not recorded.
+        fault: With the remaining fields, the cause of a close call, as in the result. All four
+            are null in any other line.
     """
 
     kind = "suspicion"
@@ -140,6 +142,15 @@ class SuspicionLine(RecordLine, frozen=True, array_like=True):
     seconds_left: float
     outcome: Literal["refuted", "failed", "left"]
     is_close_call: bool | None = None
+    fault: str | None = None
+    fault_node: int | None = None
+    fault_start_s: float | None = None
+    fault_had_ended: bool | None = None
+
+    @property
+    def has_cause(self) -> bool:
+        """Whether the cause is recorded, even if that is no fault."""
+        return self.fault_had_ended is not None
 
 
 class RefutesLine(RecordLine, frozen=True, array_like=True):

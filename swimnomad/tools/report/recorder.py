@@ -88,7 +88,7 @@ if TYPE_CHECKING:
 MESSAGES_MAX = 50_000
 """Maximum number of gossip packets in a record."""
 OPERATIONS_MAX = 100_000
-"""Maximum number of client operations in a record. Keep in sync with `page/operations.js`."""
+"""Maximum number of client operations in a record."""
 ERRORS_MAX = 2_000
 LOG_LINES_MAX = 10_000
 """Maximum number of application log lines of each level, so that errors are not crowded out."""
@@ -125,10 +125,8 @@ class LineMaker:
         match event:  # Cases are tried in order, so the frequent events come first.
             case ViewChanged():
                 self._write_view(event)
-            case SuspicionResolved(now, observer, ended, is_close_call):
-                watcher, member = number(now, observer), number(now, ended.node)
-                how = ended.confirmations, _time(max(ended.left, 0.0)), ended.outcome
-                write(SuspicionLine(_time(now), watcher, member, *how, is_close_call))
+            case SuspicionResolved():
+                self._write_suspicion(event)
             case HealthScoreChanged(now, node, score):
                 write(HealthLine(_time(now), number(now, node), score))
             case TrafficSampled(now, kinds) if kinds:
@@ -188,6 +186,27 @@ class LineMaker:
                 self._write(ErrorLine(_time(now), number, _text(text)))
             case _:
                 pass
+
+    def _write_suspicion(self, event: SuspicionResolved) -> None:
+        now, ended = event.time, event.ended
+        line = SuspicionLine(
+            time=_time(now),
+            observer=self._number(now, event.observer),
+            subject=self._number(now, ended.node),
+            confirmations=ended.confirmations,
+            seconds_left=_time(max(ended.left, 0.0)),
+            outcome=ended.outcome,
+            is_close_call=event.is_close_call,
+        )
+        if event.is_close_call:
+            line = msgspec.structs.replace(
+                line,
+                fault=event.fault,
+                fault_node=self._number(now, event.fault_node) if event.fault_node else None,
+                fault_start_s=event.fault_start_s,
+                fault_had_ended=event.fault_had_ended,
+            )
+        self._write(line)
 
     def _write_life(self, now: float, node: str, region: str, life: Life) -> None:
         number = self._number(now, node, region)

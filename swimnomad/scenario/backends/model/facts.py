@@ -156,11 +156,14 @@ class ModelFacts:
         extremes = sorted({int(left.argmin()), int(reserve.argmin())})
         self.close_calls.count += len(left) - len(extremes)
         for one in extremes:
+            now = float(refuted.times[one])
+            observer, member = names[refuted.observers[one]], names[refuted.subjects[one]]
             call = CloseCall(
-                round(float(refuted.times[one]), 6),
-                names[refuted.observers[one]],
-                names[refuted.subjects[one]],
+                round(now, 6),
+                observer,
+                member,
                 round(float(left[one]), 6),
                 int(confirmations[one]),
+                *self._faults.blame(now, observer, member).cause(now),
             )
             self.close_calls.refuted(call, round(float(reserve[one]), 6))

@@ -25,12 +25,12 @@ SCENARIOS = Path(__file__).parents[2] / "scenarios"
 STORIES = {
     "cascading-pause": {
         "#timeline": ["paused", "7 suspect", "7 failed"],
-        "#flaps": ["node-4", "during a pause"],
+        "#flaps": ["node-4", "while paused"],
     },
     "cleanup": {"#timeline": ["2 suspect", "2 failed", "2 left"]},
-    "gc-pause": {"#flaps": ["node-3", "9 of 9 peers", "during a pause"]},
+    "gc-pause": {"#flaps": ["node-3", "9 of 9 peers", "while paused"]},
     "intent-overflow": {"#timeline": ["8 quiet nodes are collapsed"]},
-    "junk-flood": {"#errors": ["node-1: "], "#faults": ["no node suspected"]},
+    "junk-flood": {"#errors": ["node-1: "], "#faults": ["no flap or close call"]},
     "kill-one": {
         "#timeline": ["killed", "4 suspect", "4 failed"],
         "#messages": ["ping node-5 #", ", lost", "indirect-ping node-5", "suspects node-5"],
@@ -46,7 +46,11 @@ STORIES = {
         "#flaps": ["No node flapped", "across a partition: 10"],
         "#sees": ["many-7 (running) is seen as failed by few-1, few-2 and few-3"],
     },
-    "slow-leave": {"#calls": ["33%"], "#timeline": ["added latency + packet loss", "6 left"]},
+    "slow-leave": {
+        "#calls": ["on node-4, starting at"],
+        "#faults": ["33%", "close calls, no node marked failed"],
+        "#timeline": ["added latency + packet loss", "6 left"],
+    },
     "slow-reader": {"#timeline": ["node-5 starved"], "#flaps": ["node-5", "during CPU starvation"]},
     "tcp-blocked": {"#faults": ["alive in all member lists 61 s"]},
     "three-servers": {"#messages": ["nack #"], "#curves": ["health score stayed at 0"]},
@@ -133,7 +137,7 @@ async def test_report_shows_paused_leader(tmp_path: Path) -> None:
             assert "freeze node-1 for 3 s" in await text_of(tab, "#timeline")
             assert await tab.evaluate(LEADERLESS) == ["no leader for 1.5 s"]
             call = await text_of(tab, "#calls tbody tr")
-            for told in ("node-1", "node-3 4 3", "700 ms", "was paused"):
+            for told in ("node-1", "node-3 4 3", "700 ms", "a pause on node-1, starting at 5 s"):
                 assert told in call
             assert "node-1 (paused)" in await text_of(tab, "#sees")
             messages = await text_of(tab, "#messages")
@@ -157,7 +161,7 @@ async def test_report_shows_paused_leader(tmp_path: Path) -> None:
             for told in ("paused", "4 suspect", "s left"):
                 assert told in timeline
             call = await text_of(tab, "#calls tbody tr")
-            for told in ("node-1", "was paused"):
+            for told in ("node-1", "a pause on node-1"):
                 assert told in call
             assert "all 4 peers" in await text_of(tab, "#sees")
             assert "suspects node-1" in await text_of(tab, "#messages")
@@ -251,18 +255,25 @@ async def test_missing_summary_is_computed_from_events(tmp_path: Path) -> None:
             assert "node-1 (paused for 4.5 s)" in summary
             assert "node-5 became the leader at 5.67 s, in term 3" in summary
             assert await text_of(tab, "#outcome") == "PASS 6 checks passed"
-            assert await text_of(tab, "#figures") == "Flaps 0 False positives 0 Close calls 4"
+            assert (
+                await text_of(tab, "#figures dl")
+                == "Flaps (estimated) 0 False positives 0 Close calls 4"
+            )
             assert await tab.evaluate(CLOSE_CALLS) == 4
+            assert (await text_of(tab, "#calls tbody")).endswith("not recorded")
+            assert await tab.evaluate(LEADERLESS) == ["no leader"]
 
             write_followed(record)
             await open_page_of(tab, record)
             assert "s3 flapped once. Peers marked s4 failed" in await text_of(tab, "#summary")
-            assert await text_of(tab, "#figures") == "Flaps 1 Close calls 1"
-            assert await text_of(tab, "#flaps tbody") == "s3 9.00 s 2.5 s 2 peers s1 none"
+            assert await text_of(tab, "#figures dl") == "Flaps (estimated) 1"
+            assert await text_of(tab, "#calls tbody") == "s2 2.00 s s1" + " unknown" * 4
+            assert await text_of(tab, "#flaps tbody") == "s3 9.00 s 2.5 s 2 of 2 peers s1 unknown"
 
             write_frozen_leader(record, is_whole=False)
             await open_page_of(tab, record)
             assert await text_of(tab, "#outcome") == "INCOMPLETE the record stops at 10.00 s"
+            assert await tab.evaluate(LEADERLESS) == ["no leader"]
             assert not tab.complaints
 
 

@@ -10,36 +10,6 @@ const TITLE = 18; // px
 const LATENCY_HEIGHT = 84;
 const RATE_HEIGHT = 36;
 const FASTEST = 1e-4; // s; a logarithmic axis cannot show 0
-const GAP_MIN = 0.5; // s
-const GAP_FACTOR = 12; // times the median interval between writes; shorter gaps are just random
-
-/** Return the unusually long intervals in which clients were active and no write succeeded. */
-export function findWriteGaps(run) {
-  const done = run.operations
-    .filter(({ action, outcome }) => action === "write" && outcome === "ok")
-    .map(({ end }) => end)
-    .sort((one, other) => one - other);
-  const intervals = (times) => times.slice(1).map((to, index) => ({ from: times[index], to }));
-  const lengths = intervals(done)
-    .map(({ from, to }) => to - from)
-    .sort((one, other) => one - other);
-  const least = Math.max(GAP_MIN, GAP_FACTOR * (lengths[lengths.length >> 1] ?? 0));
-  return workloads(run)
-    .flatMap(({ from, to }) => intervals([from, ...done.filter((at) => at > from && at < to), to]))
-    .filter(({ from, to }) => to - from >= least);
-}
-
-/** Return the intervals in which a `write` step was running, as far as the record covers them. */
-function workloads(run) {
-  const last = run.operations.reduce((latest, { end }) => Math.max(latest, end), 0);
-  const found = [];
-  for (const { at, end } of run.steps.filter(({ word }) => word === "write")) {
-    const to = Math.min(end ?? last, last);
-    if (found.length && at <= found.at(-1).to) found.at(-1).to = Math.max(found.at(-1).to, to);
-    else found.push({ from: at, to });
-  }
-  return found;
-}
 
 export class ClientLanes {
   static HEIGHT = 2 * TITLE + LATENCY_HEIGHT + RATE_HEIGHT + 12;
@@ -102,19 +72,18 @@ export class ClientLanes {
     return [
       text(left, this.top - 7, "small faint", title),
       grid,
-      findWriteGaps(this.run).map((gap) => this.drawGap(gap)),
+      this.run.writeOutages.map((outage) => this.drawOutage(outage)),
       [...shapes].map(([outcome, parts]) =>
         svg("path", { class: `op-${outcome}`, d: [...parts].join("") }),
       ),
     ];
   }
 
-  drawGap({ from, to }) {
+  drawOutage({ from, to, length }) {
     const { scale } = this;
     if (to < scale.from || from > scale.to) return [];
     const x = scale.x(Math.max(from, scale.from));
     const width = scale.x(Math.min(to, scale.to)) - x;
-    const length = duration(to - from);
     const words = [`no successful write for ${length}`, `no write for ${length}`, length].find(
       (one) => textWidth(one, 11) + 4 < width,
     );

@@ -3,7 +3,7 @@
 
 import { faultIntervals } from "./conditions.js";
 import { Rects, fit, fitName, line, rect, svg, text, textWidth } from "./draw.js";
-import { isGoneAt, nameOf } from "./record.js";
+import { isGoneAt, nameOf, visible } from "./record.js";
 import { duration } from "./words.js";
 
 const STEP_ROW = 15;
@@ -198,14 +198,15 @@ function stack(rects, doubt, others, bottom, room) {
 // --- leaders and checks --------------------------------------------------------------------------
 
 export function drawLeaders(run, region, terms, scale, y) {
+  const label = run.leaders.size > 1 ? `leader ${region}`.trim() : "leader";
   return svg(
     "g",
     { class: "lane" },
-    text(scale.left - 8, y + 13, "name", fit(`leader ${region}`.trim(), scale.left - 10)),
+    text(scale.left - 8, y + 13, "name", fit(label, scale.left - 10)),
     terms
       .filter(({ from, to, state }) => state !== null && isInside(scale, from, to))
       .map((term, number) => drawTerm(run, term, scale, y, number % 2 ? "leads other" : "leads")),
-    findLeaderless(run, terms)
+    leaderlessIn(run, region, terms)
       .filter(({ from, to }) => isInside(scale, from, to))
       .map((gap) => drawLeaderless(gap, scale, y)),
   );
@@ -217,15 +218,21 @@ const pausesIn = (run, { from, to, state }) =>
     .filter((one) => one.state === "paused" && one.from < to && one.to > from)
     .map((one) => ({ from: Math.max(one.from, from), to: Math.min(one.to, to) }));
 
-/** Return the periods without a running leader. Adjacent ones are merged. */
-function findLeaderless(run, terms) {
-  const gaps = terms.flatMap((term) => (term.state === null ? [term] : pausesIn(run, term)));
-  const found = [];
-  for (const { from, to } of gaps) {
-    if (found.at(-1)?.to === from) found.at(-1).to = to;
-    else found.push({ from, to });
+/**
+ * Return a region's periods without a leader: [{ from, to, length }]. Only a result knows their
+ * lengths, because a paused or partitioned leader still claims to lead.
+ */
+function leaderlessIn(run, region, terms) {
+  if (!run.leaderless) {
+    return terms
+      .flatMap((term) => (term.state === null ? [term] : pausesIn(run, term)))
+      .map(({ from, to }) => ({ from, to, length: run.isOwnView ? to - from : Infinity }));
   }
-  return found;
+  return run.leaderless
+    .filter((period) => run.leaders.size === 1 || visible(period.region) === region)
+    .map(({ start_s: from, length_s: length, is_lower_bound: isOngoing }) =>
+      isOngoing ? { from, to: Infinity, length: Infinity } : { from, to: from + length, length },
+    );
 }
 
 function drawTerm(run, interval, scale, y, look) {
@@ -243,10 +250,10 @@ function drawTerm(run, interval, scale, y, look) {
   ];
 }
 
-function drawLeaderless({ from, to }, scale, y) {
+function drawLeaderless({ from, to, length }, scale, y) {
   const [x, width] = extent(scale, from, to);
-  const labels = Number.isFinite(to)
-    ? [`no leader for ${duration(to - from)}`, "no leader", duration(to - from)]
+  const labels = Number.isFinite(length)
+    ? [`no leader for ${duration(length)}`, "no leader", duration(length)]
     : ["no leader"];
   const label = labels.find((one) => textWidth(one, 10.5) + 6 <= width);
   return [rect(x, y, width, 17, "leaderless"), label ? text(x + 3, y + 12.5, "calm", label) : null];

@@ -158,8 +158,9 @@ const KINDS = {
     if (!run.nodes[observer] || !run.nodes[subject]) return;
     run.changes.push({ kind: "sees", at, observer, subject, state, incarnation, accuser });
   },
-  suspicion(run, at, [observer, subject, confirmations, left, outcome, isCloseCall = null]) {
-    run.suspicions.push({ at, observer, subject, confirmations, left, outcome, isCloseCall });
+  suspicion(run, at, [, subject, confirmations, left, outcome, isCloseCall = null, ...rest]) {
+    const cause = rest.slice(0, 3); // the fault, its node and its start
+    run.suspicions.push({ at, subject, confirmations, left, outcome, isCloseCall, cause });
   },
   operation(run, at, [server, action, outcome, latency]) {
     run.operations.push({ at, end: at + latency, server, action, outcome, latency });
@@ -246,7 +247,9 @@ export const newRun = (head) => ({
   changes: [],
   suspicions: [],
   leaders: new Map(),
+  leaderless: null, // the `leaderless_periods` of a result, if it has them
   operations: [],
+  writeOutages: [], // { from, to, length }
   sent: [],
   messages: [],
   omitted: [], // the application's messages that were not recorded
@@ -263,6 +266,7 @@ export function readRecord([head, ...lines]) {
   const run = newRun(head);
   const ending = lines.findLast((line) => !Array.isArray(line) && "end" in line);
   if (ending) Object.assign(run, { end: ending.end, result: ending.result, isCutOff: false });
+  run.leaderless = run.result?.leaderless_periods ?? null;
   addLines(run, lines.filter(Array.isArray));
   finish(run);
   return run;

@@ -190,7 +190,7 @@ export class Timeline {
     let y = top;
     this.extras = [];
     for (const [region, terms] of run.leaders) {
-      drawn.push(drawLeaders(run, run.leaders.size > 1 ? region : "", terms, scale, y + 3));
+      drawn.push(drawLeaders(run, region, terms, scale, y + 3));
       this.extras.push({ y, terms });
       y += EXTRA;
     }

@@ -40,13 +40,6 @@ export function duration(seconds) {
   return seconds < 36_000 ? `${digits(seconds / 60)} min` : `${digits(seconds / 3600)} h`;
 }
 
-/** Format the shortest and the longest of some durations: "4.87 s to 5.2 s". */
-export function durationRange(durations) {
-  const least = duration(durations.reduce((one, other) => Math.min(one, other)));
-  const most = duration(durations.reduce((one, other) => Math.max(one, other)));
-  return least === most ? most : `${least} to ${most}`;
-}
-
 export const size = (bytes) =>
   bytes < 1000
     ? `${Math.round(bytes)} B`

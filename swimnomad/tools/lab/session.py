@@ -128,6 +128,7 @@ class LabSession(ABC):
                 "headline": result.headline if result else STARTING,
                 "facts": result and result.facts,
                 "notes": result and result.notes,
+                "leaderless_periods": result and result.leaderless_periods,
                 "flaps": stage.facts.flaps.count,
                 "close_calls": calls.count if calls.is_followed else None,
             }

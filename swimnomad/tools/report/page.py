@@ -20,15 +20,15 @@ import msgspec
 
 from swimnomad.base.texts import printable
 from swimnomad.base.web import COMMON_STYLE, FOLDER
-from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
 from swimnomad.scenario.facts.agent_warnings import WARNING_TEXTS
 from swimnomad.tools.report.reader import read_record, read_record_bytes
 from swimnomad.tools.report.record import (
     Ending,
-    Header,
     MessageLine,
+    RecordLine,
     RunRecord,
     decode_header,
+    decode_line,
     encode_line,
     encode_lines,
 )
@@ -41,6 +41,8 @@ _QUICK, _SMALLEST = 4, 9
 _SOURCES = Path(__file__).parent / "page"
 # Matching "\n" instead of "^" makes these searches many times faster.
 _IMPORT = re.compile(r'\nimport (\{[^}]*\}) from "\./([\w-]+\.js)";')
+_DESCRIBED = re.compile(rb'\n(\{.*|\[[^,]*,"(?!message"|sent"|health"|log").*)')
+"""The lines of a record without its header, and without frequent kinds that are only drawn."""
 _EXPORT = re.compile(r"\nexport (?=(?:const|class|function|async function) (\w+))")
 
 
@@ -49,9 +51,9 @@ def make_page(record: RunRecord) -> str:
     data = _encode(record)
     for level in (_QUICK, _SMALLEST):
         if len(packed := _pack(data, level)) <= PACKED_MAX:
-            return _fill_template(record.header, record.ending, packed)
+            return _fill_template(record, packed)
     packed = _pack(_encode(record, without=MessageLine), _SMALLEST)
-    return _fill_template(record.header, record.ending, packed, left_out="messages")
+    return _fill_template(record, packed, left_out="messages")
 
 
 def write_page(record: Path, page: Path, *, is_trusted: bool = False) -> None:
@@ -72,22 +74,24 @@ def write_page(record: Path, page: Path, *, is_trusted: bool = False) -> None:
 
 
 def _page_unchecked(record: Path) -> str | None:
-    """Render the report without validating the record; return None if it is too large."""
+    """Render the report without decoding all of the record; return None if it is too large."""
     data = read_record_bytes(record)
     packed = _pack(data, _QUICK)
     if len(packed) > PACKED_MAX:
         return None
-    try:
-        ending = msgspec.json.decode(data.rstrip(b"\n").rpartition(b"\n")[2], type=Ending)
-    except msgspec.DecodeError:  # The run was interrupted.
-        ending = None
-    return _fill_template(decode_header(data.partition(b"\n")[0]), ending, packed)
+    lines = [decode_line(row) for row in _DESCRIBED.findall(data)]
+    ending = next((line for line in lines if isinstance(line, Ending)), None)
+    events = tuple(line for line in lines if isinstance(line, RecordLine))
+    header = decode_header(data.partition(b"\n")[0])
+    return _fill_template(RunRecord(header, events, ending), packed)
 
 
-def _fill_template(header: Header, ending: Ending | None, packed: str, left_out: str = "") -> str:
+def _fill_template(record: RunRecord, packed: str, left_out: str = "") -> str:
     # Every script imports this module, but few write a page.
+    from swimnomad.tools.report.contents import contents_of
     from swimnomad.tools.report.epidemic import spread_section
 
+    header, ending = record.header, record.ending
     script, style = _script("main.js"), page_style()
     log_lines = {kind: text.log_line for kind, text in WARNING_TEXTS.items()}
     parts = {
@@ -100,7 +104,7 @@ def _fill_template(header: Header, ending: Ending | None, packed: str, left_out:
         "script": script,
         "left-out": left_out,
         "warnings": html.escape(json.dumps(log_lines)),
-        "faults": html.escape(json.dumps(dict(FAULT_NOUNS))),
+        "contents": _pack(msgspec.json.encode(contents_of(record)), _QUICK),
         "record": packed,
     }
     template = _source("index.html")

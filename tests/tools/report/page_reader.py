@@ -2,9 +2,23 @@
 
 from __future__ import annotations
 
+import base64
+import gzip
+import json
+import re
 from html.parser import HTMLParser
 
 VOID = {"meta"}
+
+
+def packed_in(page: str, name: str = "record") -> str:
+    """Return the compressed data that a report embeds under this name."""
+    return re.search(rf'id="{name}"[^>]*>([^<]*)</script>', page)[1]
+
+
+def unpacked(page: str, name: str = "record") -> list:
+    """Return the lines that a report embeds under this name."""
+    return json.loads(gzip.decompress(base64.b64decode(packed_in(page, name))))
 
 
 class PageReader(HTMLParser):

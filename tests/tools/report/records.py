@@ -1,4 +1,4 @@
-"""Synthetic records for page tests."""
+"""Synthetic and simulated records for page tests."""
 
 from __future__ import annotations
 
@@ -15,10 +15,33 @@ from swimnomad.protocol.cluster_events import (
 )
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.facts.events import PacketsCaptured, StartedConverged
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.report.record import VERSION, Header
 from swimnomad.tools.report.recorder import Recorder
 
 NODES = tuple(f"node-{number}" for number in range(1, 6))
+NO_NOTABLE_GAP = """
+cluster: {nodes: 3, product: nomad, raft: true, start: ready}
+steps:
+  - {at: 1s, write: {rate: 2, for: 30s}}
+  - {at: 10s, kill: leader}
+duration: 32s
+"""
+CLOSE_CALL_CAUSE = """
+cluster: {nodes: 5, product: consul, start: converged}
+steps:
+  - {at: 1s, duplicate: {rate: 0.01, for: 1s}}
+  - {at: 5s, partition: {side: node-5, for: 4s}}
+duration: 30s
+"""
+
+
+def write_run(path: Path, text: str, seed: int = 1) -> Result:
+    """Simulate a scenario, write its record, and return its result."""
+    options = RunOptions(has_journal=False, watched_by=Recorder(path))
+    return run_scenario(load_text(text), seed, options)
 
 
 def write_frozen_leader(path: Path, name: str = "frozen", *, is_whole: bool = True) -> None:
@@ -47,10 +70,11 @@ def write_frozen_leader(path: Path, name: str = "frozen", *, is_whole: bool = Tr
     for number, observer in enumerate(NODES[1:]):
         recorder(ViewChanged(8.01, observer, "node-1", "alive", 2))
         ended = SuspicionEnded("node-1", 3, 0.7 + number, "refuted")
-        recorder(SuspicionResolved(8.01, observer, ended))
+        recorder(SuspicionResolved(8.01, observer, ended, True, "pause", "node-1", 5.0, True))
     recorder(TrafficSampled(10, {"ping": (50, 4000), "ack": (48, 900)}))
     if is_whole:
-        recorder.stop(10)
+        period = {"region": "global", "start_s": 5.0, "length_s": 1.5, "is_lower_bound": False}
+        recorder.stop(10, {"leaderless_periods": [period]})
     recorder.close()
 
 

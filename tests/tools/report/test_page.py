@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import base64
-import gzip
 import json
 import re
 from pathlib import Path
@@ -13,6 +11,7 @@ import pytest
 from swimnomad.tools.report.page import make_page, write_page
 from swimnomad.tools.report.reader import read_record
 from tests.cli.cli_support import CommandLine
+from tests.tools.report.page_reader import packed_in, unpacked
 from tests.tools.report.records import write_frozen_leader
 
 EVIL = '</script></title><img src="x" onerror="alert(1)">{{script}}'
@@ -45,17 +44,9 @@ def run_with_report(swimnomad, directory):
     assert swimnomad("run", str(path), "--report", str(directory)).status == 0
 
 
-def packed_in(page):
-    return re.search(r'id="record"[^>]*>([^<]*)</script>', page)[1]
-
-
-def lines_in(page):
-    return json.loads(gzip.decompress(base64.b64decode(packed_in(page))))
-
-
 def test_page_embeds_its_record_and_loads_no_external_resources(record: Path) -> None:
     page = make_page(read_record(record))
-    lines = lines_in(page)
+    lines = unpacked(page)
     kept = record.with_name("kept.jsonl")
     kept.write_text("\n".join(map(json.dumps, lines)))
     assert read_record(kept) == read_record(record)
@@ -69,7 +60,7 @@ def test_names_in_a_record_are_escaped(tmp_path: Path) -> None:
     write_frozen_leader(path, EVIL)
     page = make_page(read_record(path))
     assert "<img" not in page
-    assert page.count("</script>") == 2
+    assert page.count("</script>") == 3
     assert "&lt;/script&gt;" in page
 
 
@@ -106,11 +97,11 @@ def test_large_record_uses_higher_compression_then_drops_packets(
 
     usual = path.read_text(encoding="utf-8")
     tighter = smaller_than(usual)
-    assert lines_in(tighter) == lines_in(usual)
+    assert unpacked(tighter) == unpacked(usual)
     assert 'data-left-out=""' in tighter
 
     shortened = smaller_than(tighter)
-    assert lines_in(shortened) == [line for line in lines_in(usual) if "message" not in line]
+    assert unpacked(shortened) == [line for line in unpacked(usual) if "message" not in line]
     assert 'data-left-out="messages"' in shortened
 
 

@@ -40,6 +40,7 @@ export class History {
     this.isSorted = true;
     this.hasMembers = false; // whether a member list has been received
     this.run = { nodes: [], steps: [], leaders: new Map(), checks: [], end: this.opened };
+    this.run.isOwnView = true; // The leader lane shows what this agent knew.
     this.cursor = new Cursor(this.opened, this.opened - LEAST);
     this.cursor.at = this.opened;
   }

@@ -206,6 +206,7 @@ world.on("summary", (latest) => {
   summary = latest;
   showCounts($("counts"), summary, world);
   showResultSummary($("sentences"), summary);
+  if (summary.leaderless_periods?.length) drawChartsIfDue(true);
 });
 world.on("progress", ({ share }) => {
   $("progress").hidden = share === null;

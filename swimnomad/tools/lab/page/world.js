@@ -34,6 +34,7 @@ export class World {
     else if (world !== undefined && world !== this.number) return; // from a previous world
     else if (type === "lines") this.goOn(event);
     else if (type === "pace") this.setPace(event);
+    else if (type === "summary") this.run.leaderless = event.leaderless_periods;
     for (const act of this.listeners.get(type) ?? []) act(event);
   }
 

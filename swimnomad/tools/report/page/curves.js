@@ -2,8 +2,8 @@
 
 import { html, line, niceEnd, picture, rect, svg, text, textWidth, ticks } from "./draw.js";
 import { drawHealth } from "./health.js";
-import { findDetections } from "./story.js";
-import { axisLabel, clock, count, size } from "./words.js";
+import { visible } from "./record.js";
+import { axisLabel, clock, size } from "./words.js";
 
 const HEIGHT = 170;
 const LEFT = 52;
@@ -67,43 +67,17 @@ const sayTime = (end) => (at) => axisLabel(at, 0, end);
 
 // --- detection -----------------------------------------------------------------------------------
 
-function drawDetections(run, width) {
-  const all = findDetections(run);
-  if (!all.length) return null;
-  const failed = all.filter(({ after }) => after.length);
-  if (failed.length) {
-    return [
-      html(
-        "p",
-        { class: "faint" },
-        "Peers that had marked a killed or paused node failed, by time since it stopped. " +
-          `${failed.length} of ${count(all.length, "outage")} detected: by the first peer after ` +
-          `${middle(failed, 0)}, by the last after ${middle(failed, -1)}` +
-          `${failed.length > 1 ? " (medians)" : ""}.`,
-      ),
-      drawSpread(run, width, failed),
-    ];
-  }
-  const undetected = "No killed or paused node was marked failed while it was down";
-  const suspected = findDetections(run, "suspect").filter(({ after }) => after.length);
-  if (!suspected.length) return [html("p", {}, `${undetected}, and none was suspected.`)];
+function drawDetections(run, width, detection) {
+  if (!detection) return null;
+  const { text: words, curves, isDetected } = detection;
+  if (!curves.length) return [html("p", {}, words)];
   return [
-    html(
-      "p",
-      { class: "faint" },
-      `${undetected}. The chart shows the peers that suspected it, by time since it stopped.`,
-    ),
-    drawSpread(run, width, suspected, "doubted"),
+    html("p", { class: "faint" }, words),
+    drawSpread(run, width, curves, isDetected ? "" : "doubted"),
   ];
 }
 
-/** Return the median detection time of the first or the last observer. */
-function middle(found, which) {
-  const times = found.map(({ after }) => after.at(which)).sort((one, other) => one - other);
-  return clock(times[Math.floor((times.length - 1) / 2)], 1);
-}
-
-function drawSpread(run, width, found, className = "") {
+function drawSpread(run, width, found, className) {
   const end = niceEnd(Math.max(...found.map(({ after }) => after.at(-1))) * 1.05);
   const others = run.nodes.length - 1;
   const place = axes(width, end, others, sayTime(end), (value) => String(Math.round(value)));
@@ -112,15 +86,13 @@ function drawSpread(run, width, found, className = "") {
     HEIGHT,
     "Failure detection",
     place.drawn,
-    found
-      .slice(0, 300)
-      .map(({ node, state, from, after }) =>
-        path(
-          steps([[0, 0], ...after.map((at, number) => [at, number + 1])], end, place),
-          `curve ${state} ${className}`,
-          `${node.short}, ${state} at ${clock(from)}`,
-        ),
+    found.map(({ name, state, from, after }) =>
+      path(
+        steps([[0, 0], ...after.map((at, number) => [at, number + 1])], end, place),
+        `curve ${state} ${className}`,
+        `${visible(name)}, ${state} at ${clock(from)}`,
       ),
+    ),
   );
 }
 
@@ -219,8 +191,9 @@ function drawTraffic(run, width) {
 
 /** Redraw all charts at their current width. */
 export class Curves {
-  constructor(run) {
+  constructor(run, detection) {
     this.run = run;
+    this.detection = detection;
     this.element = html("div", { class: "curves" });
   }
 
@@ -231,7 +204,7 @@ export class Curves {
     this.element.style.gridTemplateColumns = `repeat(${columns}, minmax(0, 1fr))`;
     const hasSkipped = this.run.result?.skipped?.jumps;
     const parts = [
-      ["Detection", drawDetections],
+      ["Detection", (run) => drawDetections(run, width, this.detection)],
       [hasSkipped ? "Traffic, without the skipped time" : "Traffic", drawTraffic],
       ["Health", drawHealth],
     ];

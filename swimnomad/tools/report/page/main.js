@@ -1,23 +1,23 @@
 // Build the report from the record, which is embedded in the page as compressed text.
+// Its figures, causes and sentences come from contents.py, and are embedded in the same way.
 
 import { drawCloseCalls } from "./calls.js";
+import { OUTCOMES } from "./client_lanes.js";
 import { Cursor } from "./cursor.js";
 import { Curves } from "./curves.js";
 import { html } from "./draw.js";
-import { drawFlaps, findFlaps, markFlaps } from "./flaps.js";
-import { drawIncidents, findIncidents, markRecoveries } from "./incidents.js";
+import { drawFlaps, markFlaps } from "./flaps.js";
+import { drawIncidents, markRecoveries } from "./incidents.js";
 import { makeLongTable } from "./long_table.js";
 import { Messages } from "./messages.js";
 import { findMoments } from "./moments.js";
-import { drawOperations } from "./operations.js";
 import { readRecord, visible } from "./record.js";
 import { Sees } from "./sees.js";
 import { closeCalls, findEpisodes, worstMoment } from "./story.js";
 import { showResultSummary } from "./result_summary.js";
-import { figures, outcome, summary } from "./summary.js";
 import { makeTable } from "./table.js";
 import { Timeline } from "./timeline.js";
-import { clock, count } from "./words.js";
+import { clock, count, listed } from "./words.js";
 
 const $ = (id) => document.getElementById(id);
 const BACKENDS = {
@@ -40,11 +40,24 @@ async function unpack(words) {
   return new Response(stream).json();
 }
 
-function showHead(run, episodes, incidents, flaps) {
+/** Return the outcome of the checks as { status, text }, or null if there is none. */
+function outcome(run) {
+  const checks = run.result?.checks ?? run.checks.map(({ name, held }) => ({ name, passed: held }));
+  const failed = checks.filter(({ passed }) => !passed);
+  if (failed.length) {
+    const names = listed([...new Set(failed.map(({ name }) => visible(name)))]);
+    const text = `${failed.length} of ${count(checks.length, "check")} failed: ${names}`;
+    return { status: "FAIL", text };
+  }
+  if (run.isCutOff) return { status: "INCOMPLETE", text: `the record stops at ${clock(run.end)}` };
+  return checks.length ? { status: "PASS", text: `${count(checks.length, "check")} passed` } : null;
+}
+
+function showHead(run, summary) {
   const { backend, seed, profile, description } = run.head;
   $("name").textContent = run.name;
   $("facts").textContent = [
-    count(run.nodes.length, "node"),
+    count(run.result?.nodes ?? run.nodes.length, "node"),
     BACKENDS[backend] ?? backend,
     profile && `profile ${profile}`,
     backend !== "agents" && (seed ?? null) !== null && `seed ${seed}`,
@@ -64,13 +77,22 @@ function showHead(run, episodes, incidents, flaps) {
     showResultSummary($("summary"), run.result);
     return;
   }
-  const sentences = summary(run, incidents, flaps).join(" ");
+  const sentences = summary.map(visible).join(" ");
   $("summary").textContent = sentences.replace(/(\d) (ms|s|min|h)\b/g, "$1\u00a0$2");
-  $("figures").append(
-    ...figures(run, flaps, episodes).map(([name, value]) =>
-      html("div", {}, html("dt", {}, name), html("dd", {}, String(value))),
-    ),
+}
+
+function drawFigures(figures) {
+  const pair = ([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value));
+  return html("dl", {}, figures.map(pair));
+}
+
+function drawOperations({ text, rows }) {
+  const headings = ["Operation", "Total", ...OUTCOMES, "p50", "p99", "max"];
+  const table = makeTable(
+    headings,
+    rows.map((cells) => ({ cells })),
   );
+  return html("div", { class: "wide" }, html("p", {}, visible(text)), table);
 }
 
 /** Fill a section with what `draw()` returns, or hide it if it has no `items`. */
@@ -161,14 +183,14 @@ function showErrors(run) {
     );
 }
 
-function start(run) {
+function start(run, contents) {
+  const { figures, incidents, flaps, operations } = contents;
   const episodes = findEpisodes(run);
-  const incidents = findIncidents(run, episodes);
-  const flaps = findFlaps(run, textsOf($("flaps").dataset.faultNouns));
-  markRecoveries(incidents);
+  run.writeOutages = operations.outages;
+  markRecoveries(run, incidents);
   markFlaps(run, flaps);
   const [closest] = closeCalls(episodes);
-  if (closest?.failedAt === null && closest.refuted) closest.refuted.left = closest.left;
+  if (closest?.failedAt === null && closest.refuted) closest.refuted.left = closest.calls[0]?.left;
   const worst = episodes.find(({ isLiving, failedAt }) => isLiving && failedAt !== null) ?? closest;
   const moments = findMoments(run, episodes, incidents);
   const cursor = new Cursor(run.end);
@@ -176,20 +198,21 @@ function start(run) {
     cursor.moveTo(at);
     $("timeline").scrollIntoView({ behavior: "smooth" });
   };
-  showHead(run, episodes, incidents, flaps);
+  showHead(run, contents.summary);
+  showSection("figures", figures, () => drawFigures(figures));
   showSection("faults", incidents, () => drawIncidents(incidents, select));
-  showSection("flaps", flaps, () => drawFlaps(flaps, select));
-  showSection("operations", run.operations, () => drawOperations(run));
+  showSection("flaps", flaps, () => drawFlaps(contents, select));
+  showSection("operations", run.operations, () => drawOperations(operations));
   $("operations-key").hidden = !run.operations.length;
   showMoment(run, cursor, moments);
   const timeline = new Timeline(run, cursor);
   const sees = new Sees(run, cursor);
-  const curves = new Curves(run);
+  const curves = new Curves(run, contents.detection);
   $("timeline").append(timeline.element);
   $("sees").append(sees.element);
   const messages = showMessages(run, episodes);
   $("calls").append(
-    drawCloseCalls(run, episodes, (episode) => {
+    drawCloseCalls(run, episodes, contents.causes, (episode) => {
       cursor.moveTo(episode.from);
       const isShown = messages?.show(episode);
       $(isShown ? "messages" : "timeline").scrollIntoView({ behavior: "smooth" });
@@ -247,7 +270,8 @@ function drawAtEachWidth(draw) {
 }
 
 try {
-  start(readRecord(await unpack($("record").textContent)));
+  const [contents] = await unpack($("contents").textContent);
+  start(readRecord(await unpack($("record").textContent)), contents);
   document.body.dataset.state = "drawn";
 } catch (error) {
   $("summary").textContent = `This page could not be drawn: ${error.message}`;

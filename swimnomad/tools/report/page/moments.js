@@ -1,7 +1,6 @@
 // Notable events as sentences; the buttons beside the time slider jump between them.
 
-import { namesOf } from "./incidents.js";
-import { isInitialLeader, nameOf } from "./record.js";
+import { isInitialLeader, nameOf, visible } from "./record.js";
 import { duration, listed, refutation } from "./words.js";
 
 const MOST = 2000;
@@ -23,8 +22,8 @@ export function findMoments(run, episodes, incidents) {
     })),
     ...episodes.flatMap((one) => ofEpisode(run, one)),
     ...incidents
-      .filter(({ recovery }) => recovery?.at !== undefined)
-      .map(({ nodes, recovery }) => ({ at: recovery.at, text: `${namesOf(nodes)} recovered` })),
+      .filter(({ recovered }) => recovered)
+      .map(({ recovered }) => ({ at: recovered.to, text: visible(recovered.text) })),
     { at: run.end, text: run.isCutOff ? "the record stops" : "the run ends" },
   ];
   return gathered(found.sort((one, other) => one.at - other.at)).slice(0, MOST);
@@ -35,14 +34,14 @@ function leaderText(run, node, at, term) {
   return `${nameOf(run, node)} ${verb} in term ${term}`;
 }
 
-function ofEpisode(run, { node, from, accuser, failedAt, refuted, left, changes }) {
+function ofEpisode(run, { node, from, accuser, failedAt, refuted, calls, changes }) {
   const found = [];
   if (changes[0].state === "suspect") {
     found.push({ at: from, text: `${nameOf(run, accuser)} suspects ${node.short}` });
   }
   if (failedAt !== null) found.push({ at: failedAt, text: `${node.short} is marked failed` });
   if (refuted) {
-    const margin = failedAt === null && left !== null ? ` with ${duration(left)} left` : "";
+    const margin = failedAt === null && calls[0] ? ` with ${duration(calls[0].left)} left` : "";
     found.push({ at: refuted.at, text: `${node.short} ${refutation(refuted)}${margin}` });
   }
   return found;

@@ -15,9 +15,6 @@ import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
 SOURCE_FILES_MAX = 3
-RECIPE = (ROOT / "CONTRIBUTING.md").read_text().split("### Add a fault\n")[1].split("\n### ")[0]
-PATCHES = re.findall(r"`(swimnomad/\S+\.py)`(?:(?!\n\n).)*\n\n```diff\n(.*?)```", RECIPE, re.DOTALL)
-"""Each patch, with the file that the paragraph before it names."""
 GENERATORS = ("scripts/python_api.py", "-m swimnomad.scenario.files.reference")
 """The parts of `make generate` that a new step affects."""
 SCENARIO = """
@@ -31,6 +28,18 @@ expect:
   - converged:
   - {invariants: , always: true}
 """
+
+
+def patches_of(title: str) -> list[tuple[str, str]]:
+    """Return each patch of a recipe, with the file that the paragraph before it names."""
+    recipe = (ROOT / "CONTRIBUTING.md").read_text().split(f"### {title}\n")[1].split("\n### ")[0]
+    pattern = r"`(swimnomad/\S+\.py)`(?:(?!\n\n).)*\n\n```diff\n(.*?)```"
+    patches = re.findall(pattern, recipe, re.DOTALL)
+    assert len(patches) == recipe.count("```diff")
+    return patches
+
+
+PATCHES = patches_of("Add a fault")
 
 
 def patched(text: str, patch: str) -> str:
@@ -72,7 +81,6 @@ def project(tmp_path_factory) -> Path:
 
 
 def test_recipe_applies_and_touches_at_most_three_source_files() -> None:
-    assert len(PATCHES) == RECIPE.count("```diff")
     assert 0 < len(dict(PATCHES)) <= SOURCE_FILES_MAX
     for name, patch in PATCHES:
         compile(patched((ROOT / name).read_text(), patch), name, "exec")

@@ -199,16 +199,17 @@ function stack(rects, doubt, others, bottom, room) {
 
 export function drawLeaders(run, region, terms, scale, y) {
   const label = run.leaders.size > 1 ? `leader ${region}`.trim() : "leader";
+  const gaps = leaderlessIn(run, region, terms).filter(({ from, to }) => isInside(scale, from, to));
   return svg(
     "g",
     { class: "lane" },
     text(scale.left - 8, y + 13, "name", fit(label, scale.left - 10)),
     terms
       .filter(({ from, to, state }) => state !== null && isInside(scale, from, to))
-      .map((term, number) => drawTerm(run, term, scale, y, number % 2 ? "leads other" : "leads")),
-    leaderlessIn(run, region, terms)
-      .filter(({ from, to }) => isInside(scale, from, to))
-      .map((gap) => drawLeaderless(gap, scale, y)),
+      .map((term, number) => {
+        return drawTerm(run, term, gaps, scale, y, number % 2 ? "leads other" : "leads");
+      }),
+    gaps.map((gap) => drawLeaderless(gap, scale, y)),
   );
 }
 
@@ -235,12 +236,11 @@ function leaderlessIn(run, region, terms) {
     );
 }
 
-function drawTerm(run, interval, scale, y, look) {
-  const { from, to, state, term } = interval;
+function drawTerm(run, { from, to, state, term }, gaps, scale, y, look) {
   const [x, width] = extent(scale, from, to);
   const name = nameOf(run, state);
-  const pause = pausesIn(run, interval).find((one) => isInside(scale, one.from, one.to));
-  const room = (pause ? extent(scale, from, pause.from)[1] : width) - 7;
+  const gap = gaps.find((one) => one.from >= from && one.from < to);
+  const room = (gap ? extent(scale, from, gap.from)[1] : width) - 7;
   const names = [name, name.replace(/\.[^.]*$/, "")]; // A short term has no room for the region.
   const labels = term ? [`${name}, term ${term}`, `${name} (${term})`, ...names, `${term}`] : names;
   const label = labels.find((one) => textWidth(one, 10.5) <= room);

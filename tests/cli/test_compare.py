@@ -59,6 +59,7 @@ def test_matching_runs_exit_with_0(
     assert (outcome.status, outcome.err) == (0, STARTING), outcome.out
     lines = outcome.out.splitlines()
     assert lines[0] == "All measurements on live are within the simulated range."
+    assert lines[1].startswith("The timings are based on the ")
     assert ["flaps", "0", "0"] in [line.split() for line in lines]
     assert max(map(len, lines)) <= 80
 

@@ -248,6 +248,7 @@ def test_seeds_are_summarized_in_order(swimnomad: CommandLine, tmp_path: Path) -
     assert outcome.status == 0
     assert outcome.out.splitlines() == [
         "No harm was observed in 3 runs.",
+        "The timings are based on the lan profile.",
         "passed: 3 of 3 seeds (43.9% to 100%)",
         "convergence: 0.076 s in the median run",
         "Ranges in parentheses are 95% confidence intervals.",
@@ -324,8 +325,8 @@ def test_multi_file_results_are_labelled(swimnomad: CommandLine, tmp_path: Path)
     )
     assert outcome.status == 1
     lines = outcome.out.splitlines()
-    assert lines[lines.index(f"{good}:") + 2] == "  passed: 2 of 2 seeds (34.2% to 100%)"
-    assert lines[lines.index(f"{bad}:") + 2] == "  passed: 0 of 2 seeds (0% to 65.8%)"
+    assert lines[lines.index(f"{good}:") + 3] == "  passed: 2 of 2 seeds (34.2% to 100%)"
+    assert lines[lines.index(f"{bad}:") + 3] == "  passed: 0 of 2 seeds (0% to 65.8%)"
     assert f"  repeat: swimnomad run {bad} --on sim --seed 1" in lines
     assert lines[-1] == "2 files: 1 passed, 1 failed"
     assert sorted(path.name for path in folder.iterdir()) == ["bad", "good", "index.html"]

@@ -44,6 +44,7 @@ def test_search_without_violations_prints_progress_and_writes_no_files(
     assert main(["explore", str(BASE), "--runs", "1", "--jobs", "2"]) == 0
     captured = capsys.readouterr()
     assert captured.out.splitlines()[-1] == "no violations found"
+    assert "The timings are based on " in captured.out
     assert "searching [1 of 1 runs]" in captured.err.splitlines()
     assert list(tmp_path.iterdir()) == []
 

@@ -77,6 +77,10 @@ class Detections:
         """Seconds from a kill to each observer's failure event, for all kills."""
         return [seconds for kill in self.kills for seconds in kill.reported.values()]
 
+    def of(self, subject: str) -> Sequence[Outage]:
+        """Return the ongoing outages of one node, oldest first."""
+        return self._open.get(subject, ())
+
     def ongoing(self) -> list[Outage]:
         """Return the outages of all nodes, oldest first."""
         return sorted(chain(*self._open.values()), key=lambda outage: outage.time)

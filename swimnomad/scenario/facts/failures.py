@@ -30,6 +30,7 @@ class CloseCall(Value, frozen=True):
 
     `time_s`: when it was refuted; `left_s`: the seconds left until the observer would have marked
     the member failed; `confirmations`: the number of other accusers known to the observer.
+    The other fields are its cause, as in a `Flap`.
     """
 
     time_s: float
@@ -37,6 +38,10 @@ class CloseCall(Value, frozen=True):
     member: str
     left_s: float
     confirmations: int
+    fault: str | None = None
+    fault_node: str | None = None
+    fault_start_s: float | None = None
+    fault_had_ended: bool = False
 
 
 class LiveNodeFailed(Change, frozen=True):
@@ -88,21 +93,24 @@ class FailureEvents:
         """The suspicion that a peer acted on last, by member and incarnation; None for any."""
 
     def classified(self, event: SuspicionResolved) -> SuspicionResolved:
-        """Return the end of a suspicion, with whether it is a close call."""
+        """Return the end of a suspicion, with whether it is a close call, and its cause."""
         now, observer, member = event.time, event.observer, event.ended.node
         if event.ended.outcome != "refuted" or self._nodes.is_apart(observer, member):
             return replace(event, is_close_call=False)
         accusation = self._accusation(now, observer, member, None)
         causes = self._faults.possible_causes(accusation, now)
-        was_dead = any(fault.kind.ends_process and fault.is_on(member) for fault in causes)
-        return replace(event, is_close_call=not was_dead)
+        if any(fault.kind.ends_process and fault.is_on(member) for fault in causes):
+            return replace(event, is_close_call=False)
+        cause = self._faults.blame(accusation, now, observer, member).cause(now)
+        return SuspicionResolved(now, observer, event.ended, True, *cause)
 
     @on(SuspicionResolved)
     def _on_resolved(self, event: SuspicionResolved) -> None:
         if event.is_close_call:
             now, ended = round(event.time, 6), event.ended
             left = round(max(ended.left, 0.0), 6)
-            call = CloseCall(now, event.observer, ended.node, left, ended.confirmations)
+            cause = event.fault, event.fault_node, event.fault_start_s, event.fault_had_ended
+            call = CloseCall(now, event.observer, ended.node, left, ended.confirmations, *cause)
             self.close_calls.add(call, round(ended.reserve, 6))
 
     @on(ViewChanged)

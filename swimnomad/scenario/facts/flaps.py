@@ -11,7 +11,6 @@ across a partition is expected, and is listed separately.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -52,20 +51,8 @@ class Flap(Value, frozen=True):
 
 def new_flap(now: float, node: str, observer: str, peers: int, blame: Blame) -> Flap:
     """Return an episode that starts now, before its first observer is counted."""
-    fault = blame.fault
-    return Flap(
-        node=node,
-        start_s=round(now, 6),
-        end_s=None,
-        observers=0,
-        peers=peers,
-        first_observer=observer,
-        fault=None if fault is None else fault.kind.word,
-        fault_node=blame.node,
-        fault_start_s=round(fault.start, 6) if fault and fault.start > -math.inf else None,
-        fault_had_ended=fault is not None and fault.end <= now,
-        across_partition=blame.across_partition,
-    )
+    start, cause = round(now, 6), blame.cause(now)
+    return Flap(node, start, None, 0, peers, observer, *cause, blame.across_partition)
 
 
 class FlapModelled(RunEvent, frozen=True):

@@ -42,6 +42,7 @@ class ModelFacts:
         self._stream, self._faults = stream, stream.facts.faults
         self._accusations: dict[tuple[int, int], Accusation] = {}
         """The first accusation of each live member, by its number and incarnation."""
+        self._latest: dict[int, Accusation] = {}
         self.cluster = cluster
         self.nodes = nodes
         self.listeners: list[Callable[[ReportBatch], None]] = []
@@ -167,7 +168,7 @@ class ModelFacts:
             if (subject, incarnation) not in self._accusations and (after != ALIVE).any():
                 first = int((after != ALIVE).argmax())
                 accusation = self._accusation(float(times[first]), int(observers[first]))
-                self._accusations[subject, incarnation] = accusation
+                self._accusations[subject, incarnation] = self._latest[subject] = accusation
             if (is_marked := (after == DEAD) & (before < DEAD)).any():
                 accusation = self._accusations[subject, incarnation]
                 self._on_failed(subject, accusation, *select(is_marked, times, observers))
@@ -213,11 +214,15 @@ class ModelFacts:
         extremes = sorted({int(left.argmin()), int(reserve.argmin())})
         self.close_calls.count += len(left) - len(extremes)
         for one in extremes:
+            now = float(refuted.times[one])
+            observer, member = names[refuted.observers[one]], names[refuted.subjects[one]]
+            accusation = self._latest[int(refuted.subjects[one])]
             call = CloseCall(
-                round(float(refuted.times[one]), 6),
-                names[refuted.observers[one]],
-                names[refuted.subjects[one]],
+                round(now, 6),
+                observer,
+                member,
                 round(float(left[one]), 6),
                 int(confirmations[one]),
+                *self._faults.blame(accusation, now, observer, member).cause(now),
             )
             self.close_calls.add(call, round(float(reserve[one]), 6))

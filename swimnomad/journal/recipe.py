@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from typing import Any, Literal
+from typing import Literal
 
 from swimnomad.base.names import Value
 from swimnomad.nomad.gossip.core import NomadCore, ServersOnly
@@ -46,17 +46,14 @@ def generator(seed: str) -> random.Random:
 
 def recipe_of(core: Core, seed: str) -> Recipe | None:
     """Return the recipe for a newly created core, or None if its type is unknown."""
-    inner: Any = core
-    while not isinstance(inner, SwimNode | SerfNode | NomadCore):
-        inner = getattr(inner, "core", None)  # wrappers expose the wrapped core as `.core`
-        if inner is None:
-            return None
-    if isinstance(inner, SwimNode):
-        return Recipe("swim", seed, inner.config)
-    if isinstance(inner, SerfNode):
-        return Recipe("serf", seed, inner.config.swim, inner.config, keys=_keys_of(inner))
-    serf, keys = inner.serf.config, _keys_of(inner.serf)
-    return Recipe("nomad", seed, serf.swim, serf, inner.region, inner.allow_any_serf, keys)
+    if isinstance(core, SwimNode):
+        return Recipe("swim", seed, core.config)
+    if isinstance(core, SerfNode):
+        return Recipe("serf", seed, core.config.swim, core.config, keys=_keys_of(core))
+    if not isinstance(core, NomadCore):
+        return None
+    serf, keys = core.serf.config, _keys_of(core.serf)
+    return Recipe("nomad", seed, serf.swim, serf, core.region, core.allow_any_serf, keys)
 
 
 def _keys_of(serf: SerfNode) -> tuple[bytes, ...]:

@@ -12,7 +12,7 @@ from swimnomad.protocol.swim.node import SwimNode
 
 
 def find_gossip_node(core: Core | None) -> SwimNode | None:
-    """Return the `SwimNode` inside a possibly wrapped core, or None if it has none."""
+    """Return the `SwimNode` inside a core, or None if it has none."""
     layer: Any = core
     for _ in range(3):
         if isinstance(layer, SwimNode):
@@ -46,14 +46,11 @@ def serf_node(core: Core | None) -> SerfNode:
 
 
 def nomad_core_of(core: Core) -> NomadCore:
-    """Return the `NomadCore` inside a possibly wrapped core.
+    """Return a core as the `NomadCore` that it must be.
 
     Raises:
         UsageError: If the core is not a Nomad server.
     """
-    inner: Any = core
-    while inner is not None:
-        if isinstance(inner, NomadCore):
-            return inner
-        inner = getattr(inner, "core", None)
-    raise UsageError(f"only Nomad servers run Raft, got {type(core).__name__}")
+    if not isinstance(core, NomadCore):
+        raise UsageError(f"only Nomad servers run Raft, got {type(core).__name__}")
+    return core

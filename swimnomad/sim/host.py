@@ -81,6 +81,25 @@ class Companion(Protocol):
         ...
 
 
+class Inspector(Protocol):
+    """Reads the state of one core after each of its steps. It sees no effects, and changes nothing.
+
+    Attributes:
+        has_raised: Whether it has reported an exception. The core's state is then unknown, so the
+            host gives it no further input.
+    """
+
+    has_raised: bool
+
+    def after_step(self) -> None:
+        """Inspect the core, which has handled an input."""
+        ...
+
+    def note_error(self, error: Exception, incoming: Value) -> None:
+        """Report an exception of the core, unless it is the valid rejection of a command."""
+        ...
+
+
 def core_seed(seed: int | str, name: str, boots: int) -> str:
     """Return the random seed for a host's next core, which differs on every restart."""
     return f"{seed}/{name}/{boots}" if boots else f"{seed}/{name}"
@@ -98,6 +117,7 @@ class Host:
         "_inbox",
         "_inbox_bytes",
         "_inbox_connections",
+        "_inspector",
         "_journal",
         "_late",
         "_left_over",
@@ -118,6 +138,7 @@ class Host:
         "companions",
         "core",
         "faults",
+        "inspect",
         "is_paused",
         "jump",
         "name",
@@ -159,6 +180,9 @@ class Host:
         """Reschedules the timers of an application, which may run without a core."""
         self.on_error: Callable[[Exception], None] | None = None
         """Receives what the code of the process raises. Without it, that ends the run."""
+        self.inspect: Callable[[Host], Inspector] | None = None
+        """Returns the inspector for the core of a process that boots."""
+        self._inspector: Inspector | None = None
         self.traffic = Traffic()
         self._schedule = schedule
         self._network = network
@@ -226,6 +250,7 @@ class Host:
         assert self.core is None, f"{self.name} is already running"
         self._wake()
         self.core = core
+        self._inspector = None if self.inspect is None else self.inspect(self)
         if self._journal is not None:
             recipe = recipe_of(core, core_seed(self._seed, self.name, self.boots))
             self._note("boot", address=self.address, recipe=recipe)
@@ -384,8 +409,10 @@ class Host:
 
         `not_before` is a lower bound on the local time that the core sees.
         """
-        core = self.core
+        core, inspector = self.core, self._inspector
         assert core is not None, f"{self.name} is not running"
+        if inspector is not None and inspector.has_raised:
+            return
         now = own = self._schedule.now
         if self.jump is not None and not (
             now <= self.jump.drained and isinstance(incoming, DatagramReceived | StreamInput)
@@ -401,9 +428,14 @@ class Host:
         try:
             effects: list[Any] = core.handle(incoming, own)  # dispatched by type below
         except Exception as error:
-            error.add_note(f"node {self.name} at {now!r} s, handling {incoming!r}"[:2000])
-            self.fail(error)
+            if inspector is not None:
+                inspector.note_error(error, incoming)
+            if inspector is None or not inspector.has_raised:
+                error.add_note(f"node {self.name} at {now!r} s, handling {incoming!r}"[:2000])
+                self.fail(error)
             return
+        if inspector is not None:
+            inspector.after_step()
         if journal is not None:
             journal.effects(now, self.name, effects)
         for effect in effects:

@@ -41,12 +41,12 @@ gone: it is not part of any chain, must not be listed as alive, and may be decla
 Raft invariants are in `servers/invariants.py`. Set `Servers.report` to `Invariants.report` to
 collect their violations here.
 
-The checks use no randomness and send no input, so they do not change a run's journal.
+The checks use no randomness and send no input. They do not wrap or replace a core either: each host
+calls an `Inspector` after a step, so all other code sees the same objects with and without them.
 """
 
 from __future__ import annotations
 
-import random
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
@@ -54,9 +54,7 @@ from swimnomad.base.names import Address, Value, host_of_ip
 from swimnomad.base.timers import TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.events import Lifecycle, Status
-from swimnomad.protocol.serf.inputs import SerfInput
 from swimnomad.protocol.serf.node import SerfNode
-from swimnomad.protocol.swim.effects import Effect
 from swimnomad.protocol.swim.inputs import (
     DatagramReceived,
     StreamEnded,
@@ -66,7 +64,7 @@ from swimnomad.protocol.swim.inputs import (
 )
 from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.wire.messages import NodeState
-from swimnomad.sim.cluster import CoreFactory, GossipCore, NodeSpec
+from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
 
@@ -147,10 +145,10 @@ class _Life(NamedTuple):
 
 
 class Invariants:
-    """Invariant checker for all cores created by a factory wrapped with `watch`.
+    """Invariant checker for all nodes of a world.
 
     Args:
-        world: The world to check, which must not have run yet.
+        world: The world to check, which must not have any hosts yet.
         bound: Maps cluster size to recovery time in seconds, the grace period of `false-death`.
         patience: Maps cluster size to worst-case convergence time; defaults to `bound`.
     """
@@ -171,29 +169,24 @@ class Invariants:
         self._patience = 0.0
         self._host_count = 0
         """The cluster size for which `_bound` and `_patience` were computed."""
-        self._nodes: dict[str, WatchedCore] = {}
+        self._nodes: dict[str, NodeInspector] = {}
         self._hosts_by_member: dict[str, list[str]] = {}
         self._lives: dict[str, _Life] = {}
         self._ahead: dict[str, float] = {}
         self._disturbed: dict[str, float] = {}
         self._disturbed_last = world.now
         self._is_agreement_due = True
+        world.inspect = self._inspect
         world.schedule.at(world.now, self._look)
 
-    def watch(self, make_core: CoreFactory) -> CoreFactory:
-        """Wrap a core factory so that its cores are checked after every step."""
-
-        def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
-            node = WatchedCore(make_core(spec, rng), self, spec.name)
-            self._nodes[spec.name] = node
-            namesakes = self._hosts_by_member.setdefault(node.serf.name, [])
-            if spec.name not in namesakes:
-                namesakes.append(spec.name)
-            # Do not wait for the next poll: the node's first steps already count as disturbed.
-            self._disturb(spec.name)
-            return node
-
-        return make
+    def _inspect(self, host: Host) -> NodeInspector:
+        node = self._nodes[host.name] = NodeInspector(serf_node(host.core), self, host.name)
+        namesakes = self._hosts_by_member.setdefault(node.serf.name, [])
+        if host.name not in namesakes:
+            namesakes.append(host.name)
+        # Do not wait for the next poll: the node's first steps already count as disturbed.
+        self._disturb(host.name)
+        return node
 
     def disturb(self, nodes: Iterable[str]) -> None:
         """Mark these nodes as currently affected by a fault.
@@ -244,7 +237,7 @@ class Invariants:
                 yield from self._wrong_views(observer, group, running)
 
     def _wrong_views(
-        self, observer: str, group: list[str], running: dict[str, WatchedCore]
+        self, observer: str, group: list[str], running: dict[str, NodeInspector]
     ) -> Iterator[str]:
         members, label = running[observer].serf.members, running[observer].label
         for subject in group:
@@ -344,20 +337,18 @@ class Invariants:
             )
 
 
-class WatchedCore:
-    """A core wrapper that checks the invariants after each step."""
+class NodeInspector:
+    """The `Inspector` that checks the invariants of one process."""
 
-    def __init__(self, core: GossipCore, invariants: Invariants, node: str) -> None:
-        self.core = core
-        """The wrapped core."""
-        self.serf: SerfNode = core.serf
+    def __init__(self, serf: SerfNode, invariants: Invariants, node: str) -> None:
+        self.serf = serf
+        self.has_raised = False
         self._invariants = invariants
         self._node = node
         self._memory: dict[str, _Claim] = {}
-        self._has_raised = False
         # The invariants concern a node's internals, so this is the only code outside the protocol
         # packages that reads them.
-        context = core.serf._context
+        context = serf._context
         self.label = context.config.swim.label
         """The node's gossip label; empty if it has none."""
         self._serf_table = context.table
@@ -366,31 +357,15 @@ class WatchedCore:
         clocks = context.clocks
         self._clocks = (clocks.member, clocks.event, clocks.query)
         self._times = tuple(clock.time for clock in self._clocks)
-        self._limits = tuple(_limits_of(core.serf))
+        self._limits = tuple(_limits_of(serf))
 
-    def handle(self, incoming: SerfInput, now: float) -> list[Effect]:
-        """Pass an input to the core, then check the invariants.
-
-        A core that raises is left in an unknown state, so it is reported and gets no further input.
-
-        Raises:
-            UsageError: If the core rejects a command.
-        """
-        if self._has_raised:
-            return []
-        try:
-            effects = self.core.handle(incoming, now)
-        except Exception as error:
-            if isinstance(error, UsageError) and not isinstance(incoming, _FROM_PEERS):
-                raise
-            self._has_raised = True
+    def note_error(self, error: Exception, incoming: Value) -> None:
+        if not isinstance(error, UsageError) or isinstance(incoming, _FROM_PEERS):
+            self.has_raised = True
             found = f"{type(error).__name__}: {error}, while handling {incoming!r}"
-            self._invariants.report("raises", self._node, "no exception", found)
-            return []
-        self._look()
-        return effects
+            self._report("raises", "no exception", found)
 
-    def _look(self) -> None:
+    def after_step(self) -> None:
         memory = self._memory
         table = self.serf.swim.table
         for entry in table:
@@ -486,7 +461,7 @@ def _limits_of(serf: SerfNode) -> Iterator[tuple[str, Callable[[], int], int]]:
     yield "half-read requests", lambda: streams._partial, swim_config.inflight_push_pulls_max
 
 
-def _groups(nodes: dict[str, WatchedCore], addresses: dict[str, Address]) -> Iterator[list[str]]:
+def _groups(nodes: dict[str, NodeInspector], addresses: dict[str, Address]) -> Iterator[list[str]]:
     """Yield the groups of mutually reachable nodes, preserving the order of `nodes`."""
     by_address = {address: name for name, address in addresses.items()}
     links: dict[str, dict[str, None]] = {name: {} for name in nodes}

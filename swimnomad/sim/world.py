@@ -12,7 +12,7 @@ from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.protocol.swim.remarks import Remark
 from swimnomad.sim.collector import collected_rarely
-from swimnomad.sim.host import Host, Observer, core_seed
+from swimnomad.sim.host import Host, Inspector, Observer, core_seed
 from swimnomad.sim.network import Link, Network
 from swimnomad.sim.schedule import Jump, new_schedule
 from swimnomad.sim.streams import StreamNetwork
@@ -48,6 +48,8 @@ class World:
         """Like `observers`, for the diagnostics of the cores that report to `note_remark`."""
         self.boot_observers: list[Callable[[Host], None]] = []
         """Callbacks for each node whose process has started."""
+        self.inspect: Callable[[Host], Inspector] | None = None
+        """The value of `Host.inspect` for the hosts that are added from now on."""
         self.first_address = FIRST_ADDRESS
         self.epoch = AGENTS_EPOCH
         """The Unix time that agents show when their clock is at 0."""
@@ -81,6 +83,7 @@ class World:
         if name in self.hosts:
             raise UsageError(f"a host named {name!r} already exists")
         host = self.hosts[name] = self.make_host(name, region)
+        host.inspect = self.inspect
         return host
 
     def make_host(

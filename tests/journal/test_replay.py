@@ -20,7 +20,7 @@ from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Timer
-from swimnomad.sim.cluster import SimCluster, nomad_core
+from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.converged import boot_converged, swim_nodes
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.world import World
@@ -47,7 +47,7 @@ def test_every_node_replays_identically_after_faults(eventful: list[str], number
     assert result.effects == sum('"effect":' in line for line in mine)
 
 
-def test_swim_serf_and_invariant_wrapped_cores_replay(tmp_path: Path) -> None:
+def test_swim_serf_and_invariant_checked_cores_replay(tmp_path: Path) -> None:
     def gossip(world: World) -> None:
         swim_nodes(world, 3)
 
@@ -58,8 +58,8 @@ def test_swim_serf_and_invariant_wrapped_cores_replay(tmp_path: Path) -> None:
         )
 
     def watched(world: World) -> None:
-        make_core = Invariants(world, lambda _: 100.0).watch(nomad_core)
-        SimCluster(world, make_core).build_converged({"global": 3}, "local")
+        Invariants(world, lambda _: 100.0)
+        SimCluster(world).build_converged({"global": 3}, "local")
 
     for number, build in enumerate((gossip, serf, watched)):
         path = tmp_path / f"{number}"

@@ -14,7 +14,7 @@ from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent, SetTags
 from swimnomad.protocol.swim.inputs import Leave
 from swimnomad.scenario.spec.bounds import convergence_bound
-from swimnomad.sim.cluster import SimCluster, nomad_core
+from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.world import World
 
@@ -49,7 +49,7 @@ class FaultyCluster(RuleBasedStateMachine):
     def boot(self, seed: int, converged: bool) -> None:
         self.world = World(seed)
         self.promises = Invariants(self.world, bound, patience)
-        self.cluster = SimCluster(self.world, self.promises.watch(nomad_core))
+        self.cluster = SimCluster(self.world)
         build = self.cluster.build_converged if converged else self.cluster.build
         build({"global": SIZE}, PROFILE)
         self.sent = 0

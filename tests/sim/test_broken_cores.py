@@ -47,7 +47,7 @@ def live(change: dict[str, object], life: Life) -> list[str]:
 
     world = World(1)
     invariants = Invariants(world, lambda _: PATIENCE)
-    cluster = SimCluster(world, invariants.watch(make))
+    cluster = SimCluster(world, make)
     cluster.build({"global": NODES}, PROFILE)
     world.run_for(5.0)
     life(world, cluster)

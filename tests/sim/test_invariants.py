@@ -71,7 +71,7 @@ def pool(
     """
     world = World(1, rests=False)
     invariants = Invariants(world, lambda nodes: bound)
-    cluster = SimCluster(world, invariants.watch(make_core))
+    cluster = SimCluster(world, make_core)
     cluster.build({"global": NODES}, PROFILE)
     world.run_for(3.0)
     assert invariants.violations == []
@@ -444,7 +444,7 @@ def test_missed_convergence_deadline_is_reported() -> None:
 def test_convergence_deadline_may_exceed_grace_period() -> None:
     world = World(1)
     invariants = Invariants(world, lambda nodes: 10.0, lambda nodes: 30.0)
-    cluster = SimCluster(world, invariants.watch(nomad_core))
+    cluster = SimCluster(world, nomad_core)
     cluster.build({"global": NODES}, PROFILE)
     world.run_until(5.0)
     serf_of(cluster, "node-2")._context.table.erase("node-3.global")
@@ -562,8 +562,8 @@ def apply_all_faults(world: World, cluster: SimCluster) -> None:
 
 
 def test_correct_core_satisfies_all_invariants_and_checks_do_not_change_journal() -> None:
-    def run(world: World, make_core: CoreFactory) -> None:
-        cluster = SimCluster(world, make_core)
+    def run(world: World) -> None:
+        cluster = SimCluster(world)
         cluster.build({"global": NODES}, PROFILE)
         world.run_for(3.0)
         apply_all_faults(world, cluster)
@@ -571,8 +571,8 @@ def test_correct_core_satisfies_all_invariants_and_checks_do_not_change_journal(
     watched, plain = Journal(1), Journal(1)
     world = World(1, watched)
     invariants = Invariants(world, lambda nodes: convergence_bound(nodes, PROFILE).total)
-    run(world, invariants.watch(nomad_core))
+    run(world)
     assert [str(one) for one in invariants.violations] == []
     assert list(invariants.disagreements()) == []
-    run(World(1, plain), nomad_core)
+    run(World(1, plain))
     assert watched.sha256() == plain.sha256()

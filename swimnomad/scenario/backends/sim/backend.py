@@ -101,8 +101,6 @@ class SimBackend(Backend):
             self.invariants = Invariants(self.world, self._bound, self.patience)
             self.invariants.before_violation = lambda: facts.before_change(self.now, "errors")
         self._core_factory = self._followed(make_core or self._make_core)
-        if self.invariants is not None:
-            self._core_factory = self.invariants.watch(self._core_factory)
         self.cluster: SimCluster
         """The simulated cluster, set by `open`."""
         self.client_hosts: dict[str, Host] = {}

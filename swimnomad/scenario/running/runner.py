@@ -196,7 +196,9 @@ class Run(Generic[B_co]):
             StallSource(scenario.network, number, self._context.lasting, self._seed).plan()
         if scenario.skip_idle and isinstance(backend, IdleSkipping):
             # A script does not know its length, and its saved file must repeat its run.
-            planned = 0.0 if scenario.exact_timing else planned_seconds(scenario)
+            # The checks do not count either: they must not change the run.
+            unchecked = msgspec.structs.replace(scenario, expect=())
+            planned = 0.0 if scenario.exact_timing else planned_seconds(unchecked)
             self.loop.idle = backend.skip_idle(planned)
         await self.loop.start()
         if scenario.settle:

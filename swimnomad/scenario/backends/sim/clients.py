@@ -37,6 +37,8 @@ SILENCE = TokenAnswer(AccessOutcome.UNKNOWN, why="no answer")
 T = TypeVar("T")
 HOLD_JITTER = 16
 """A held request is retried after a random time of up to 1/16 of the hold time."""
+LOOK_INTERVAL = 0.1
+"""Seconds between two looks at a leader whose state may not be up to date."""
 
 
 class _Call(NamedTuple):
@@ -75,7 +77,26 @@ class OutsideClients:
                 waiting.pop()(reply)
 
         self._schedule.at(now + ANSWER_TIME, answer, SILENCE)
-        self._receive(name, _Call(request, answer, now, is_local or self._are_local))
+        handle = self._look_at_tokens if request.action == "list" else self._receive
+        handle(name, _Call(request, answer, now, is_local or self._are_local))
+
+    def _look_at_tokens(self, name: str, call: _Call) -> None:
+        """List a leader's tokens for a check, without the messages that would change the run."""
+        server, now = self._cluster.server(name), self._schedule.now
+        if server is None or not server.leads:
+            call.then(NO_LEADER)
+        elif server.is_ready and self._has_quorum(server):
+            names = tuple(token.name for token in server.state.tokens())
+            call.then(TokenAnswer(AccessOutcome.DONE, names=names))
+        elif now < call.sent + ANSWER_TIME:
+            self._schedule.at(now + LOOK_INTERVAL, self._look_at_tokens, name, call)
+
+    def _has_quorum(self, leader: SimServer) -> bool:
+        """Return whether most voters are in the leader's term, so that no later leader exists."""
+        voters = {peer.address for peer in leader.configuration if peer.is_voter}
+        servers = filter(None, map(self._cluster.server, self._cluster.specs))
+        current = {server.address for server in servers if server.term == leader.term}
+        return 2 * len(voters & current) > len(voters)
 
     def _receive(self, name: str, call: _Call) -> None:
         host, server = self._cluster.host(name), self._cluster.server(name)
@@ -86,7 +107,7 @@ class OutsideClients:
             return  # The client times out.
         elif server is None:
             self._forward(name, self._server_for(name), call)
-        elif server.leads and call.request.action in ("read", "list"):
+        elif server.leads and call.request.action == "read":
             on_read = partial(self._on_read, server, call.request, call.then)
             server.read(ANSWER_TIME - waited, on_read)
         elif server.leads:
@@ -173,9 +194,6 @@ class OutsideClients:
     ) -> None:
         if error is not None:
             then(_failed(error))
-        elif request.action == "list":
-            names = tuple(token.name for token in server.state.tokens())
-            then(TokenAnswer(AccessOutcome.DONE, names=names))
         else:
             found = server.state.token(request.accessor)
             names = () if found is None else (found.name,)

@@ -1,0 +1,136 @@
+"""No check, record, journal or log changes a simulated run. A check may only make it longer."""
+
+import json
+import re
+from itertools import takewhile
+
+import pytest
+from hypothesis import given, note, settings
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+from swimnomad.scenario.facts.events import RunStarted
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
+from swimnomad.tools.report.recorder import Recorder
+from tests.scenario.verdicts.scenarios import NODES, TIMES, scenarios
+
+SEEDS = st.integers(1, 10**6)
+MOVED_VOTERS = """
+cluster: {nodes: 3, raft: true, start: ready, product: nomad}
+steps:
+  - {at: 1s, restart: {target: [node-1, node-2], address: new}, id: f0}
+expect:
+  - {leader-changes: 0}
+  - {invariants: }
+duration: 20s
+"""
+
+
+def journal_of(scenario, seed, path):
+    """Return the lines of a run's journal, without the end marker."""
+    run_scenario(scenario, seed, RunOptions(journal_path=path))
+    return path.read_text().splitlines()[:-1]
+
+
+def assert_checks_change_nothing(scenario, seed, path):
+    checked = journal_of(scenario, seed, path)
+    unchecked = journal_of(replace(scenario, expect=()), seed, path)
+    # Either run may be the longer one, since a file without checks waits for convergence.
+    pairs = list(zip(checked, unchecked, strict=False))
+    same = len(list(takewhile(lambda pair: pair[0] == pair[1], pairs)))
+    assert pairs[same : same + 1] == []
+
+
+def outcome_of(scenario, seed, options):
+    """Return a run's result, and the state that shows any difference in its packets."""
+    run = simulated_run(scenario, seed, options)
+    result = run.backend.complete(run.run())
+    world = run.backend.world
+    traffic = [(host.traffic.sendings, host.traffic.bytes_sent) for host in world.hosts.values()]
+    return replace(result, journal_sha256=None), traffic, world.network.rng.getstate()
+
+
+@st.composite
+def observed_scenarios(draw):
+    """Add the checks that read from the nodes, and the steps and settings that they can disturb."""
+    document = draw(scenarios())
+    cluster, steps, expect = document["cluster"], document["steps"], document["expect"]
+    expect += [{"invariants": {}}, {"load": {"messages-per-second": 50}, "at": draw(TIMES)}]
+    if "raft" in cluster:
+        steps.insert(0, {"write": {"rate": 2, "for": draw(st.sampled_from([3, 15]))}})
+        expect += [{word: {}, "at": draw(TIMES)} for word in ("no-lost-writes", "linearizable")]
+    if draw(st.booleans()):
+        move = {"restart": {"target": NODES[-2:], "address": "new"}}
+        steps.append(move | {"after": draw(TIMES)})
+    if draw(st.booleans()):
+        late = {"at": 200.5 + draw(TIMES)}
+        steps.append({"at": 300, "event": {"name": "late", "target": NODES[-1]}})
+        expect += [{"no-lost-writes" if "raft" in cluster else "converged": {}} | late]
+        document |= {"skip-idle": True, "duration": 305}
+    text = re.sub(
+        r'("(?:at|after|for|within|duration)": |", "max": )([\d.]+)',
+        r'\1"\2s"',
+        json.dumps(document),
+    )
+    note(text)
+    return load_text(text)
+
+
+@pytest.mark.long
+@settings(max_examples=settings().max_examples // 10)
+@given(observed_scenarios(), SEEDS)
+def test_checks_do_not_change_the_journal(tmp_path_factory, scenario, seed):
+    assert_checks_change_nothing(scenario, seed, tmp_path_factory.getbasetemp() / "checked.journal")
+
+
+@pytest.mark.long
+@settings(max_examples=settings().max_examples // 10)
+@given(observed_scenarios(), SEEDS)
+def test_journal_record_and_logs_do_not_change_the_result(tmp_path_factory, scenario, seed):
+    directory = tmp_path_factory.getbasetemp()
+    lines = []
+    options = RunOptions(
+        journal_path=directory / "observed.journal",
+        watched_by=(recorder := Recorder(directory / "observed.jsonl")),
+        logs=NodeLogs(lambda _, line: lines.append(line)),
+    )
+    recorder(RunStarted(scenario, "sim", seed))
+    try:
+        assert outcome_of(scenario, seed, options) == outcome_of(scenario, seed, NO_JOURNAL)
+    finally:
+        recorder.close()
+    assert lines
+
+
+def test_invariants_check_does_not_change_how_servers_accept_moved_voters(tmp_path):
+    scenario = load_text(MOVED_VOTERS)
+    assert_checks_change_nothing(scenario, 1, tmp_path / "journal")
+    checked = run_scenario(scenario)
+    unchecked = run_scenario(replace(scenario, expect=scenario.expect[:1]))
+    assert checked.journal_sha256 == unchecked.journal_sha256
+    assert checked.checks[:1] == unchecked.checks
+
+
+def test_no_lost_writes_check_sends_no_messages(tmp_path):
+    scenario = load_text("""
+cluster: {nodes: 3, raft: true, start: ready}
+steps: [{write: {rate: 5, for: 4s}}]
+expect: [{no-lost-writes: , at: 2s}]
+duration: 5s
+""")
+    assert run_scenario(scenario).passed
+    assert_checks_change_nothing(scenario, 1, tmp_path / "journal")
+
+
+def test_late_check_does_not_prevent_skipping_on_a_lossy_network(tmp_path):
+    scenario = load_text("""
+cluster: {nodes: 3, profile: lan, start: converged}
+network: {loss: 1%}
+skip-idle: true
+duration: 60s
+expect: [{converged: , at: 5m}]
+""")
+    assert run_scenario(replace(scenario, expect=())).skipped.seconds > 0
+    assert_checks_change_nothing(scenario, 1, tmp_path / "journal")

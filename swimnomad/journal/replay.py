@@ -178,11 +178,10 @@ class _Node:
     def _gossip_input(self, line: dict[str, Any], where: str) -> object:
         kind = _kind_of(INPUTS, line["input"], where)
         with _errors_at(where):
-            return (
-                Converge(self.rosters[line["roster"]])
-                if kind is Converge
-                else _read_fields(kind, line)
-            )
+            if kind is Converge:
+                randomizes_phases = read(line.get("randomizes_phases", False), bool)
+                return Converge(self.rosters[line["roster"]], randomizes_phases)
+            return _read_fields(kind, line)
 
 
 def _time(value: float) -> float:

@@ -188,7 +188,7 @@ _PLAIN: Mapping[Any, Json] = {
 def fields_schema(kind: type) -> Json:
     """Return the schemas of a struct's fields; a roster is stored as its number."""
     if kind is Converge:
-        return {"roster": {"type": "integer", "minimum": 1}}
+        return {"roster": {"type": "integer", "minimum": 1}, "randomizes_phases": _PLAIN[bool]}
     return {field: schema_of(hint) for field, hint in hints(kind).items()}
 
 

@@ -72,7 +72,8 @@ class Journal:
             start = f'{start}clock":{clock!r},"'
         if type(incoming) is Converge:
             number = self._roster_number(incoming.roster)
-            self._add(f'{start}input":"Converge","roster":{number}}}\n')
+            fields = f'"roster":{number},"randomizes_phases":{render(incoming.randomizes_phases)}'
+            self._add(f'{start}input":"Converge",{fields}}}\n')
         else:
             self._add(f'{start}input":{rest_of_line(incoming)}')
 

@@ -202,8 +202,15 @@ class SimCluster:
         names = node_names(sizes)
         for name, region in names.items():
             self.start(NodeSpec(name, region, profile, scale, self._expected(sizes[region])))
-        converge(map(self.host, names))
+        self.converge(list(map(self.host, names)))
         return list(names)
+
+    def converge(self, hosts: Sequence[Host]) -> None:
+        """Make newly booted nodes a cluster that has been running for a while."""
+        converge(hosts)
+        for host in hosts:
+            if server := self.server(host.name):
+                server.randomize_phases()
 
     def _expected(self, size: int) -> int:
         return size if self.servers is not None else 0

@@ -57,6 +57,7 @@ class SimClient:
         loop: Its clock and timers.
         port: Its RPC connections.
         on_log: Receives the level and the text of each log line.
+        first_ttl: Given its node ID and the TTL of its first heartbeat, returns the TTL to use.
     """
 
     def __init__(
@@ -70,6 +71,7 @@ class SimClient:
             datacenter="dc1",
             http=host.address,
         )
+        self._id = identity.id
         self._rng = rng = random.Random(f"{world.seed}/{host.name}/{host.boots}")
         host.boot(self)
         record = make_node(identity, NodeFacts())
@@ -78,6 +80,7 @@ class SimClient:
         )
         self.configured, self.servers = servers, ServerList(servers, rng)
         self.on_log: Callable[[str, str], None] | None = None
+        self.first_ttl: Callable[[str, float], float] | None = None
         self.loop = ProcessLoop(host, world.schedule, self._close)
         self.port = RequestPort(host, self.loop, world.network, world.streams, self._answer_ping)
         # A real client always has a blocking query open, whose failure makes it change servers.
@@ -127,6 +130,9 @@ class SimClient:
         kind, loop = call.effect.call, self.loop
         if isinstance(reply, NodeUpdate):
             is_beat = kind is NodeCall.BEAT
+            if is_beat and self.first_ttl is not None:
+                reply = replace(reply, heartbeat_ttl=self.first_ttl(self._id, reply.heartbeat_ttl))
+                self.first_ttl = None
             self.feed(client.Beaten(reply) if is_beat else client.Registered(reply))
             return
         assert isinstance(reply, Failed)

@@ -68,13 +68,18 @@ class HeartbeatDeadlines:
                 "failed to reset heartbeat since server is not leader", may_have_happened=True
             )
         self._note_time(now)
-        key = key_of(node_id)
-        count = len(self._deadlines) + (key not in self._deadlines)
-        settings = self._settings
-        base = max(settings.ttl_min, count / settings.per_second_max)
+        base = self.shortest_ttl(len(self._deadlines) + (key_of(node_id) not in self._deadlines))
         ttl = base + self._rng.uniform(0.0, base)  # Jitter keeps nodes from synchronizing.
-        self._deadlines[key] = now + ttl + settings.grace - self._paused_time
+        self.expect(node_id, now + ttl)
         return ttl
+
+    def shortest_ttl(self, nodes: int) -> float:
+        """Return the lower limit of a TTL among this many nodes, in seconds."""
+        return max(self._settings.ttl_min, nodes / self._settings.per_second_max)
+
+    def expect(self, node_id: str, at: float) -> None:
+        """Set the time at which a node's next heartbeat is due."""
+        self._deadlines[key_of(node_id)] = at + self._settings.grace - self._paused_time
 
     def forget(self, node_id: str) -> None:
         """Stop tracking a node that is down or deregistered."""

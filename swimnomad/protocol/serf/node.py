@@ -159,6 +159,7 @@ class SerfNode:
         "_reap_timeout",
         "_received_queries",
         "_replier",
+        "_rng",
         "_sent_queries",
         "_unborn",
         "joins",
@@ -176,6 +177,7 @@ class SerfNode:
         keep_keys: KeepKeys | None = None,
     ) -> None:
         config.validate()
+        self._rng = rng
         self._keyring = keyring
         self._reap_timeout = reap_timeout
         self._unborn = Member(config.swim.name, b"", 0, config.tags, Status.NONE, b"")
@@ -350,9 +352,8 @@ class SerfNode:
                 self._on_skipped(timer, due, now)
             case Start():
                 self._on_start(incoming, now)
-            case Converge(roster):
-                self._feed(incoming, now)
-                self._context.membership.converge(roster)
+            case Converge():
+                self._on_converge(incoming, now)
             case Join():
                 self.joins.join(incoming)
             case Leave(operation):
@@ -409,10 +410,15 @@ class SerfNode:
 
     def _on_start(self, start: Start, now: float) -> None:
         self._feed(start, now)
-        config = self._context.config
-        self._context.set_tick(ReapTick(), config.reap_interval, now)
-        self._context.set_tick(ReconnectTick(), config.reconnect_interval, now)
-        self._context.set_tick(QueueCheckTick(), config.queue_check_interval, now)
+        for timer, interval in _tick_intervals(self.config).items():
+            self._context.set_tick(timer, interval, now)
+
+    def _on_converge(self, converge: Converge, now: float) -> None:
+        self._feed(converge, now)
+        self._context.membership.converge(converge.roster)
+        if converge.randomizes_phases:
+            for timer, interval in _tick_intervals(self.config).items():
+                self._context.set_tick(timer, interval, now - self._rng.random() * interval)
 
     def _on_rejoin(self, known: Rejoin) -> None:
         clocks = self._context.clocks
@@ -488,16 +494,10 @@ class SerfNode:
 
     def _on_skipped(self, timer: SerfTimer, due: float, now: float) -> None:
         context, config = self._context, self._context.config
-        match timer:
-            case ReapTick():
-                interval = config.reap_interval
-                context.membership.intents.reap(now, config.recent_intent_timeout)
-            case ReconnectTick():
-                interval = config.reconnect_interval
-            case QueueCheckTick():
-                interval = config.queue_check_interval
-            case _:
-                raise UsageError(f"the timer {timer!r} cannot be skipped")
+        if (interval := _tick_intervals(config).get(timer)) is None:
+            raise UsageError(f"the timer {timer!r} cannot be skipped")
+        if isinstance(timer, ReapTick):
+            context.membership.intents.reap(now, config.recent_intent_timeout)
         context.set_timer(timer, Ticker(due, interval).advance(now))
 
     def _on_set_tags(self, command: SetTags, now: float) -> None:
@@ -570,6 +570,15 @@ class SerfNode:
             buffer.ltime_min = max(buffer.ltime_min, state.event_ltime)
         for user_event in buffered_events(state):
             self._events.receive(user_event)
+
+
+def _tick_intervals(config: SerfConfig) -> dict[SerfTimer, float]:
+    """Return the interval of each periodic timer in seconds; 0 turns a timer off."""
+    return {
+        ReapTick(): config.reap_interval,
+        ReconnectTick(): config.reconnect_interval,
+        QueueCheckTick(): config.queue_check_interval,
+    }
 
 
 def _gossip_config(config: SerfConfig) -> SwimConfig:

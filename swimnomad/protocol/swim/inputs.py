@@ -52,9 +52,13 @@ class Converge(Value, frozen=True):
     Must directly follow `Start`, and the roster must include the local node. No events or
     broadcasts result, and push/pulls are spread over their whole interval, as in a long-running
     cluster. This is not part of the protocol: it lets a simulation skip the initial join storm.
+
+    With `randomizes_phases`, the pass over the probe targets and each of Serf's periodic timers
+    also start at a random point. It is false only in the journals of earlier versions.
     """
 
     roster: Roster
+    randomizes_phases: bool = False
 
 
 class LetTicksRest(Value, frozen=True):

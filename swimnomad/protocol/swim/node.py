@@ -387,8 +387,10 @@ class SwimNode:
                 self._gossiper.let_rest(allowed)
             case TimerSkipped(timer, due, counts_empty_ticks):
                 self._on_skipped(timer, due, counts_empty_ticks)
-            case Converge(roster):
+            case Converge(roster, randomizes_phases):
                 self._on_converge(roster)
+                if randomizes_phases:
+                    self._prober.randomize_phase()
             case Start():
                 raise UsageError("the node is already started")
             case _:

@@ -116,6 +116,14 @@ class Prober:
             self._ticker = Ticker(context.now + context.rng.random() * interval, interval)
             context.set_timer(_TICK, self._ticker.due)
 
+    def randomize_phase(self) -> None:
+        """Continue the current pass as if a random peer had just been probed."""
+        context = self._context
+        order = context.table.order
+        if len(order) > 1:
+            last = context.rng.randrange(len(order) - 1)
+            self._index = len(order) if order[last] is context.own else last + 1
+
     def on_tick(self, _: ProbeTick) -> None:
         """Start a probe round, or defer it if one is still in progress."""
         context = self._context

@@ -77,7 +77,7 @@ class ModelCluster:
         self._probes = Probes(members, views, claims, self._gossip)
         self._push_pulls = PushPulls(members, views, claims, reconnect_interval)
         intervals = config.gossip_interval, config.probe_interval, config.push_pull_interval
-        self._interval = min(filter(None, intervals), default=1.0)
+        self._interval = min(filter(None, (*intervals, reconnect_interval)), default=1.0)
         self._ticks = 0
 
     @property

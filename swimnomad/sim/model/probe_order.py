@@ -25,6 +25,8 @@ class ProbeOrder:
         self._strides = where(np.gcd(np.arange(members.count), members.count) == 1)
         self._target, self._stride, self._left = np.zeros((3, members.count), np.int32)
         self._shuffle(np.arange(members.count))
+        # The cluster has been running for a while, so each member is somewhere in its pass.
+        self._left -= members.rng.integers(members.count, size=members.count, dtype=np.int32)
 
     def next_targets(self, probers: Ints, now: float) -> tuple[Ints, Ints]:
         """Return each prober's next target and its state, which is DEAD if there is none."""

@@ -7,7 +7,7 @@ would never merge.
 
 from __future__ import annotations
 
-import numpy as np
+from functools import cached_property
 
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.sim.model.arrays import Ints, Times, select, where
@@ -29,35 +29,38 @@ class PushPulls:
         interval = push_pull_interval(members.config.push_pull_interval, members.count)
         self._tickers = Tickers(members.count, interval, members.rng)
         self._reconnect_interval = reconnect_interval
-        # Serf counts from its start, and all members start together.
-        self._next_reconnect = reconnect_interval or np.inf
+
+    @cached_property
+    def _reconnects(self) -> Tickers:
+        """The reconnect timers, which cost nothing until a member is suspected."""
+        return Tickers(self._members.count, self._reconnect_interval, self._members.rng)
 
     def tick(self, start: float, end: float) -> None:
         """Run the exchanges and reconnects due before `end`."""
         self._call(*self._tickers.due(start, end, self._members.is_running))
-        while self._next_reconnect < end:
-            self._reconnect(self._next_reconnect)
-            self._next_reconnect += self._reconnect_interval
+        if self._reconnect_interval and len(self._views.rows):
+            self._reconnect(*self._reconnects.due(start, end, self._members.is_running))
 
     def resume(self, resumed: Ints, now: float) -> None:
-        """Run one missed exchange for each resumed member."""
+        """Run one missed exchange and one missed reconnect for each resumed member."""
         self._call(*self._tickers.catch_up(resumed, now))
+        self._reconnect(*self._reconnects.catch_up(resumed, now))
 
     def _call(self, callers: Ints, times: Times) -> None:
         if len(callers):
             peers = self._views.draw_alive(callers, 1)[:, 0]
             self._exchange(*select(peers >= 0, times, callers, peers))
 
-    def _reconnect(self, now: float) -> None:
+    def _reconnect(self, due: Ints, times: Times) -> None:
         """Have each member contact a failed one with probability failed / alive, as Serf does."""
-        members, rows = self._members, self._views.rows
-        is_dead = self._views.holds_dead(rows)
+        if not len(due):
+            return
+        members, views, rows = self._members, self._views, self._views.rows
+        is_dead = views.rank[views.cells(rows[:, None], due)] & STATE >= DEAD
         failed = is_dead.sum(0)
-        tries = members.rng.random(members.count) * (members.count - failed) < failed
-        if len(callers := where(tries & members.is_running)):
-            lots = is_dead[:, callers] * members.rng.random((len(rows), len(callers)))
-            peers = self._views.subject_of[rows[lots.argmax(0)]]
-            self._exchange(np.full(len(callers), now), callers, peers)
+        if len(trying := where(members.rng.random(len(due)) * (members.count - failed) < failed)):
+            lots = is_dead[:, trying] * members.rng.random((len(rows), len(trying)))
+            self._exchange(times[trying], due[trying], views.subject_of[rows[lots.argmax(0)]])
 
     def _exchange(self, times: Times, callers: Ints, peers: Ints) -> None:
         members = self._members

@@ -86,8 +86,7 @@ class IdleServers:
         return rate
 
     def _settling_time(self, server: SimServer) -> float:
-        beats, clients = server.settings.heartbeats, len(self._clients)
-        ttl = clients and max(beats.ttl_min, clients / beats.per_second_max)
+        ttl = server.heartbeats.shortest_ttl(len(self._clients)) if self._clients else 0.0
         timers = RENEWALS * max(server.node.config.heartbeat_timeout, ttl)
         return max(timers, SWEEP_INTERVAL + AUTOPILOT_INTERVAL)  # Each duty has had its turn.
 

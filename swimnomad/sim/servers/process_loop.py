@@ -8,6 +8,8 @@ with a delay.
 
 from __future__ import annotations
 
+import math
+import random
 from collections.abc import Callable, Hashable, Mapping
 from functools import partial
 from typing import Any
@@ -16,6 +18,13 @@ from swimnomad.sim.host import Host
 from swimnomad.sim.schedule import Schedule
 
 Action = Callable[[], None]
+
+
+def time_to_renewal(shortest: float, rng: random.Random) -> float:
+    """Sample the time left on a timer that keeps being set to between `shortest` and twice that."""
+    # A random moment falls into a period with a probability proportional to the period's length.
+    period = shortest * math.sqrt(rng.uniform(1.0, 4.0))
+    return rng.random() * period
 
 
 class _Setting:
@@ -91,6 +100,11 @@ class ProcessLoop:
             return
         self._timers[key] = setting = _Setting(at, fire)
         self._arm(key, setting)
+
+    def move_timer(self, key: Hashable, seconds: float) -> None:
+        """Make a timer fire in `seconds` instead, if it exists."""
+        if setting := self._timers.get(key):
+            self.set_timer(key, self.now + seconds, setting.fire)
 
     def cancel_timer(self, key: Hashable) -> None:
         """Cancel a timer if it exists."""

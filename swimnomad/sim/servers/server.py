@@ -19,11 +19,16 @@ from swimnomad.journal.writer import Journal
 from swimnomad.nomad.api import operations as api
 from swimnomad.nomad.api.status import StatusPeers, SwimnomadIdentity
 from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
-from swimnomad.nomad.duties.node import DutyNode
+from swimnomad.nomad.duties.node import LEADERS_TIMERS, DutyNode
 from swimnomad.nomad.duties.view import ServerView
 from swimnomad.nomad.duty_executor import ServerDuties
 from swimnomad.nomad.gossip.core import NomadCore
-from swimnomad.nomad.interfaces.raft_api import address_of, raft_stats_of, voters_of
+from swimnomad.nomad.interfaces.raft_api import (
+    LeadershipReady,
+    address_of,
+    raft_stats_of,
+    voters_of,
+)
 from swimnomad.nomad.requests.status import identity_of
 from swimnomad.nomad.server_core.consensus import ConsensusCore
 from swimnomad.nomad.server_core.identity import ANY_SERVER, Recipient
@@ -45,16 +50,23 @@ from swimnomad.protocol.raft.effects import (
     ReceiveSnapshot,
     Send,
 )
-from swimnomad.protocol.raft.events import OperationFailed, ProposalDone, ReadReady, TransferDone
+from swimnomad.protocol.raft.events import (
+    LeaderChanged,
+    OperationFailed,
+    ProposalDone,
+    ReadReady,
+    TransferDone,
+)
 from swimnomad.protocol.raft.log import EntryKind
 from swimnomad.protocol.raft.messages import InstallSnapshot, Refusal, Reply, Request
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.stored import Stored
+from swimnomad.protocol.raft.timers import ElectionTimeout, SnapshotTick
 from swimnomad.sim.host import Host
 from swimnomad.sim.servers.disk import Disk
 from swimnomad.sim.servers.heartbeats import HeartbeatRequests, NodeRequest
 from swimnomad.sim.servers.invariants import RaftInvariants
-from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.servers.process_loop import ProcessLoop, time_to_renewal
 from swimnomad.sim.servers.sessions import Sessions
 from swimnomad.sim.servers.settings import RaftSettings, server_id_of
 from swimnomad.sim.servers.storage import DiskAccess, WatchedApplier
@@ -129,6 +141,8 @@ class SimServer(ConsensusView):
         self.on_log: Callable[[str, str], None] | None = None
         self.on_call: Callable[[NodeRequest], Callable[[], None]] | None = None
         self.on_view: Callable[[], None] | None = None
+        self._phases: random.Random | None = None
+        """The source of the timers' phases, until `randomize_phases` has had its effect."""
         self._place = place
         self._core = core
         self._world = world
@@ -198,6 +212,29 @@ class SimServer(ConsensusView):
         self.duties.introduce()
         # Deferred, because a cluster that starts converged receives its roster at this instant.
         self._world.schedule.at(self._world.now, self.loop.read, self.duties.start)
+
+    def randomize_phases(self) -> None:
+        """Give each periodic timer a random phase as soon as the region has its first leader.
+
+        That election stands for one in the distant past. The timers of any later leader count from
+        its election, as they do on a real server.
+        """
+        self._phases = random.Random(f"{self._world.seed}/{self.name}/phases")
+
+    def _move_timers(self, event: Value, rng: random.Random) -> None:
+        """Move the timers that an event of the first election has started."""
+        config = self.node.config
+        if isinstance(event, LeadershipReady):
+            self._phases = None
+            for timer, interval in LEADERS_TIMERS.items():
+                self.loop.move_timer(timer, rng.random() * interval)
+        elif isinstance(event, LeaderChanged) and event.leader is not None:
+            self.loop.move_timer(SnapshotTick(), time_to_renewal(config.snapshot_interval, rng))
+            if self.leader != self.address:
+                self._phases = None
+                if config.periodic_timer:  # Otherwise it counts from the leader's last message.
+                    wait = time_to_renewal(config.heartbeat_timeout, rng)
+                    self.loop.move_timer(ElectionTimeout(), wait)
 
     # --- status -----------------------------------------------------------------------------------
 
@@ -417,6 +454,8 @@ class SimServer(ConsensusView):
         if self.on_event is not None:
             self.on_event(event)
         self.duties.on_raft(event)
+        if self._phases is not None:
+            self._move_timers(event, self._phases)
         if isinstance(event, Event):
             for observer in self._place.observers:
                 observer(self._world.now, self.name, event)

@@ -43,7 +43,6 @@ from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
 from swimnomad.sim.cluster import BOOT_SPACING, CoreFactory, GossipCore, NodeSpec, SimCluster
 from swimnomad.sim.collector import collected_rarely
-from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle import IdleSkipper
 from swimnomad.sim.invariants import Invariants
@@ -133,7 +132,7 @@ class SimBackend(Backend):
         """Set up the links and boot every node; time counts from the first boot."""
         await self._open_pool(cluster, network)
         if self._facts.clients.lives:
-            await self.client_nodes.start_all(self._run_until)
+            await self.client_nodes.start_all(self._run_until, cluster.start != "empty")
 
     async def _open_pool(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         self._spec, self.cores = cluster, self._make_cores(cluster)
@@ -166,7 +165,7 @@ class SimBackend(Backend):
             for name, host in self.world.hosts.items():
                 clusters.setdefault(cluster.label_of(name), []).append(host)
             for hosts in clusters.values():
-                converge(hosts)
+                self.cluster.converge(hosts)
                 self._facts.observer(StartedConverged(0.0, [host.name for host in hosts]))
             self._facts.all_see_all(0.0)
             return

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Awaitable, Callable
 from functools import partial
 
 from swimnomad.base.names import OPERATION_TIMEOUT, Address
 from swimnomad.nomad.api.nodes import Node
+from swimnomad.nomad.client.node import BEAT_INTERVAL_MIN
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table
 from swimnomad.protocol.raft.effects import Event
@@ -15,6 +17,8 @@ from swimnomad.scenario.facts.facts import Facts
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.host import Host
 from swimnomad.sim.nomad_clients import SimClient
+from swimnomad.sim.servers.process_loop import time_to_renewal
+from swimnomad.sim.servers.server import SimServer
 from swimnomad.sim.servers.transport import RPC_PORT
 from swimnomad.sim.world import GOSSIP_PORT
 
@@ -39,32 +43,45 @@ class ClientNodes:
             cluster.servers.observers.append(self._on_raft)
 
     async def start_all(
-        self, run_until: Callable[[float, Callable[[], bool]], Awaitable[None]]
+        self, run_until: Callable[[float, Callable[[], bool]], Awaitable[None]], is_converged: bool
     ) -> None:
         """Start the clients and, as on real agents, wait until they are ready.
+
+        With `is_converged`, their heartbeats have random phases, as if they had long been running.
 
         In a served cluster, they register in batches and as ready, which takes half the writes.
         Elsewhere, that would change the runs of existing seeds.
         """
         world, names = self._cluster.world, list(self._clients.lives)
-        await run_until(world.now + OPERATION_TIMEOUT, lambda: not self._has_leader())
+        await run_until(world.now + OPERATION_TIMEOUT, lambda: self._leader() is None)
         size = BATCH if world.is_served else len(names)
         for first in range(0, len(names), size):
             batch = names[first : first + size]
             for name in batch:
-                self.start(name, as_ready=world.is_served)
+                client = self.start(name, as_ready=world.is_served)
+                if is_converged:
+                    client.first_ttl = self._random_first_ttl
             is_waiting = partial(self._has_fewer_ready, first + len(batch))
             await run_until(world.now + OPERATION_TIMEOUT, is_waiting)
 
     def _has_fewer_ready(self, count: int) -> bool:
         return len(self._clients.ready) < count
 
-    def _has_leader(self) -> bool:
-        """Return whether a leader is ready to register clients."""
+    def _leader(self) -> SimServer | None:
+        """Return a leader that is ready to register clients, if there is one."""
         servers = map(self._cluster.server, self._cluster.specs)
-        return any(server and server.is_ready for server in servers)
+        return next((server for server in servers if server and server.is_ready), None)
 
-    def start(self, name: str, *, as_ready: bool = False) -> None:
+    def _random_first_ttl(self, node_id: str, ttl: float) -> float:
+        """Shorten a client's first TTL, as if a random part of it had already passed."""
+        if leader := self._leader():
+            shortest = leader.heartbeats.shortest_ttl(len(self._clients.lives))
+            rng = random.Random(f"{self._cluster.world.seed}/{node_id}/phase")
+            ttl = max(time_to_renewal(shortest, rng), BEAT_INTERVAL_MIN)
+            leader.heartbeats.expect(node_id, leader.loop.now + ttl)
+        return ttl
+
+    def start(self, name: str, *, as_ready: bool = False) -> SimClient:
         """Boot a client, which is configured with the current addresses of all servers."""
         cluster, world = self._cluster, self._cluster.world
         if name not in self._hosts:
@@ -72,7 +89,7 @@ class ClientNodes:
             self._hosts[name] = world.make_host(name, region, is_observed=False)
         self._hosts[name].faults.clear_faults()
         servers = [Address(cluster.host(one).address.host, RPC_PORT) for one in cluster.specs]
-        SimClient(world, self._hosts[name], servers, as_ready=as_ready)
+        return SimClient(world, self._hosts[name], servers, as_ready=as_ready)
 
     def is_simulated(self, node: Node) -> bool:
         """Return whether a stored record is that of one of these clients."""

@@ -20,6 +20,7 @@ adapt:
 cluster:
   nodes: 8
   profile: lan
+  start: converged
 steps:
   - after: converged
     timeout: 60s

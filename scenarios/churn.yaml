@@ -16,6 +16,7 @@ adapt: {}
 cluster:
   nodes: 10
   profile: lan
+  start: converged
 steps:
   - after: converged
     timeout: 60s

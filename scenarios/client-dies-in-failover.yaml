@@ -14,7 +14,7 @@ description: A Nomad client is killed one second after the leader.
 adapt:
   products: nomad
   because: only its clients send heartbeats
-cluster: {product: nomad, nodes: 3, clients: 6}
+cluster: {product: nomad, nodes: 3, clients: 6, start: converged}
 steps:
   - {after: 30s, kill: leader}
   - {after: 1s, kill: client-1}

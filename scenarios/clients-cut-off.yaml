@@ -17,6 +17,7 @@ cluster:
   product: nomad
   zones: {az-a: 2, az-b: 1, az-c: 0}  # the servers
   clients: 60
+  start: converged
 steps:
   - {after: 30s, partition: {side: az-c, for: 45s}}
 expect:

@@ -17,6 +17,7 @@ adapt: {groups: ["node-[1-6]"]}
 cluster:
   nodes: 12
   profile: lan
+  start: converged
 steps:
   - after: converged
     timeout: 60s

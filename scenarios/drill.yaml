@@ -14,6 +14,7 @@
 description: One node is killed, one paused and one partitioned; the cluster recovers each time.
 adapt: {}
 drill: true
+cluster: {start: converged}
 steps:
   - {after: converged, kill: random, id: crash}
   - after: {status: {of: of crash, as: [failed, left]}}

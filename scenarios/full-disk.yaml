@@ -17,6 +17,7 @@ cluster:
   nodes: 3
   profile: local
   raft: true
+  start: converged
 steps:
   - after: leader
     disk: {target: leader, full: true}

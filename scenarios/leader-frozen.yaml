@@ -22,6 +22,7 @@ cluster:
   nodes: 5
   profile: lan
   raft: true
+  start: converged
 steps:
   - after: leader
     write: {rate: 20, for: 15s}

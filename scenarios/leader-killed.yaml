@@ -19,6 +19,7 @@ cluster:
   nodes: 5
   profile: local
   raft: true
+  start: converged
 steps:
   - after: leader
     write: {rate: 20, for: 40s}

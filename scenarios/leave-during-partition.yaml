@@ -24,6 +24,7 @@ adapt:
 cluster:
   nodes: 6
   profile: lan
+  start: converged
 steps:
   - after: converged
     timeout: 60s

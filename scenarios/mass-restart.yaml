@@ -28,8 +28,9 @@ cluster:
   nodes: 6
   profile: lan
   overrides: {push_pull_interval: 240s, reconnect_interval: 0s}
+  start: converged
 steps:
-  # After concurrent joins, a node may depend on its first push/pull, up to 480 s away.
+  # With `start: empty`, a node may depend on its first push/pull, up to 480 s away.
   - after: converged
     timeout: 600s
     kill: node-6

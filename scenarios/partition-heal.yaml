@@ -20,13 +20,13 @@ adapt:
 cluster:
   nodes: [few-1, few-2, few-3, many-1, many-2, many-3, many-4, many-5, many-6, many-7]
   profile: local
+  start: converged
 steps:
   - after: converged
     timeout: 60s
     partition: {side: few-*}
     id: cut
   # By then each side has marked the other failed.
-  # Avoid a multiple of Serf's 30 s reconnect interval, where the result would depend on luck.
   - after: 75s
     heal: cut
     id: mended

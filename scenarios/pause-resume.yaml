@@ -15,6 +15,7 @@ adapt: {}
 cluster:
   nodes: 5
   profile: local
+  start: converged
 steps:
   - after: converged
     timeout: 60s

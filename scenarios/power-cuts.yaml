@@ -17,6 +17,7 @@ cluster:
   nodes: 5
   profile: local
   raft: true
+  start: converged
 steps:
   - after: leader
     disk: {target: '*', crash: lose}

@@ -18,7 +18,7 @@ adapt:
   products: [consul, nomad]
   because: it measures the write outage of their Raft servers
   rollouts: sample
-cluster: {nodes: 3, servers: 3, product: consul}
+cluster: {nodes: 3, servers: 3, product: consul, start: converged}
 steps:
   - rollout: {address: new, pause: 10s}
 expect:

@@ -23,6 +23,7 @@ cluster:
   nodes: 6
   profile: local
   overrides: {reconnect_timeout: 60s, reap_interval: 5s}
+  start: converged
 steps:
   - after: converged
     timeout: 60s

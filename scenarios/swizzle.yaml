@@ -19,6 +19,7 @@ adapt:
 cluster:
   nodes: 9
   profile: local
+  start: converged
 steps:
   - after: converged
     timeout: 60s

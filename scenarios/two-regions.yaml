@@ -18,6 +18,7 @@ adapt:
 cluster:
   regions: {europe: [eu-1, eu-2, eu-3], america: [us-1, us-2, us-3]}
   profile: nomad
+  start: converged
 network:
   links:
     - {between: [europe, america], latency: {normal: [80ms, 10ms]}, loss: 1%}

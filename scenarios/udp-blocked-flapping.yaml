@@ -19,6 +19,7 @@ cluster:
   nodes: 6
   profile: lan
   overrides: {stream_pings: false}
+  start: converged
 steps:
   - after: converged
     timeout: 60s

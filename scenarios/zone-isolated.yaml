@@ -13,6 +13,7 @@ adapt: {waits: gossip}
 cluster:
   zones: {az-a: 5, az-b: 5, az-c: 5}
   profile: lan
+  start: converged
 steps:
   - after: converged
     partition: {side: az-c, for: 2m}

@@ -85,8 +85,9 @@ def test_checks_that_passed_are_listed_after_the_events(swimnomad: CommandLine) 
 
 def test_step_with_a_selector_names_its_nodes_when_done(swimnomad: CommandLine) -> None:
     lines = told(swimnomad, "leader-frozen")
-    place = lines.index("done: pause node-1")
-    assert lines[place - 1].startswith("pause leader: ")
+    place = next(number for number, line in enumerate(lines) if line.startswith("pause leader: "))
+    leader = re.findall(r"(node-\d) (?:is|becomes) .*leader", "\n".join(lines[:place]))[-1]
+    assert lines[place + 1] == f"done: pause {leader}"
 
 
 def test_every_built_in_step_can_be_described_before_it_runs() -> None:

@@ -18,7 +18,7 @@ def cluster_of(size, *, skips):
 
 
 def probes_after(seconds, *, skips):
-    """Return the periodic timers at the given time, and node-1's next probe targets."""
+    """Return node-1's periodic timers, the rest of its pass, and its next probe targets."""
     cluster, skipper = cluster_of(6, skips=skips)
     world, targets = cluster.world, []
     world.run_until(seconds)
@@ -31,23 +31,25 @@ def probes_after(seconds, *, skips):
         if isinstance(timer, ROUTINE_TIMERS)
     }
 
+    swim = cluster.core("node-1").serf.swim
+    rest_of_pass = sum(entry is not swim.own for entry in swim.table.order[swim._prober._index :])
+
     def observe(now, node, event):
         if node == "node-1" and isinstance(event, PingCompleted):
             targets.append(event.node)
 
     world.observers.append(observe)
     world.run_for(15)
-    return timers, targets
+    return timers, rest_of_pass, targets
 
 
 @pytest.mark.parametrize("seconds", [100.5, 101.5, 103.5])
 def test_timers_and_probe_passes_keep_their_phase(seconds):
-    timers, targets = probes_after(seconds, skips=True)
-    full_timers, _ = probes_after(seconds, skips=False)
+    timers, _, targets = probes_after(seconds, skips=True)
+    full_timers, rest_of_pass, _ = probes_after(seconds, skips=False)
     assert len(timers) == len(ROUTINE_TIMERS)
     assert timers == pytest.approx(full_timers)
-    # The first probe is sent within the first second, and each pass probes all five peers once.
-    rest_of_pass = -int(min(timers[ROUTINE_TIMERS[0]], seconds + 1)) % 5
+    # Each pass probes all five peers once.
     for start in (rest_of_pass, rest_of_pass + 5):
         assert len(set(targets[start : start + 5])) == 5
 

@@ -113,7 +113,9 @@ def test_flaps_check_excludes_partitions(on, limit, passed):
 cluster: {{nodes: 8, start: converged}}
 steps:
   - pause: {{target: node-3, for: 15s, every: 30s, times: 2}}
-  - {{after: 80s, partition: {{side: node-5, for: 15s}}}}
+  # After a heal, node-5 could spread its suspicions and cause flaps within the other side.
+  - {{after: 80s, partition: {{side: node-5}}}}
+duration: 110s
 expect: [{{flaps: {limit}}}]
 """,
         on,

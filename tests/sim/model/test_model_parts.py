@@ -46,9 +46,18 @@ def test_simultaneous_acks_respect_retransmit_limit() -> None:
 def test_probe_pass_visits_each_peer_once() -> None:
     cluster = ModelCluster(12, SwimConfig(name="any"), 1)
     order = ProbeOrder(cluster.members, cluster.views, cluster.claims)
-    for _ in range(3):
-        targets = np.array([order.next_targets(np.arange(12), 0.0)[0] for _ in range(11)])
-        assert all(sorted([own, *its]) == [*range(12)] for own, its in enumerate(targets.T))
+    targets = np.array([order.next_targets(np.arange(12), 0.0)[0] for _ in range(44)])
+    first_passes = set()
+    for own, its in enumerate(targets.T):
+        # Each member starts in the middle of a pass.
+        starts = [
+            start
+            for start in range(11)
+            if all(sorted([own, *one]) == [*range(12)] for one in its[start:][:33].reshape(3, 11))
+        ]
+        assert starts
+        first_passes.add(starts[0])
+    assert len(first_passes) > 3
 
 
 @pytest.mark.parametrize("spans", [100, 400, 731])

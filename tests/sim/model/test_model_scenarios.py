@@ -85,7 +85,10 @@ def test_partition_is_detected_on_both_sides_without_false_positives() -> None:
         {"cluster": "regions: {a: 3, b: 3}", "network": "links: {from: a, to: b, latency: 20s}"},
         {"network": "sites: {a: 1, b: 1}, stalls: {every: 1s, for: 20s, between: [a, b]}"},
         {"network": "stalls: {every: 5s, for: 20s, of: one, packets: late}"},
-        {"steps": "latency: {target: node-1, delay: 20s, direction: in}"},
+        {
+            "cluster": "nodes: 5, overrides: {retransmit_mult: 8}",  # So that every peer hears it.
+            "steps": "latency: {target: node-1, delay: 20s, direction: in}",
+        },
     ],
 )
 def test_bad_network_causes_false_positives(parts) -> None:

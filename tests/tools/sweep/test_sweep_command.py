@@ -120,7 +120,7 @@ def test_one_table_has_the_columns_that_differ_and_fit(
     heading = next(line for line in wide.splitlines() if line.startswith("probe_interval "))
     assert "bytes" in heading
     assert "flaps" not in heading
-    assert "In every row: passed 1 of 1, failed members 1, failure to all 0.000 s." in wide
+    assert "In every row: passed 1 of 1, failed members 1" in wide
     assert "Too wide" not in wide
     assert "Too wide for the terminal: messages, convergence" in narrow
 

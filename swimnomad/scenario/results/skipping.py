@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from msgspec.structs import replace
+
 from swimnomad.base.prose import plural
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.facts.faults import CRASH
@@ -73,9 +75,10 @@ def planned_seconds(scenario: Scenario) -> float:
 def promised_seconds(scenario: Scenario) -> float:
     """Return the length that skipping may rely on.
 
-    A script does not know its length, and its saved file must repeat its run.
+    A script does not know its length, and its saved file must repeat its run. The checks do not
+    count either, because they must not change the run.
     """
-    return 0.0 if scenario.exact_timing else planned_seconds(scenario)
+    return 0.0 if scenario.exact_timing else planned_seconds(replace(scenario, expect=()))
 
 
 def skipping_hint(scenario: Scenario, runs: int = 1) -> str:

@@ -47,7 +47,6 @@ from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
 from swimnomad.sim.cluster import BOOT_SPACING, CoreFactory, GossipCore, NodeSpec, SimCluster
 from swimnomad.sim.collector import collected_rarely
-from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.idle import IdleSkipper
 from swimnomad.sim.invariants import Invariants
@@ -107,8 +106,6 @@ class SimBackend(Backend):
             self.invariants = Invariants(self.world, self._bound, self.patience)
             self.invariants.before_violation = lambda: stream.emit(ViolationFound(self.now))
         self._core_factory = self._followed(make_core or self._make_core)
-        if self.invariants is not None:
-            self._core_factory = self.invariants.watch(self._core_factory)
         self.cluster: SimCluster
         """The simulated cluster, set by `open`."""
         self.client_hosts: dict[str, Host] = {}
@@ -141,7 +138,7 @@ class SimBackend(Backend):
         """Set up the links and boot every node; time counts from the first boot."""
         await self._open_pool(cluster, network)
         if self._facts.clients.lives:
-            await self.client_nodes.start_all(self._run_until)
+            await self.client_nodes.start_all(self._run_until, cluster.start != "empty")
 
     async def _open_pool(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         self._spec, self.cores = cluster, self._make_cores(cluster)
@@ -174,7 +171,7 @@ class SimBackend(Backend):
             for name, host in self.world.hosts.items():
                 clusters.setdefault(cluster.label_of(name), []).append(host)
             for hosts in clusters.values():
-                converge(hosts)
+                self.cluster.converge(hosts)
                 self._stream.emit(StartedConverged(0.0, [host.name for host in hosts]))
             return
         firsts: dict[str, str] = {}

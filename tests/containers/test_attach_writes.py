@@ -7,8 +7,7 @@ import pytest
 import trio
 
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys
-from swimnomad.scenario.facts.history import TokenRequest
-from swimnomad.scenario.facts.linearizability import AccessOutcome
+from swimnomad.scenario.facts.history import AccessOutcome, TokenRequest
 from tests.containers.containers_support import ROOT, docker
 from tests.containers.projects import project_up
 

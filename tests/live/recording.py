@@ -19,14 +19,8 @@ from contextlib import asynccontextmanager, contextmanager
 import httpx
 import trio
 
-from swimnomad.scenario.facts.linearizability import (
-    AccessKind,
-    AccessOutcome,
-    HistoryStatus,
-    KeyAccess,
-    judge_registers,
-    take_census,
-)
+from swimnomad.scenario.expect.linearizability import HistoryStatus, judge_registers, take_census
+from swimnomad.scenario.facts.history import AccessKind, AccessOutcome, KeyAccess
 from tests.live.server_processes import AgentProcess, Region, until
 
 CLIENTS = 4

@@ -13,6 +13,7 @@ from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.facts.events import RunStarted
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
+from swimnomad.scenario.running.playing import Player
 from swimnomad.tools.report.recorder import Recorder
 from tests.scenario.verdicts.scenarios import NODES, TIMES, scenarios
 
@@ -46,7 +47,7 @@ def assert_checks_change_nothing(scenario, seed, path):
 def outcome_of(scenario, seed, options):
     """Return a run's result, and the state that shows any difference in its packets."""
     run = simulated_run(scenario, seed, options)
-    result = run.backend.complete(run.run())
+    result = run.backend.complete(Player(run).play())
     world = run.backend.world
     traffic = [(host.traffic.sendings, host.traffic.bytes_sent) for host in world.hosts.values()]
     return replace(result, journal_sha256=None), traffic, world.network.rng.getstate()

@@ -9,8 +9,7 @@ import pytest
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.facts.history import OperationStarted
-from swimnomad.scenario.facts.linearizability import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.scenario.facts.history import AccessKind, AccessOutcome, KeyAccess, OperationStarted
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run

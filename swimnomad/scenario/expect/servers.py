@@ -11,13 +11,13 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import listed, plural
 from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.scenario.facts.history import ANSWER_TIME, TokenAnswer, TokenRequest
-from swimnomad.scenario.facts.linearizability import (
+from swimnomad.scenario.facts.history import (
+    ANSWER_TIME,
+    KEPT,
     AccessOutcome,
-    HistoryStatus,
     KeyAccess,
-    judge_registers,
-    take_census,
+    TokenAnswer,
+    TokenRequest,
 )
 from swimnomad.scenario.spec.bounds import election_bound, peers_bound
 from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
@@ -31,7 +31,6 @@ from swimnomad.scenario.steps.base.check_context import (
     named,
     some,
 )
-from swimnomad.scenario.steps.base.clients import KEPT
 from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.steps.base.step_context import leading
 
@@ -248,6 +247,8 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
     EXPECTED: ClassVar[str] = "all client operations are linearizable"
 
     def judge(self) -> Judgement:
+        from swimnomad.scenario.expect.linearizability import HistoryStatus, judge_registers
+
         accesses = self.scene.facts.history.registers
         judgement = judge_registers(accesses)
         done = [access.key for access in accesses if access.outcome is AccessOutcome.DONE]
@@ -276,6 +277,8 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
 
     def judge(self) -> Judgement:
         """Compare the acknowledged writes with the leader's list of tokens."""
+        from swimnomad.scenario.expect.linearizability import take_census
+
         answer = self._answer
         # The list need not have a write that was acknowledged after it was requested.
         writes = [

@@ -15,7 +15,7 @@ from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.spec.units import show_seconds
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.facts.linearizability import KeyAccess
+    from swimnomad.scenario.facts.history import KeyAccess
     from swimnomad.scenario.spec.cluster import Setup
 
 ShownPacket = tuple[float, str, str, Transport, float | None, tuple[str, ...]]

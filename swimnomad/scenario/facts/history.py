@@ -2,20 +2,76 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
+from enum import Enum
 from typing import Literal
 
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
+from swimnomad.errors import UsageError
 from swimnomad.nomad.timings import HOLD_TIME
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.facts.events import OperationEnded
-from swimnomad.scenario.facts.linearizability import AccessOutcome, KeyAccess
 from swimnomad.scenario.facts.topic import on
 
 ANSWER_TIME = HOLD_TIME + 3.0
 """A client's timeout in seconds, which is longer than a server waits for a leader."""
+
+
+KEPT = "kept"
+"""Name prefix of the tokens that are written once."""
+
+
+class AccessKind(Enum):
+    """The kind of a client operation."""
+
+    READ = "read"
+    WRITE = "write"
+
+
+class AccessOutcome(Enum):
+    """The outcome of an operation, as far as its client knows."""
+
+    DONE = "done"
+    NOT_DONE = "not done"
+    """The operation failed, and will never take effect."""
+    UNKNOWN = "unknown"
+    """The outcome is indeterminate: the operation may have taken effect, or may do so later."""
+
+
+class KeyAccess(Value, frozen=True):
+    """One read or write of one key by one client.
+
+    All times in a history are seconds on the same clock.
+    """
+
+    client: str
+    key: str
+    action: AccessKind
+    value: Hashable
+    """The value written or read. None means absent, so writing it deletes the key."""
+    invoked: float
+    returned: float | None
+    """When the client learned the outcome; None if it never did."""
+    outcome: AccessOutcome = AccessOutcome.DONE
+
+    def __post_init__(self) -> None:
+        """Reject impossible timestamps.
+
+        Raises:
+            UsageError: If it succeeded without returning, or returned before it was invoked.
+        """
+        if self.returned is None:
+            if self.outcome is AccessOutcome.DONE:
+                raise UsageError(f"{self}: a successful operation needs a return time")
+        elif self.returned < self.invoked:
+            raise UsageError(f"{self}: it returned before it was invoked")
+
+    def __str__(self) -> str:
+        end = "never" if self.returned is None else f"{self.returned:.3f}"
+        text = f"{self.invoked:.3f} … {end}  {self.client}: {self.action.value} {self.value!r}"
+        return text if self.outcome is AccessOutcome.DONE else f"{text}, {self.outcome.value}"
 
 
 class TokenRequest(Value, frozen=True):

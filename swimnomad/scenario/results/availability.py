@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 
 from swimnomad.base.prose import listed, natural_order, plural, some_names, times
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
+from swimnomad.scenario.facts.history import AccessOutcome
 from swimnomad.scenario.facts.leadership import RegionLeadership
-from swimnomad.scenario.facts.linearizability import AccessOutcome
 from swimnomad.scenario.facts.raft import ELECTION, OutageCause
 from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.outages import NOTABLE_OUTAGE

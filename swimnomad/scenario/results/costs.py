@@ -8,7 +8,7 @@ from functools import partial
 from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.flap_text import flap_clauses
-from swimnomad.scenario.results import availability, membership
+from swimnomad.scenario.results import availability, clients_down, membership
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
 from swimnomad.scenario.results.result import FaultCost
@@ -88,3 +88,15 @@ def _parts(cost: FaultCost) -> Iterator[str]:
         yield f"write outage of {show_seconds(cost.write_outage_s)}"
     else:
         yield f"no write outage over {NOTABLE_OUTAGE:g} s"
+
+
+WRITERS = (
+    worst_cost,
+    side_effects,
+    clients_down.heartbeats,
+    availability.writes,
+    availability.causes,
+    availability.deliveries,
+    membership.symptoms,
+)
+"""The writers of a drill's summary."""

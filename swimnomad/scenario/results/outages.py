@@ -10,8 +10,7 @@ from itertools import accumulate
 from msgspec.structs import replace
 
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.history import Workload
-from swimnomad.scenario.facts.linearizability import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.scenario.facts.history import AccessKind, AccessOutcome, KeyAccess, Workload
 from swimnomad.scenario.facts.nomad_clients import clients_in
 from swimnomad.scenario.results.result import LeaderlessPeriod, MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.spec.cluster import NetworkSpec, Setup

@@ -20,7 +20,6 @@ from swimnomad.scenario.results import (
     application,
     availability,
     clients_down,
-    costs,
     membership,
     traffic,
 )
@@ -48,15 +47,6 @@ WRITERS = (
     membership.symptoms,
     traffic.rates,
 )
-DRILL_WRITERS = (
-    costs.worst_cost,
-    costs.side_effects,
-    clients_down.heartbeats,
-    availability.writes,
-    availability.causes,
-    availability.deliveries,
-    membership.symptoms,
-)
 
 
 def summarize(run: ObservedRun) -> Result:
@@ -80,7 +70,11 @@ def summarize(run: ObservedRun) -> Result:
         else:
             by_label.setdefault(LABELS[topic], []).append(text)
     headline = _sentence(headline_texts, run)
-    facts = costs.cost_facts(run.result.fault_costs)
+    facts = {}
+    if run.result.fault_costs:
+        from swimnomad.scenario.results.costs import cost_facts
+
+        facts = cost_facts(run.result.fault_costs)
     cost_lines = [f"{label}: {text}." for label, text in facts.items()]
     summary = (headline, *cost_lines, *(_sentence(texts, run) for texts in by_label.values()))
     facts |= {label: _fact(label, texts) for label, texts in by_label.items()}
@@ -93,7 +87,11 @@ def _writers(run: ObservedRun) -> Sequence[Callable[[ObservedRun], Clauses]]:
         return ()
     if not run.facts.lists.has_membership:
         return (application.tests, application.traffic)
-    return DRILL_WRITERS if run.result.fault_costs else WRITERS
+    if run.result.fault_costs:
+        from swimnomad.scenario.results import costs
+
+        return costs.WRITERS
+    return WRITERS
 
 
 def with_notes(result: Result, *notes: str) -> Result:

@@ -14,8 +14,7 @@ from swimnomad.products.program import OWN_AGENT
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.facts.faults import Fault
-from swimnomad.scenario.facts.history import TokenAnswer, TokenRequest
-from swimnomad.scenario.facts.linearizability import AccessOutcome
+from swimnomad.scenario.facts.history import AccessOutcome, TokenAnswer, TokenRequest
 from swimnomad.scenario.facts.lists import DEAD
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.attaching import with_aliases

@@ -9,7 +9,6 @@ from swimnomad.scenario.facts.lists import ConvergenceTracked
 from swimnomad.scenario.facts.nodes import ClusterDeclared
 from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.running.stalls import StallSource
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.units import show_seconds
@@ -39,6 +38,8 @@ async def start_cluster(run: StepContext, scenario: Scenario, seed: int) -> None
     run.stream.emit(ClusterReady(backend.now, origin))
     await run.lasting.install_network(network)
     for number in range(len(network.stalls)):
+        from swimnomad.scenario.running.stalls import StallSource
+
         StallSource(network, number, run.lasting, seed).plan()
 
 

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from swimnomad.protocol.cluster_events import LifeChanged, RunEvent
 from swimnomad.scenario.facts.faults import FaultInjected
 from swimnomad.scenario.facts.history import Workload
 from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.facts.raft import CausesSampled, OutageCause, QuorumLost
-from swimnomad.scenario.running.voter_states import VoterStates
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.steps.base.backend import RaftAccess, ability
 from swimnomad.scenario.steps.base.step_context import StepContext
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.running.voter_states import VoterStates
 
 INTERVAL = 0.5
 """Seconds between two samples after a change."""
@@ -112,6 +116,8 @@ class OutageWatch:
         self._run.stream.emit(CausesSampled(now, elections, writes))
 
     async def _states(self, servers: list[str]) -> VoterStates:
+        from swimnomad.scenario.running.voter_states import VoterStates
+
         running = [name for name in servers if self._facts.nodes.lives[name] == "running"]
         views = await ability(self._backend, RaftAccess).raft_views(running)
         return VoterStates(self._run, servers, views)

@@ -11,7 +11,7 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.running.checker import Checker
@@ -20,7 +20,9 @@ from swimnomad.scenario.running.step_log import StepFailed, StepLog
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL, Agenda, Entry, to_nanoseconds
 from swimnomad.scenario.steps.base.backend import Alarm, Backend, Work
-from swimnomad.sim.idle import IdleSkipper
+
+if TYPE_CHECKING:
+    from swimnomad.sim.idle import IdleSkipper
 
 
 class _Waiter(NamedTuple):

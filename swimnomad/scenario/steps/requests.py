@@ -22,7 +22,6 @@ from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.targets import is_random
 from swimnomad.scenario.steps.base.agenda import to_nanoseconds
 from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, ability
-from swimnomad.scenario.steps.base.clients import Clients
 from swimnomad.scenario.steps.base.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
 from swimnomad.scenario.steps.base.step_context import StepContext
 
@@ -184,6 +183,8 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         """Schedule all requests. Each one's kind and server are picked when it is due."""
+        from swimnomad.scenario.steps.base.clients import Clients
+
         title, backend = f"{place} (write)", run.backend
         rng = random.Random(run.rng.getrandbits(64))
         clients = Clients(self.clients, place, backend, run.stream, rng, self.source)

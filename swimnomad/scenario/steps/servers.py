@@ -7,8 +7,7 @@ from contextlib import suppress
 from typing import ClassVar, Literal, Protocol, runtime_checkable
 
 from swimnomad.errors import OperationError
-from swimnomad.scenario.facts.history import TokenAnswer, TokenRequest
-from swimnomad.scenario.facts.linearizability import AccessOutcome
+from swimnomad.scenario.facts.history import AccessOutcome, TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, ability

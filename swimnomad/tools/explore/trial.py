@@ -11,11 +11,12 @@ import msgspec
 from swimnomad.base.names import Value
 from swimnomad.errors import ConfigError, OperationError
 from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.expect.linearizability import judge_registers
 from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.linearizability import KeyAccess, judge_registers
+from swimnomad.scenario.facts.history import KeyAccess
 from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, simulated_run

@@ -47,7 +47,7 @@ from swimnomad.scenario.facts.events import (
     ShownPacket,
     StartedConverged,
 )
-from swimnomad.scenario.facts.linearizability import AccessOutcome, KeyAccess
+from swimnomad.scenario.facts.history import AccessOutcome, KeyAccess
 from swimnomad.scenario.results.result import RunEnded
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.record import (

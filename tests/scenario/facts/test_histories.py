@@ -8,14 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.facts.linearizability import (
-    AccessKind,
-    AccessOutcome,
-    HistoryStatus,
-    KeyAccess,
-    judge_registers,
-    take_census,
-)
+from swimnomad.scenario.expect.linearizability import HistoryStatus, judge_registers, take_census
+from swimnomad.scenario.facts.history import AccessKind, AccessOutcome, KeyAccess
 
 DONE, NOT_DONE, UNKNOWN = AccessOutcome.DONE, AccessOutcome.NOT_DONE, AccessOutcome.UNKNOWN
 

@@ -7,8 +7,7 @@ import msgspec
 import pytest
 
 from swimnomad.protocol.cluster_events import LeadershipChanged
-from swimnomad.scenario.facts.history import Workload
-from swimnomad.scenario.facts.linearizability import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.scenario.facts.history import AccessKind, AccessOutcome, KeyAccess, Workload
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.results.outages import write_outages
 from swimnomad.scenario.results.result import Result, WriteOutage

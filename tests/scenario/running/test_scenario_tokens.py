@@ -8,8 +8,7 @@ import httpx
 import pytest
 
 from swimnomad.scenario.backends.agents.token_calls import ask_for_tokens
-from swimnomad.scenario.facts.history import TokenAnswer, TokenRequest
-from swimnomad.scenario.facts.linearizability import AccessOutcome
+from swimnomad.scenario.facts.history import AccessOutcome, TokenAnswer, TokenRequest
 
 CREATE = TokenRequest("create", name="kept-1")
 READ = TokenRequest("read", "acc")

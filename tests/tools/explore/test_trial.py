@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from swimnomad.scenario.facts.linearizability import AccessKind, KeyAccess
+from swimnomad.scenario.facts.history import AccessKind, KeyAccess
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.explore.search import search

@@ -16,8 +16,7 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.names import Value
 from swimnomad.nomad.state.records import CLIENT, MANAGEMENT
-from swimnomad.scenario.facts.history import ANSWER_TIME, TokenAnswer, TokenRequest
-from swimnomad.scenario.facts.linearizability import AccessOutcome
+from swimnomad.scenario.facts.history import ANSWER_TIME, AccessOutcome, TokenAnswer, TokenRequest
 
 NOT_REACHED = ("No cluster leader", "failed to get conn", "No known Consul servers")
 """Error substrings that prove that a request was never applied."""

@@ -48,7 +48,6 @@ from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_e
 from swimnomad.sim.cluster import BOOT_SPACING, CoreFactory, GossipCore, NodeSpec, SimCluster
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host
-from swimnomad.sim.idle import IdleSkipper
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
 from swimnomad.sim.traffic import Traffic
@@ -63,6 +62,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.server_control import SimServers
     from swimnomad.scenario.backends.sim.watch import SimWatch
     from swimnomad.sim.excess import Excess
+    from swimnomad.sim.idle import IdleSkipper
 
 T = TypeVar("T")
 START_UP_MAX = 1.0
@@ -247,6 +247,8 @@ class SimBackend(Backend):
         return VirtualAlarm()
 
     def skip_idle(self, planned: float) -> IdleSkipper:
+        from swimnomad.sim.idle import IdleSkipper
+
         servers = None
         if raft := self.cluster.servers:
             from swimnomad.sim.servers.idle import IdleServers

@@ -25,8 +25,13 @@ from swimnomad.nomad.state.commands import Outcome as Applied
 from swimnomad.nomad.state.commands import Refused, UpsertTokens
 from swimnomad.nomad.state.records import MANAGEMENT
 from swimnomad.protocol.serf.events import Status
-from swimnomad.scenario.facts.history import ANSWER_TIME, Then, TokenAnswer, TokenRequest
-from swimnomad.scenario.facts.linearizability import AccessOutcome
+from swimnomad.scenario.facts.history import (
+    ANSWER_TIME,
+    AccessOutcome,
+    Then,
+    TokenAnswer,
+    TokenRequest,
+)
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.servers.server import SimServer
 from swimnomad.sim.servers.transport import MESSAGE_BYTES

@@ -19,8 +19,16 @@ from msgspec.structs import replace
 
 from swimnomad.protocol.cluster_events import ignore
 from swimnomad.scenario.facts.events import OperationEnded
-from swimnomad.scenario.facts.history import OperationStarted, Then, TokenAnswer, TokenRequest
-from swimnomad.scenario.facts.linearizability import AccessKind, AccessOutcome, KeyAccess
+from swimnomad.scenario.facts.history import (
+    KEPT,
+    AccessKind,
+    AccessOutcome,
+    KeyAccess,
+    OperationStarted,
+    Then,
+    TokenAnswer,
+    TokenRequest,
+)
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.targets import Names
 from swimnomad.scenario.steps.base.backend import Backend, RaftAccess, ability
@@ -31,8 +39,6 @@ SHARES = {"read": 0.4, "rename": 0.3, "create": 0.3}
 """The probability of each operation, once the registers exist."""
 CLIENTS, CLIENTS_MAX = 5, 1000
 """The initial and the maximum number of clients, unless a step sets their number."""
-KEPT = "kept"
-"""Name prefix of the tokens that are written once."""
 
 
 class _Route(NamedTuple):

@@ -15,7 +15,6 @@ from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.spec.units import show_seconds
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.facts.history import KeyAccess
     from swimnomad.scenario.spec.cluster import Setup
 
 ShownPacket = tuple[float, str, str, Transport, float | None, tuple[str, ...]]
@@ -148,15 +147,6 @@ class CheckDecided(RunEvent, frozen=True):
 
     time: float
     result: CheckResult
-
-
-class OperationEnded(RunEvent, frozen=True):
-    """A client read or write on `server` ended with `access.outcome`; see `OperationStarted`."""
-
-    time: float
-    server: str
-    access: KeyAccess
-    number: int = 0
 
 
 class AppLogged(RunEvent, frozen=True):

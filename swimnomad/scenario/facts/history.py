@@ -12,7 +12,6 @@ from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.nomad.timings import HOLD_TIME
 from swimnomad.protocol.cluster_events import RunEvent
-from swimnomad.scenario.facts.events import OperationEnded
 from swimnomad.scenario.facts.topic import on
 
 ANSWER_TIME = HOLD_TIME + 3.0
@@ -139,6 +138,15 @@ class OperationStarted(RunEvent, frozen=True):
     access: KeyAccess
     is_kept: bool
     is_misdirected: bool = False
+
+
+class OperationEnded(RunEvent, frozen=True):
+    """A client read or write on `server` ended with `access.outcome`; see `OperationStarted`."""
+
+    time: float
+    server: str
+    access: KeyAccess
+    number: int = 0
 
 
 class DataLossFound(RunEvent, frozen=True):

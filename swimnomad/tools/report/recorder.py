@@ -39,7 +39,6 @@ from swimnomad.scenario.facts.events import (
     LeavingChanged,
     NetworkLossSet,
     NetworkStalled,
-    OperationEnded,
     PacketsCaptured,
     RaftViewChanged,
     RunClosed,
@@ -47,7 +46,7 @@ from swimnomad.scenario.facts.events import (
     ShownPacket,
     StartedConverged,
 )
-from swimnomad.scenario.facts.history import AccessOutcome, KeyAccess
+from swimnomad.scenario.facts.history import AccessOutcome, KeyAccess, OperationEnded
 from swimnomad.scenario.results.result import RunEnded
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.record import (

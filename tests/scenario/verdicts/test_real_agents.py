@@ -48,3 +48,20 @@ expect: [{converged: , within: 60s}]
     assert result.passed
     assert len(restarts) == 4
     assert max(restarts) - min(restarts) < 1
+
+
+def test_node_that_starts_during_a_partition_does_not_bridge_it():
+    result, _ = run_live("""
+cluster: {nodes: 3, start: ready}
+steps:
+  - partition: node-3
+  - start: extra-1
+  - after: {status: {of: extra-1, as: alive, seen-by: node-2}}
+    event: {name: news, target: node-2}
+expect:
+  - {event-delivered: {name: news, to: extra-1}, within: 30s}
+  - {status: {of: extra-1, as: none, seen-by: node-3}}
+duration: 6s
+""")
+    assert result.passed, result.checks
+    assert "event news reached 3 nodes but not node-3" in " ".join(result.summary).lower()

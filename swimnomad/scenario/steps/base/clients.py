@@ -18,12 +18,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swimnomad.protocol.cluster_events import ignore
-from swimnomad.scenario.facts.events import OperationEnded
 from swimnomad.scenario.facts.history import (
     KEPT,
     AccessKind,
     AccessOutcome,
     KeyAccess,
+    OperationEnded,
     OperationStarted,
     Then,
     TokenAnswer,

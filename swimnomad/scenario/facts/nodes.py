@@ -153,11 +153,15 @@ class NodeTable:
         """The nodes that each step with an ID acted on most recently."""
         self.forced_out: set[str] = set()
         """The targets of `force-leave` and `prune` steps."""
-        self.count = 0
-        """The number of nodes that have not been replaced, whether they run or not."""
         self.peak_count = 0
         """The largest `count` so far, plus the replaced nodes that were still running then."""
         self._overlapping: set[str] = set()
+        self._modelled = 0
+
+    @property
+    def count(self) -> int:
+        """The number of nodes that have not been replaced, whether they run or not."""
+        return self._modelled or len(self.lives) - len(self.successors)
 
     @property
     def processes(self) -> Mapping[str, Life]:
@@ -264,7 +268,6 @@ class NodeTable:
         elif change.is_exit:
             put(self.ended, name, event.time)
             self._overlapping.discard(name)
-        self.count = len(self.lives) - len(self.successors)
         self.peak_count = max(self.peak_count, self.count + len(self._overlapping))
         return change
 
@@ -297,4 +300,4 @@ class NodeTable:
 
     @on(ModelObserved)
     def _on_model(self, event: ModelObserved) -> None:
-        self.count = self.peak_count = event.nodes
+        self._modelled = self.peak_count = event.nodes

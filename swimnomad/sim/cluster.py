@@ -206,8 +206,12 @@ class SimCluster:
         return list(names)
 
     def converge(self, hosts: Sequence[Host]) -> None:
-        """Make newly booted nodes a cluster that has been running for a while."""
-        converge(hosts)
+        """Make newly booted nodes a cluster that has been running for a while.
+
+        Every periodic timer gets a random phase. Otherwise the outcome of a fault would depend on
+        its time since the common start.
+        """
+        converge(hosts, randomizes_phases=True)
         for host in hosts:
             if server := self.server(host.name):
                 server.randomize_phases()

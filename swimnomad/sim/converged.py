@@ -3,9 +3,6 @@
 Building a large cluster through joins costs far more than most experiments on it. Here all nodes
 boot and receive the roster (`Converge`) at the same instant. They share names, addresses, metadata
 and upper-layer records; each node has its own copy of the mutable state.
-
-Such a cluster stands for one that has been running for a while, so every periodic timer has a
-random phase. Otherwise the outcome of a fault would depend on its time since the common start.
 """
 
 from __future__ import annotations
@@ -37,11 +34,15 @@ def roster_of(hosts: Iterable[Host]) -> Roster:
     return Roster(tuple(nodes))
 
 
-def converge(hosts: Iterable[Host]) -> None:
-    """Populate the member lists of newly booted hosts, and randomize their gossip timers."""
+def converge(hosts: Iterable[Host], *, randomizes_phases: bool = False) -> None:
+    """Populate the member lists of newly booted hosts.
+
+    Scenarios set `randomizes_phases`; see `Converge`. The experiments in `reproduce/` do not, so
+    that their stored runs can be repeated.
+    """
     hosts = list(hosts)
     with _uncollected():
-        known = Converge(roster_of(hosts), randomizes_phases=True)
+        known = Converge(roster_of(hosts), randomizes_phases)
         for host in hosts:
             host.give(known)
 

@@ -54,7 +54,7 @@ class Converge(Value, frozen=True):
     cluster. This is not part of the protocol: it lets a simulation skip the initial join storm.
 
     With `randomizes_phases`, the pass over the probe targets and each of Serf's periodic timers
-    also start at a random point. It is false only in the journals of earlier versions.
+    also start at a random point.
     """
 
     roster: Roster

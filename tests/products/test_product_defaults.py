@@ -24,9 +24,9 @@ def read(tmp_path, name, text):
     return read_configuration(tmp_path / name)
 
 
-def run_edited(name, old, new, on="sim"):
+def run_edited(name, old, new, on="sim", seed=1):
     scenario = load_text((INPUTS / name).read_text().replace(old, new), on)
-    return run_scenario(scenario, options=RunOptions(on=on, has_journal=False))
+    return run_scenario(scenario, seed, RunOptions(on=on, has_journal=False))
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,9 @@ def run_edited(name, old, new, on="sim"):
     ],
 )
 def test_rtt_of_520_ms_exceeds_mimir_dial_timeout(on, product, connects):
-    assert run_edited("mimir-timeouts/slow.yaml", "mimir", product, on).passed == connects
+    # Even if no connection succeeds in time, one run in five refutes all its suspicions.
+    results = (run_edited("mimir-timeouts/slow.yaml", "mimir", product, on, n) for n in (1, 2, 3))
+    assert all(result.passed for result in results) == connects
 
 
 def test_mimir_has_close_calls_under_10_percent_loss():

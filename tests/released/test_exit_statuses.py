@@ -58,6 +58,11 @@ INTENDED = (
         ("d3876ef8", "316b9bde"),
         ("nomad/move-all/leader-within",),
     ),
+    Change(
+        "These pass with a third to two thirds of all seeds. Random timer phases changed seed 1.",
+        RELEASES,
+        ("gossip/heal/failed-within", "gossip/kill-most/failed-within", "gossip/move/converged-at"),
+    ),
 )
 RECORDED = read_recorded()
 REPORTED = sorted(Path(__file__).with_name("reported").glob("*.yaml"))

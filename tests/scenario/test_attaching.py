@@ -106,7 +106,8 @@ def test_product_is_recognized_by_its_command_line(line, product):
 
 @pytest.mark.parametrize("product", ["consul", "nomad", "serf", "alertmanager", "dskit"])
 def test_drill_passes_on_three_simulated_nodes_of_each_product(product):
-    text = find_scenario("drill").read_text() + f"cluster: {{nodes: 3, product: {product}}}"
+    cluster = f"cluster: {{nodes: 3, product: {product}, "
+    text = find_scenario("drill").read_text().replace("cluster: {", cluster)
     assert run_scenario(load_text(text), options=NO_JOURNAL).passed
 
 

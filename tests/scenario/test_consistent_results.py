@@ -10,6 +10,7 @@ from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.results.executed import _product
 from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
+from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.sweep.grid import Grid, parse_setting
 
 
@@ -96,4 +97,6 @@ steps: [kill: node-1]
 expect: [{agree: , within: 1s}]
 """)
     assert not result.passed
-    assert "as failed; the step took 5.78 s to have this effect" in result.checks[0].measured
+    took = show_seconds(result.detection.p50_s)  # The earlier of the two peers.
+    assert result.checks[0].measured.endswith(f"; the step took {took} to have this effect")
+    assert "node-1 as failed" in result.checks[0].measured

@@ -8,7 +8,7 @@ from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.tune.simulation import Trial, run_trial
 
-DRILL = find_scenario("drill").read_text()
+DRILL = find_scenario("drill").read_text().replace("cluster: {start: converged}\n", "")
 
 
 def run(cluster, text=DRILL, on="sim", **options):

@@ -133,7 +133,7 @@ expect: [peers, leader]
 @pytest.mark.parametrize("on", ["sim", "model"])
 def test_loss_does_not_affect_tcp_by_default(on):
     def close_calls(transport):
-        text = f"steps: [{{loss: {{target: c, rate: 50%, for: 15s{transport}}}}}]\nduration: 15s"
+        text = f"steps: [{{loss: {{target: c, rate: 50%, for: 60s{transport}}}}}]\nduration: 60s"
         return run(ZONES + text, on).result.close_calls
 
     assert close_calls("") == close_calls(", transport: tcp") == 0

@@ -10,9 +10,9 @@ RAFT = "{nodes: 3, profile: lan, raft: true, start: ready}"
 WRITE = "write: {rate: 4, for: 30s}"
 
 
-def simulate(cluster, *steps):
+def simulate(cluster, *steps, seed=1):
     listed = ", ".join(f"{{{step}}}" for step in steps)
-    return run_scenario(load_text(f"cluster: {cluster}\nsteps: [{listed}]"), 1, NO_JOURNAL)
+    return run_scenario(load_text(f"cluster: {cluster}\nsteps: [{listed}]"), seed, NO_JOURNAL)
 
 
 def summary(cluster, *steps):
@@ -67,8 +67,11 @@ def test_flap_after_a_partition_is_not_blamed_on_an_old_fault_of_its_observer():
         "{nodes: 5, product: nomad, raft: true, start: ready}",
         "after: 20s, block: {target: node-4, transport: tcp, for: 3s}",
         "after: 1s, partition: {side: node-1, for: 25s}",
+        seed=10,
     )
-    assert result.flaps
+    # Few seeds have such a flap, in which node-4 is the first to believe what node-1 spreads.
+    flaps = [flap for flap in result.flap_episodes if not flap.across_partition]
+    assert [flap.first_observer for flap in flaps] == ["node-4"]
     assert {flap.fault for flap in result.flap_episodes} == {"partition"}
 
 

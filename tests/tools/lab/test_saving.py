@@ -71,7 +71,7 @@ async def test_pending_check_does_not_extend_the_saved_run() -> None:
 async def test_scenario_playback_summary_matches_the_saved_scenario(steps: str) -> None:
     cluster = "{zones: {a: 2, b: 2}, start: converged}"
     stage = SimStage(load_text(f"cluster: {cluster}\nduration: 10m\nsteps: [{steps}]"), 1)
-    assert stage.advance(35.0)
+    assert stage.advance(80.0)  # After a partition, each node has twice tried to reconnect.
     assert stage.failures == []
     await assert_run_agrees(stage)
 

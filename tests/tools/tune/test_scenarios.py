@@ -59,7 +59,7 @@ def test_consul_agent_pause_needs_only_a_small_change():
 
 def test_suspicion_outlasting_the_run_does_not_hide_a_fault(targets_of):
     targets = targets_of(CONSUL, "at: 2s, block: {target: node-2, direction: in}")
-    assert first_run(targets, suspicion_mult=50).flaps == ("the traffic block on node-2",)
+    assert set(first_run(targets, suspicion_mult=50).flaps) == {"the traffic block on node-2"}
 
 
 def test_untunable_fault_is_reported(targets_of):

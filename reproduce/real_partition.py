@@ -34,7 +34,9 @@ SEEDS = 200
 
 def simulate(seeds: int) -> dict[str, list[float]]:
     """Return each figure's values in simulated runs."""
-    scenario = load_text(SCENARIO.read_text(encoding="utf-8").replace("profile: local\n", CONSUL))
+    text = SCENARIO.read_text(encoding="utf-8").replace("profile: local\n", CONSUL)
+    # The real agents start together, so their reconnect timers are aligned.
+    scenario = load_text(text.replace("start: converged", "start: empty"))
     return _figures(run_scenario(scenario, seed, NO_JOURNAL) for seed in range(1, seeds + 1))
 
 

@@ -68,6 +68,8 @@ def with_servers(path: Path) -> Scenario:
     cluster = msgspec.structs.replace(
         scenario.cluster, raft=True, cleanup=path.stem not in NO_CLEANUP
     )
+    if cluster.start == "converged":  # Or a fault at time 0 could prevent the bootstrap.
+        cluster = msgspec.structs.replace(cluster, start="ready")
     if path.stem in REDUCED:
         numbers = (*range(1, 12), REDUCED[path.stem])
         names = tuple(f"node-{number}" for number in numbers)

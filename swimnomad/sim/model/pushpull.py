@@ -32,13 +32,13 @@ class PushPulls:
 
     @cached_property
     def _reconnects(self) -> Tickers:
-        """The reconnect timers, which cost nothing until a member is suspected."""
+        """The reconnect timers, which cost nothing until a member is declared dead."""
         return Tickers(self._members.count, self._reconnect_interval, self._members.rng)
 
     def tick(self, start: float, end: float) -> None:
         """Run the exchanges and reconnects due before `end`."""
         self._call(*self._tickers.due(start, end, self._members.is_running))
-        if self._reconnect_interval and len(self._views.rows):
+        if self._reconnect_interval and self._views.first_death < end:
             self._reconnect(*self._reconnects.due(start, end, self._members.is_running))
 
     def resume(self, resumed: Ints, now: float) -> None:

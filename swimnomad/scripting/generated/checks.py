@@ -52,9 +52,10 @@ class CheckBuilder:
         return CheckSpec("transitions", {"of": of, "as": as_, "seen-by": seen_by})
 
     def detected(self, of: Targets = ()) -> CheckSpec:
-        """Every peer that has been running since the step marks the step's nodes failed.
+        """Every running peer marks the step's nodes failed.
 
-        These are the killed, paused or partitioned nodes, or those among them that `of` selects.
+        These are the killed, paused or partitioned nodes, or those among them that `of` selects. A
+        peer that has started since the step counts only if it has listed the node as alive.
         Requires `within`. In `after`, it refers to the latest such fault that is still active.
         """
         return CheckSpec("detected", {"of": of})
@@ -69,7 +70,7 @@ class CheckBuilder:
     def false_positives(self, max: int = 0) -> CheckSpec:
         """At most `max` failure events about a running node; each observer's event counts.
 
-        A node that was recently paused, partitioned, blocked or restarted does not count: use
+        An event does not count if a pause, crash, partition or block can have caused it: use
         `flaps`.
         """
         return CheckSpec("false-positives", {"max": max})

@@ -206,7 +206,7 @@ class StepMethods(Generic[T]):
         groups: str | Sequence[str] | Sequence[str | Sequence[str]] = (),
         **options: Unpack[StepOptions]
     ) -> T:
-        """Partitions `side` from `against` (default: all other nodes).
+        """Partitions `side` from `against` (default: all other nodes, also those that start later).
 
         With `one_way=True`, only what `side` sends is dropped. Nodes on neither side keep their
         links, which gives a partial partition. `groups` lists further sides, each cut off from all

@@ -161,9 +161,13 @@ def test_one_way_partition_says_what_is_counted_and_who_knew_no_leader():
         "at: 1s, transfer-leadership: a-2",
         "at: 5s, partition: {side: a, against: b, one-way: true, for: 30s}",
     )
-    assert re.match(r"(The nodes of zone a were|a-\d was) marked failed", result.headline)
     assert "not counting the peers across the partition" in result.headline
     assert re.search(r"but b-1 and b-2 knew no leader for up to 2\d", text_of(result))
+
+
+def test_zone_is_a_plural_subject():
+    result = run("zones: {a: 2, b: 3}, start: converged", "at: 1s, pause: {target: a, for: 30s}")
+    assert result.headline.startswith("The nodes of zone a were marked failed")
 
 
 def test_outage_is_not_blamed_on_a_leave_during_it():

@@ -57,7 +57,9 @@ def test_convergence_time_does_not_depend_on_when_a_partition_starts(on):
     def times(at, seeds):
         scenario = load_text(PARTITION.replace("at: 2s", f"at: {at}"), on)
         options = RunOptions(on=on, has_journal=False)
-        return [run_scenario(scenario, seed, options).convergence_s for seed in seeds]
+        found = (run_scenario(scenario, seed, options).convergence_s for seed in seeds)
+        # With `at: 17s`, 21 s remain after the heal. Later times count as equal in both samples.
+        return [20.0 if seconds is None else min(seconds, 20.0) for seconds in found]
 
     assert_same_distribution(times("2s", range(1, 55)), times("17s", range(101, 155)))
 

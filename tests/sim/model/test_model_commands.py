@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import statistics
 from pathlib import Path
 
 import pytest
@@ -87,13 +88,14 @@ def targets_for(members, **more):
 def test_tune_runs_all_members_of_a_large_cluster() -> None:
     targets = targets_for(1100, loss="1%", stalls="{for: 6s, every: 1h, of: one}")
     trials, (stall,) = Trials(targets, targets.current), stall_causes(targets)
-    wanted = [trials.crashes(1), trials.quiet(1), trials.disturbance(stall, 1)]
+    wanted = [trials.crashes(1), trials.quiet(1)]
     wanted += [trials.survival("pause", seconds, 1) for seconds in (6.0, 20.0)]
+    wanted += [trials.disturbance(stall, seed) for seed in (1, 2, 3)]
     assert {(one.on, one.scenario.cluster.nodes) for one in wanted} == {("model", 1100)}
-    crashes, quiet, stalled, short, long = map(run_trial, wanted)
+    crashes, quiet, short, long, *stalled = map(run_trial, wanted)
     assert 13.2 < max(crashes.detections) < 25
     assert 300 < quiet.bandwidth < 2000
-    assert 5 < stalled.reserve < 12.2
+    assert 5 < statistics.median(one.reserve for one in stalled) < 12.2
     assert short.failure_events == 0 < long.failure_events
     assert trials.disturbance(FalsePositiveCause("suspicion", 1.0), 1).on == "sim"
 

@@ -60,7 +60,8 @@ def test_single_member_stalls_lead_to_more_tolerant_settings(name, current) -> N
     advice = advised(INPUTS / f"{name}.yaml", options, effort)
     best, before = advice.options
     assert (best.unmet, before.unmet) == ((), ("false-verdicts",))
-    assert best.timings.suspicion_least(7) > 10
+    # A suspicion starts after a probe has failed, so one of 10 s outlasts a stall of 10 s.
+    assert best.timings.suspicion_least(7) >= 10
 
 
 def test_one_clean_hour_cannot_confirm_a_monthly_rate() -> None:

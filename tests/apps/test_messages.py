@@ -22,7 +22,7 @@ from swimnomad.tools.report.recorder import Recorder
 from tests.apps.support import pair
 from tests.interop.browser import open_tab
 from tests.tools.lab.page_support import open_lab, select
-from tests.tools.report.test_page import lines_in
+from tests.tools.report.page_reader import unpacked
 
 LIMIT = 90.0
 GREETING = "<script>hello</script>"
@@ -64,7 +64,7 @@ def reported(tmp_path):
 
     def messages(sim):
         sim.report(tmp_path / "report.html")
-        lines = lines_in((tmp_path / "report.html").read_text())[1:-1]
+        lines = unpacked((tmp_path / "report.html").read_text())[1:-1]
         names = {line[2]: line[3] for line in lines if line[1] == "node"}
         rows = [line[2:] for line in lines if line[1] == "message"]
         return [

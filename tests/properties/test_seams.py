@@ -101,7 +101,7 @@ def check_summary(result):
 
 def check_outage_reasons(result):
     text = " ".join(result.summary).lower()
-    if "no leader for" in text or "no leader was elected" in text:
+    if re.search("(?<!knew )no leader for", text) or "no leader was elected" in text:
         assert ", because " in text or "Outage cause" in result.facts, text
     for outage in result.write_outages:
         if outage.outage_s >= NOTABLE_OUTAGE:

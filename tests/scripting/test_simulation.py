@@ -161,12 +161,15 @@ def test_check_added_later_is_timed_from_its_step(tmp_path):
     assert_replays(sim, 1, tmp_path)
 
 
-def test_restarted_peer_need_not_detect_an_earlier_crash():
+@pytest.mark.parametrize(("is_cut_off", "peers"), [(True, "both peers"), (False, "all 3 peers")])
+def test_restarted_peer_must_detect_an_earlier_crash_only_if_it_lists_the_node(is_cut_off, peers):
     sim = Simulation(4, start="converged")
     crash = sim.kill("node-4")
     sim.kill("node-1", after=0.1)
+    if is_cut_off:
+        sim.block("node-1")
     sim.restart("node-1", data="empty", join=False)
-    assert "both peers" in sim.expect(checks.detected(), within="30s", of=crash.id).measured
+    assert peers in sim.expect(checks.detected(), within="30s", of=crash.id).measured
 
 
 def test_check_immediately_after_a_step_sees_its_effect(tmp_path):
@@ -251,7 +254,7 @@ def test_interrupted_call_is_rolled_back(monkeypatch):
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patch:
-        patch.setattr("swimnomad.scenario.facts.facts.Facts.saw", interrupt)
+        patch.setattr("swimnomad.scenario.facts.facts.Facts.apply", interrupt)
         with pytest.raises(KeyboardInterrupt):
             sim.run("1m")
     assert (sim.now, sim.events()) == (0, before)

@@ -36,7 +36,7 @@ async def assert_run_agrees(stage: SimStage, *, is_converged: bool = True) -> No
     result = run_scenario(load_text(await save(stage)), stage.seed, NO_JOURNAL)
     assert result.passed, result.checks
     assert result.cluster_seconds == pytest.approx(stage.now, abs=0.002)
-    assert result.flap_episodes == stage.facts.flaps.episodes
+    assert result.flap_episodes == tuple(stage.facts.flaps.episodes)
     assert result.close_calls == stage.facts.failures.close_calls.count
     shown = result_so_far(stage.run).summary
     if is_converged:

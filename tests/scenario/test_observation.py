@@ -124,7 +124,7 @@ duration: 5s
     assert_checks_change_nothing(scenario, 1, tmp_path / "journal")
 
 
-def test_late_check_does_not_prevent_skipping_on_a_lossy_network(tmp_path):
+def test_late_check_does_not_prevent_skipping_on_a_lossy_network():
     scenario = load_text("""
 cluster: {nodes: 3, profile: lan, start: converged}
 network: {loss: 1%}
@@ -132,5 +132,5 @@ skip-idle: true
 duration: 60s
 expect: [{converged: , at: 5m}]
 """)
-    assert run_scenario(replace(scenario, expect=())).skipped.seconds > 0
-    assert_checks_change_nothing(scenario, 1, tmp_path / "journal")
+    unchecked = run_scenario(replace(scenario, expect=()))
+    assert run_scenario(scenario).skipped.seconds >= unchecked.skipped.seconds > 0

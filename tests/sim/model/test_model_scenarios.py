@@ -64,7 +64,8 @@ def test_every_check_can_pass_and_fail() -> None:
         *("{health-score: 3, at: 15s}", "{health-score: 2, at: 30s}"),
     ]
     steps = "{kill: node-1, id: crash}, {at: 15s, stall: {for: 16s, target: node-2}}"
-    for result in on_both(steps=steps, expect=", ".join(checks)):
+    cluster = "nodes: 8, overrides: {retransmit_mult: 8}"  # So that every peer hears of the crash.
+    for result in on_both(cluster=cluster, steps=steps, expect=", ".join(checks)):
         assert {check.name for check in result.checks} == set(vocabulary.CHECK_WORDS)
         assert [check.passed for check in result.checks] == [True, False] * 8
         assert result.detection.count == 7

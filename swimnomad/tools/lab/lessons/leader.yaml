@@ -1,6 +1,7 @@
 number: 5
 title: Losing the leader
 scenario: leader-killed
+seed: 3
 steps:
   - text: >-
       These five servers also replicate data with Raft. Every write goes through the leader, and

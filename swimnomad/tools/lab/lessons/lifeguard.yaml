@@ -1,7 +1,7 @@
 number: 3
 title: Lifeguard on and off
 scenario: detached-node
-seed: 3
+seed: 1
 steps:
   - text: >-
       After 5 s, node-20 loses 80% of its incoming UDP packets and all TCP connections. It misses

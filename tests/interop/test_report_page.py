@@ -36,13 +36,13 @@ STORIES = {
         "#messages": ["ping node-5 #", ", lost", "indirect-ping node-5", "suspects node-5"],
     },
     "leader-frozen": {
-        "#timeline": ["node-1, term 2", "node-5, term 3", "1.5 s"],
-        "#operations": ["No write succeeded for 1.5", "write 182 161 0 21"],
+        "#timeline": ["node-4, term 2", "node-1, term 3", "1.32 s", "4 suspect"],
+        "#operations": ["No write succeeded for 1.45 s", "write 182 162 0 20"],
     },
     "one-lossy-node": {"#timeline": ["node-100 packet loss", "99 quiet nodes are collapsed"]},
     "partition-heal": {
-        "#timeline": ["few-1 recovered in 14.8 s partitioned"],
-        "#faults": ["10 nodes marked failed", "alive in all member lists 14.8 s after"],
+        "#timeline": ["few-1 recovered in 9.01 s partitioned"],
+        "#faults": ["10 nodes marked failed", "alive in all member lists 9.01 s after"],
         "#flaps": ["No node flapped", "across a partition: 10"],
         "#sees": ["many-7 (running) is seen as failed by few-1, few-2 and few-3"],
     },
@@ -158,13 +158,13 @@ async def test_report_shows_paused_leader(tmp_path: Path) -> None:
             await open_page_of(tab, record_of("leader-frozen", tmp_path))
             assert await tab.evaluate("document.documentElement.scrollWidth") == 390
             timeline = await text_of(tab, "#timeline")
-            for told in ("paused", "4 suspect", "s left"):
+            for told in ("pause node-4", "s left"):
                 assert told in timeline
             call = await text_of(tab, "#calls tbody tr")
-            for told in ("node-1", "a pause on node-1"):
+            for told in ("node-4", "a pause on node-4"):
                 assert told in call
             assert "all 4 peers" in await text_of(tab, "#sees")
-            assert "suspects node-1" in await text_of(tab, "#messages")
+            assert "suspects node-4" in await text_of(tab, "#messages")
             assert not tab.complaints
 
 

@@ -264,7 +264,7 @@ def _final_statuses(run: ObservedRun) -> Clauses:
         topic = Topic.REMOVED if were_replaced else Topic.END_STATE
         raft = ", and the Raft peers match" if run.has_passed(PeersCheck) else ""
         if partly_known:
-            yield topic, f"peers {listed(agreed)}, but {_unaware(run, partly_known)}{raft}"
+            yield topic, f"peers {listed(agreed)}{raft}, but {_unaware(run, partly_known)}"
         else:
             yield topic, f"all peers {listed(agreed)}{raft}"
 

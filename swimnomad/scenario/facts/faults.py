@@ -68,6 +68,10 @@ class ProbeTiming(NamedTuple):
     grace: float
     """The time after a fault in which a suspicion that it caused may still expire."""
 
+    def is_too_short(self, seconds: float) -> bool:
+        """Return whether a fault of this length cannot fail a probe, ignoring rounding errors."""
+        return round(seconds, 6) < self.timeout
+
 
 class FaultInjected(RunEvent, frozen=True):
     """A fault starts, other than the stop of a process. The fields match those of `Fault`."""
@@ -150,7 +154,7 @@ class Fault:
         """Return whether the fault has not lasted long enough to fail a probe."""
         if self.end == self.start and not (self.kind.silences or self.links):
             return False  # It is a single event, such as the jump of a clock.
-        return min(max(self.end, self.lingers_until), now) - self.start < timing.timeout
+        return timing.is_too_short(min(max(self.end, self.lingers_until), now) - self.start)
 
     @property
     def links(self) -> Links | None:

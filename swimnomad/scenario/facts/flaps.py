@@ -121,7 +121,7 @@ class Flaps:
         now, name = change.time, change.node
         paused_at, listed = self._paused.pop(name, (now, {}))
         if change.life == "running":
-            self._resume(name, listed, is_brief=now - paused_at < self._faults.timing.timeout)
+            self._resume(name, listed, is_brief=self._faults.timing.is_too_short(now - paused_at))
             return
         # A pause closes the node's flap, so that a peer that is slow to recover cannot hide the
         # next one.

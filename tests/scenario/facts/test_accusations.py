@@ -87,3 +87,11 @@ def test_only_a_notable_pause_of_its_last_observer_ends_a_flap(feed, pause, end)
     feed.lives(6.0 + pause, "a", "running")
     feed.see(9.0, "a", "b", "alive")
     assert [flap.end_s for flap in feed.facts.flaps.episodes] == [end]
+
+
+def test_fault_as_long_as_the_probe_timeout_counts_despite_rounding(feed):
+    assert 2.3 - 1.8 < feed.facts.faults.timing.timeout == 0.5
+    feed.fault("partition", 1.8, {"b"}, {"a", "c", "d"})(2.3)
+    feed.accuse(2.5, "a", "b")
+    feed.see(6.5, "a", "b", "failed", 1)
+    assert counts(feed) == (0, 1)

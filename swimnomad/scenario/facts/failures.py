@@ -84,7 +84,7 @@ class FailureEvents:
     def __init__(self, nodes: NodeTable, lists: MemberLists, faults: FaultLog) -> None:
         self._nodes, self._lists, self._faults = nodes, lists, faults
         self.false_positives: list[Report] = []
-        self.excused = 0
+        self.during_faults = 0
         """Number of failure events about live members that a fault explains."""
         self.close_calls = CloseCalls()
         self._held: dict[str, dict[str, _Suspicion]] = {}
@@ -137,13 +137,13 @@ class FailureEvents:
         if not is_relevant or nodes.is_apart(observer, subject):
             return None
         accusation = self._accusation(now, observer, subject, report.incarnation)
-        if life == "running" and not self._is_excused(accusation, report):
+        if life == "running" and not self._is_caused_by_fault(accusation, report):
             self.false_positives.append(report)
         elif life != "left":
-            self.excused += 1
+            self.during_faults += 1
         return LiveNodeFailed(report, self._faults.blame(accusation, now, observer, subject))
 
-    def _is_excused(self, accusation: Accusation, report: Report) -> bool:
+    def _is_caused_by_fault(self, accusation: Accusation, report: Report) -> bool:
         if accusation.accuser is None and self._lists.converged_since is None:
             # A stale failure can spread for as long as any list still has it.
             diverged = min(self._lists.converged.wrong_since, report.time)

@@ -46,7 +46,7 @@ def figures_of(
         close_calls=calls.count if facts.lists.show_suspicions else None,
         closest_call=calls.closest,
         convergence_s=convergence.seconds if convergence else None,
-        excused_reports=facts.failures.excused,
+        excused_reports=facts.failures.during_faults,
         reserve_s=calls.reserve if capabilities(on).is_simulated else None,
         flaps=facts.flaps.count,
         flap_episodes=tuple(facts.flaps.episodes),

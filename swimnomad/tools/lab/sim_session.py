@@ -377,7 +377,7 @@ def figures_of(stage: SimStage) -> Json:
         "closest_call_s": None if closest is None else closest.left_s,
         "flaps": facts.flaps.count,
         "false_positives": len(facts.failures.false_positives),
-        "excused": facts.failures.excused,
+        "excused": facts.failures.during_faults,
         "messages": None if usage is None else usage.messages,
         "bytes": None if usage is None else usage.bytes,
     }

@@ -246,7 +246,7 @@ class _WatchedCluster:
 
     @property
     def _failure_events(self) -> int:
-        return len(self._facts.failures.false_positives) + self._facts.failures.excused
+        return len(self._facts.failures.false_positives) + self._facts.failures.during_faults
 
     def idle(self) -> TrialResult:
         """Measure the traffic of the undisturbed cluster."""

@@ -56,7 +56,7 @@ def test_paused_member_is_exempt_until_grace_period_ends_and_views_agree(feed) -
     feed.see(20.0, "c", "b", "alive")
     feed.see(20.5, "c", "b", "failed")  # The grace period is over, but node a's view is stale.
     assert feed.facts.failures.false_positives == []
-    assert feed.facts.failures.excused == 3
+    assert feed.facts.failures.during_faults == 3
     feed.see(21.0, "c", "b", "alive")
     feed.see(21.0, "a", "b", "alive")
     feed.see(22.0, "a", "b", "failed")

@@ -9,8 +9,10 @@ from hypothesis import given, note, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from swimnomad.scenario.backends.model.runner import ModelRun
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.facts.events import RunStarted
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
 from swimnomad.scenario.running.playing import Player
@@ -135,3 +137,57 @@ expect: [{converged: , at: 5m}]
 """)
     unchecked = run_scenario(replace(scenario, expect=()))
     assert run_scenario(scenario).skipped.seconds >= unchecked.skipped.seconds > 0
+
+
+MODEL_STEPS = """
+cluster: {nodes: 20, profile: lan, start: converged}
+network: {loss: 5%, stalls: [{every: 7s, for: 300ms}]}
+steps:
+  - {at: 1.234s, kill: node-3, id: crash}
+  - {at: 3.21s, pause: {target: node-4, for: 2.345s}}
+  - {at: 30s, kill: node-5}
+"""
+
+
+def model_changes(text, seed):
+    """Return the time, observer, subject and state of each change of a view in a model run."""
+    run = ModelRun(load_text(text, on="model"), seed, EventStream())
+    changes = []
+    run.backend.cluster.claims.listeners.append(
+        lambda new: changes.extend(zip(*(column.tolist() for column in new[:5]), strict=True))
+    )
+    run.complete()
+    return changes
+
+
+@pytest.mark.parametrize(
+    "check",
+    [
+        "{converged: , at: 2.013s}",
+        "{detected: , of: crash, within: 3.333s}",
+        "{health-score: {max: 6}, always: true}",
+        "{flaps: 0}",
+    ],
+)
+def test_checks_do_not_change_a_model_run(check):
+    unchecked = model_changes(MODEL_STEPS, seed=1)
+    checked = model_changes(f"{MODEL_STEPS}expect: [{check}]", seed=1)
+    common = min(len(checked), len(unchecked))
+    assert common > 60
+    assert checked[:common] == unchecked[:common]
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("word", ["detected", "converged"])
+def test_model_check_compares_its_limit_with_the_exact_time(word, seed):
+    def check_within(seconds):
+        text = f"""
+        cluster: {{nodes: 30, profile: lan, start: converged}}
+        steps: [{{at: 1s, kill: node-3}}]
+        expect: [{{{word}: , within: {seconds:.4f}s}}]
+        """
+        return ModelRun(load_text(text, on="model"), seed, EventStream()).complete().checks[0]
+
+    needed = check_within(60).after_s
+    assert check_within(needed + 0.001).after_s == needed
+    assert not check_within(needed - 0.001).passed

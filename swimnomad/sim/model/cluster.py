@@ -10,7 +10,6 @@ Timeouts and limits come from the formulas in `swim`; nothing is fitted to measu
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 
 import numpy as np
@@ -87,15 +86,22 @@ class ModelCluster:
             return self._interval
         return self._interval / TICKS_PER_INTERVAL
 
-    def run_until(self, time: float) -> None:
+    def run_until(self, time: float, limit: float | None = None) -> None:
         """Advance the model to `time`.
+
+        Args:
+            time: The time to reach.
+            limit: A later time up to which the last tick may continue. A shortened tick changes the
+                run, so a caller that only reads the cluster passes the time of its next change.
 
         Raises:
             TooManySubjects: If too many members are suspect or dead for the run to continue.
         """
-        while (rest := time - self.now) > 0:
-            ticks = math.ceil(rest / self.tick - ROUNDING)
-            start, end = self.now, self.now + rest / ticks if ticks > 1 else time
+        limit = time if limit is None else limit
+        while self.now < min(time, limit):
+            start, end = self.now, round(self.now + self.tick, 9)
+            if end > limit - ROUNDING:
+                end = limit
             self.network.faults = [one for one in self.network.faults if one.until > start]
             self._probes.tick(start, end)
             self._push_pulls.tick(start, end)

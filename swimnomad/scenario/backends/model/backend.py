@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Literal
@@ -66,6 +67,7 @@ class ModelBackend:
         """Total running time of all nodes, in seconds."""
         self.tasks = VirtualTasks(self)
         self.before_advance: Callable[[float], None] = lambda _: None
+        self.next_step_time: Callable[[], float] = lambda: math.inf
 
     @property
     def now(self) -> float:
@@ -84,15 +86,20 @@ class ModelBackend:
         """Do nothing: the model runs no programs."""
 
     def run(self, time: float, must_stop: object, /) -> bool:
-        """Advance the model to `time`, starting any network stalls that fall due."""
+        """Advance the model to the end of the tick that contains `time`.
+
+        Only a step or a network stall ends a tick early, so a check never changes the run.
+        """
         self.before_advance(time)
-        running = int(np.count_nonzero(self.cluster.members.is_running))
-        self.node_seconds += (time - self.now) * running
-        while due := [one for one in self._stalls if one.next_time <= time]:
-            stalls = min(due, key=lambda one: one.next_time)
-            self.cluster.run_until(stalls.next_time)
-            stalls.begin()
-        self.cluster.run_until(time)
+        cluster, start = self.cluster, self.now
+        running = int(np.count_nonzero(cluster.members.is_running))
+        while cluster.now < time:
+            next_stall = min((one.next_time for one in self._stalls), default=math.inf)
+            cluster.run_until(time, min(next_stall, max(time, self.next_step_time())))
+            for stalls in self._stalls:
+                while stalls.next_time <= cluster.now:
+                    stalls.begin()
+        self.node_seconds += (self.now - start) * running
         self.facts.report()
         return True
 

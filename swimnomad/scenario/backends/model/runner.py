@@ -47,6 +47,7 @@ class ModelRun(Run[Backend]):
         self._steps = ModelSteps(self._model.facts, agenda, rng)
         self._counted_hits: dict[str, tuple[str, ...]] = {}
         self._model.before_advance = self._before_advance
+        self._model.next_step_time = self.loop.next_step_time
 
     def complete(self) -> Result:
         """Run the scenario, and return its result."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Sequence
@@ -29,6 +30,7 @@ from swimnomad.products.logs.lines import parse_line, without_colours
 from swimnomad.products.logs.messages import LogMessage
 from swimnomad.products.product import version_in
 from swimnomad.products.program import OWN_AGENT, Program
+from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
@@ -222,6 +224,21 @@ class ProgramNode(ABC):
                 reply = await self._fetch(launcher.leader, "GET", {})
                 return version_in(str(listings.value_at(reply, launcher.version_path)))
         return ""
+
+    async def queue_depths(self) -> dict[QueueName, int]:
+        """Return the depths of those gossip queues that the product's API reports now."""
+        depths: dict[QueueName, int] = {}
+        for source in self.program.launcher.queues if self.program.launcher else ():
+            with (
+                trio.move_on_after(ANSWER_TIME),
+                suppress(NoAnswer, OperationError, MalformedMessage),
+            ):
+                reply = await self._fetch(source, "GET", {})
+                for name, path in source.paths.items():
+                    depth = str(listings.value_at(reply, path))
+                    if re.fullmatch("[0-9]{1,12}", depth):
+                        depths[name] = int(depth)
+        return depths
 
     async def _parsed(self, what: str, read: Callable[[], Awaitable[Parsed]]) -> Parsed:
         try:

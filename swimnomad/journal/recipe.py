@@ -9,6 +9,7 @@ from swimnomad.base.names import Value
 from swimnomad.nomad.gossip.core import NomadCore, ServersOnly
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.serf.plain import PlainNode
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.node import SwimNode
@@ -21,11 +22,12 @@ NODE_ID_BITS = 128
 class Recipe(Value, frozen=True):
     """The protocol stack, settings and random seed needed to rebuild a gossip core.
 
-    `serf` is None for a bare SWIM node. `region` and `allow_any_serf` apply to Nomad servers.
+    `plain` is a Serf node that behaves like memberlist alone, and `serf` is None for a bare SWIM
+    node. `region` and `allow_any_serf` apply to Nomad servers.
     `keys` are a simulated node's gossip keys, primary first.
     """
 
-    stack: Literal["swim", "serf", "nomad"]
+    stack: Literal["swim", "plain", "serf", "nomad"]
     seed: str
     swim: SwimConfig
     serf: SerfConfig | None = None
@@ -49,7 +51,8 @@ def recipe_of(core: Core, seed: str) -> Recipe | None:
     if isinstance(core, SwimNode):
         return Recipe("swim", seed, core.config)
     if isinstance(core, SerfNode):
-        return Recipe("serf", seed, core.config.swim, core.config, keys=_keys_of(core))
+        stack: Literal["plain", "serf"] = "plain" if isinstance(core, PlainNode) else "serf"
+        return Recipe(stack, seed, core.config.swim, core.config, keys=_keys_of(core))
     if not isinstance(core, NomadCore):
         return None
     serf, keys = core.serf.config, _keys_of(core.serf)
@@ -65,8 +68,9 @@ def make_core(recipe: Recipe) -> Core:
     if recipe.serf is None:
         return SwimNode(recipe.swim, random.Random(recipe.seed))
     keyring = Keyring(recipe.keys, primary=recipe.keys[0]) if recipe.keys else None
-    if recipe.stack == "serf":
-        return SerfNode(recipe.serf, random.Random(recipe.seed), keyring=keyring)
+    if recipe.stack != "nomad":
+        kind = PlainNode if recipe.stack == "plain" else SerfNode
+        return kind(recipe.serf, random.Random(recipe.seed), keyring=keyring)
     rng = generator(recipe.seed)
     member_filter = None if recipe.allow_any_serf else ServersOnly()
     serf = SerfNode(recipe.serf, rng, member_filter=member_filter, keyring=keyring)

@@ -28,6 +28,7 @@ from swimnomad.products.launch import (
     MemberSource,
     NodeRequest,
     NodeSetup,
+    QueueSource,
 )
 from swimnomad.products.log_format import SIGNALLED, LogFormat
 from swimnomad.products.product import (
@@ -57,6 +58,8 @@ _DEFAULTS = {
     "dead_node_reclaim_time": 30.0,
     "leave_propagate_delay": 3.0,
     "reconnect_timeout": 72 * 3600.0,
+    "queue_depth_min": 4096,
+    "queue_depth_warning": 1_000_000,
 }
 _WAN_DEFAULTS = {"gossip_nodes": 3}
 """Consul takes the default of `gossip_wan.gossip_nodes` from the LAN profile."""
@@ -100,6 +103,7 @@ _LAUNCHER = Launcher(
         term="Stats.raft.term",
         peers="Stats.raft.latest_configuration",
     ),
+    queues=(QueueSource.of_serf(NodeRequest(url=f"{_API}/self"), "Stats.serf_lan"),),
     requests={
         "leave": NodeRequest(url=_API + "/leave"),
         "join": NodeRequest(url=_API + "/join/{target}"),
@@ -192,6 +196,20 @@ _CLIENT_TAGS = {
     "acls": "0",
 }
 """Source: consul v1.7.3, agent/consul/client_serf.go, setupSerf."""
+_WAN_TAGS = {
+    **_CLIENT_TAGS,
+    "role": "consul",
+    "dc": "{region}",
+    "raft_vsn": "3",
+    "port": "8300",
+    "expect": "3",
+}
+"""Source: consul v1.7.3, agent/consul/server_serf.go, setupSerf."""
+_LEAVE_STORM = (
+    "Before 1.7.5, and in 1.8.0, Consul can rebroadcast a leave without end once a node has left "
+    "twice, for example by a force-leave (hashicorp/serf#606). That was not simulated, so real "
+    "traffic and queues can be far higher."
+)
 
 _LOGS = LogFormat(
     marks=r"agent\.(?:server|client)|Consul agent|[ /]consul(?:\[\d+\]:|\])"
@@ -235,6 +253,7 @@ CONSUL = Product(
     earlier=(
         Earlier(before="1.20", agent_defaults={"raft_prevote_disabled": True}),
         Earlier(before="1.11", transfers_leadership=False),  # hashicorp/consul#11376
+        Earlier(before="1.8.1", leave_note=_LEAVE_STORM),  # hashicorp/consul#8343
         Earlier(before="1.0", agent_defaults={"raft_protocol": 2}),  # hashicorp/consul#3477
     ),
     oldest_version="1.7",
@@ -245,6 +264,10 @@ CONSUL = Product(
     layout=_LAYOUT,
     joining=_JOINING,
     member_tags=_CLIENT_TAGS,
+    wan_tags=_WAN_TAGS,
+    needs_more="",
+    ignores_old_events="always",
+    keeps_keyring=True,
     serf=True,
     syntax=_syntax,
     launcher=_LAUNCHER,
@@ -279,6 +302,9 @@ CONSUL_WAN = Product(
     agent_settings={"encrypt": "encrypt", "advertise_addr": "advertise_addr_wan"},
     not_simulated=("retry_interval_wan", "retry_max_wan", "serf_wan_allowed_cidrs"),
     clients_gossip=False,
+    member_tags=_WAN_TAGS,
+    ignores_old_events="always",
+    keeps_keyring=True,
     needs_more="all its members are servers, which must answer RPC",
     has_raft=True,
     join_retry=_JOIN_RETRY,

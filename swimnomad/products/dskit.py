@@ -54,6 +54,7 @@ _LAYOUT = ConfigLayout(
         "dead-node-reclaim-time": "dead_node_reclaim_time",
         "compression-enabled": "compression",
         "rejoin-interval": "reconnect_interval",
+        "cluster-label-verification-disabled": "accept_any_label",
         **{name.replace("_", "-"): name for name in TCP_TYPES},
     },
     chart=HelmChart(
@@ -100,6 +101,7 @@ DSKIT = Product(
         "dead_node_reclaim_time": "dead_node_reclaim_time",
         "compression": "compression_enabled",
         "reconnect_interval": "rejoin_interval",
+        "accept_any_label": "cluster_label_verification_disabled",
         **{name: name for name in TCP_TYPES},
     },
     agent_settings={"advertise_addr": "advertise_addr"},

@@ -87,13 +87,14 @@ MEMBERLIST = Product(
     agent_settings=_NODE_FIELDS,
     not_simulated=_MEMBERLIST_OTHERS,
     syntax=_memberlist,
-    member_tags={},
+    needs_more="",
 )
 
 SERF_LIBRARY = Product(
     name="serf-library",
     title="the Serf library",
     profiles=MEMBERLIST.profiles,
+    defaults={"name_conflict_vote": True},
     settings={**_MEMBERLIST_FIELDS, **_SERF_FIELDS},
     agent_settings=_NODE_FIELDS,
     not_simulated=(
@@ -103,5 +104,5 @@ SERF_LIBRARY = Product(
     ),
     serf=True,
     syntax=_serf,
-    member_tags={},
+    needs_more="",
 )

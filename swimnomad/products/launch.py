@@ -13,6 +13,7 @@ import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.products.state.views import Member
+from swimnomad.protocol.cluster_events import QueueName
 
 BOLT_SYNCS = 2
 """The fsync calls in a BoltDB transaction: one for the data, and one for the meta page."""
@@ -57,6 +58,22 @@ class LeaderSource(NodeRequest, frozen=True, kw_only=True):
     """The JSON path of the Raft term, which decides between two nodes that claim to lead."""
     peers: str = ""
     """The JSON path of the Raft peers."""
+
+
+class QueueSource(NodeRequest, frozen=True, kw_only=True):
+    """Where to read the depths of a node's gossip queues."""
+
+    paths: Mapping[QueueName, str]
+    """The JSON path of each depth."""
+
+    @classmethod
+    def of_serf(cls, request: NodeRequest, path: str) -> QueueSource:
+        """Return the source for a reply that has Serf's statistics at this path."""
+        paths: dict[QueueName, str] = {
+            "intents": f"{path}.intent_queue",
+            "events": f"{path}.event_queue",
+        }
+        return cls(url=request.url, command=request.command, paths=paths)
 
 
 class NodeSetup(Value, frozen=True, kw_only=True):
@@ -113,6 +130,7 @@ class Launcher(Value, frozen=True, kw_only=True, eq=False):
     parse_members: Callable[[bytes], Sequence[Member]] | None = None
     """The product's own parser for that reply, in place of JSON paths."""
     leader: LeaderSource | None = None
+    queues: tuple[QueueSource, ...] = ()
     requests: Mapping[str, NodeRequest] = msgspec.field(default_factory=dict)
     """The request for each supported step; URLs get a PUT. Without `leave`, SIGTERM is sent."""
     features: frozenset[str] = frozenset()

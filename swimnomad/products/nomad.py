@@ -23,6 +23,7 @@ from swimnomad.products.launch import (
     MemberSource,
     NodeRequest,
     NodeSetup,
+    QueueSource,
 )
 from swimnomad.products.log_format import SIGNALLED, LogFormat
 from swimnomad.products.product import (
@@ -100,6 +101,7 @@ NOMAD_LAUNCHER = Launcher(
         term="stats.raft.term",
         peers="stats.raft.latest_configuration",
     ),
+    queues=(QueueSource.of_serf(NodeRequest(url=f"{_API}/self"), "stats.serf"),),
     requests={
         "join": NodeRequest(url=_API + "/join?address={target}"),
         "force-leave": NodeRequest(url=_API + "/force-leave?node={member}"),
@@ -178,7 +180,7 @@ NOMAD = Product(
     keeps_raft_stats=True,
     earlier=(
         Earlier(before="1.9", agent_defaults={"raft_prevote_disabled": True}),
-        Earlier(before="1.5", agent_defaults={"rejoin_after_leave": True}),  # hashicorp/nomad#15552
+        Earlier(before="1.5", fixed={"rejoin_after_leave": True}),  # hashicorp/nomad#15552
         Earlier(before="1.4", keeps_raft_stats=False),  # hashicorp/nomad#14441
         Earlier(before="1.3", agent_defaults={"raft_protocol": 2}),
     ),
@@ -194,7 +196,10 @@ NOMAD = Product(
         zero_is_default=ZERO_IS_DEFAULT,
     ),
     joining=_JOINING,
-    member_tags={},  # Its configuration provides them.
+    has_nomad_core=True,
+    needs_more="",
+    ignores_old_events="always",
+    keeps_keyring=True,
     serf=True,
     launcher=NOMAD_LAUNCHER,
     logs=_LOGS,

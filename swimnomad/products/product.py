@@ -31,6 +31,7 @@ from swimnomad.protocol.swim.config import PROFILES
 
 Profile = Literal["lan", "wan", "local", "nomad", "paper"]
 
+IgnoresOld = Literal["always", "while-alone", "never"]
 WITHOUT_RECONNECT: Mapping[str, object] = {"reconnect_interval": 0.0}
 """The defaults of a product that uses memberlist without Serf's reconnect loop."""
 _WITHOUT_SERF: Mapping[str, object] = {"intents_max": 0}
@@ -45,6 +46,10 @@ class Earlier(Value, frozen=True, kw_only=True):
 
     before: str
     agent_defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
+    fixed: Mapping[str, object] = msgspec.field(default_factory=dict)
+    """The agent settings that these versions ignore, each with the value that applies."""
+    leave_note: str = ""
+    """A fault of these versions after a leave, which results mention as not simulated."""
     transfers_leadership: bool = True
     """False if these versions never transfer leadership on a graceful leave."""
     keeps_raft_stats: bool = True
@@ -252,11 +257,18 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Where the settings are in the product's configuration; None if that cannot be read."""
     joining: Joining = Joining()
     """The gossip port, and where the configuration has the key, label and join addresses."""
-    member_tags: Mapping[str, str] | None = None
-    """The tags with which real members accept a simulated one; `{id}` is its node ID.
-
-    None if gossip alone does not make a member, for the reason in `needs_more`."""
+    has_nomad_core: bool = False
+    """Whether its members are Nomad servers, whose tags follow from their configuration."""
+    member_tags: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """The Serf tags of any other product's member. `{id}` is its node ID, `{region}` its region."""
+    wan_tags: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """The tags of a member of its WAN pool."""
+    ignores_old_events: IgnoresOld = "never"
+    """When a join discards the user events that were sent before it."""
+    keeps_keyring: bool = False
+    """Whether a node that is restarted with another gossip key still uses its stored keyring."""
     needs_more: str = "its members exchange application data that is not simulated"
+    """Why real members would not accept a simulated one; empty if gossip alone makes a member."""
     logs: LogFormat | None = None
     """How to recognise the product's logs; None for a library."""
     hints: ProductHints = ProductHints()
@@ -287,21 +299,27 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     def agent_values(self, version: str = "") -> dict[str, object]:
         """Return the defaults of the settings in `AGENT_TYPES`."""
         values = msgspec.structs.asdict(self.agent_defaults)
-        for earlier in self._differences(version):
+        for earlier in self.differences(version):
             values |= earlier.agent_defaults
-        return values
+        return values | self.fixed_values(version)
+
+    def fixed_values(self, version: str = "") -> dict[str, object]:
+        """Return the agent settings that a version ignores, each with the value that applies."""
+        earlier = self.differences(version)
+        return {name: value for one in earlier for name, value in one.fixed.items()}
 
     def transfers(self, version: str = "") -> bool:
         """Return whether a leader of this version transfers leadership when it leaves."""
-        earlier = self._differences(version)
+        earlier = self.differences(version)
         return self.transfers_leadership and all(one.transfers_leadership for one in earlier)
 
     def keeps_stats(self, version: str = "") -> bool:
         """Return `keeps_raft_stats` for a version."""
-        earlier = self._differences(version)
+        earlier = self.differences(version)
         return self.keeps_raft_stats and all(one.keeps_raft_stats for one in earlier)
 
-    def _differences(self, version: str) -> list[Earlier]:
+    def differences(self, version: str) -> list[Earlier]:
+        """Return how a version differs from the current release."""
         return [one for one in self.earlier if is_before(version, one.before)]
 
     def defaults_for(self, profile: Profile) -> dict[str, object]:

@@ -10,7 +10,14 @@ from collections.abc import Mapping
 
 from swimnomad.nomad.config.tags import NOMAD_VERSION
 from swimnomad.products.joining import Fact, Joining
-from swimnomad.products.launch import Launch, Launcher, MemberSource, NodeRequest, NodeSetup
+from swimnomad.products.launch import (
+    Launch,
+    Launcher,
+    MemberSource,
+    NodeRequest,
+    NodeSetup,
+    QueueSource,
+)
 from swimnomad.products.log_format import SIGNALLED, LogFormat
 from swimnomad.products.product import ConfigLayout, Product, ProductHints, Profile
 from swimnomad.products.syntax import plain
@@ -54,6 +61,7 @@ _LAUNCHER = Launcher(
     members=MemberSource(
         command=("{binary}", "members", "-format=json"), path="members", status="status"
     ),
+    queues=(QueueSource.of_serf(_command("info", "-format=json"), "serf"),),
     requests={
         "leave": _command("leave"),
         "join": _command("join", "{target}"),
@@ -81,6 +89,7 @@ SERF_AGENT = Product(
     title="the Serf agent",
     aliases=("serf-agent",),
     profiles=("lan", "wan", "local"),
+    defaults={"name_conflict_vote": True, "protocol_version": 5},
     settings={name: name for name in _SETTINGS},
     agent_settings={
         "encrypt": "encrypt_key",
@@ -115,7 +124,8 @@ SERF_AGENT = Product(
             Fact.ADVERTISE: ("advertise", "-advertise"),
         },
     ),
-    member_tags={},
+    needs_more="",
+    ignores_old_events="always",
     serf=True,
     syntax=_syntax,
     launcher=_LAUNCHER,

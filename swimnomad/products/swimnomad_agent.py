@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.products.agent_settings import AGENT_TYPES, AgentDefaults
-from swimnomad.products.launch import Launch, NodeRequest, NodeSetup
+from swimnomad.products.launch import Launch, NodeRequest, NodeSetup, QueueSource
 from swimnomad.products.nomad import (
     NOMAD,
     NOMAD_BLOCKS,
@@ -44,10 +44,14 @@ def _launch(node: NodeSetup) -> Launch:
 
 
 _LEAVE = NodeRequest(url="http://{address}:4646/v1/swimnomad/leave")
+_BROADCASTS = QueueSource(
+    url="http://{address}:4646/v1/swimnomad/gossip", paths={"broadcasts": "Queue"}
+)
 _LAUNCHER = replace(
     NOMAD_LAUNCHER,
     binaries=(),
     launch=_launch,
+    queues=(*NOMAD_LAUNCHER.queues, _BROADCASTS),
     requests={**NOMAD_LAUNCHER.requests, "leave": _LEAVE},
     changes={},
     leave_setting="",
@@ -73,7 +77,9 @@ SWIMNOMAD = Product(
     ),
     not_simulated=("gossip.scale", "gossip.compat", *NOMAD.not_simulated),
     joining=replace(NOMAD.joining, label_at=("gossip.label",)),
-    member_tags={},  # Its configuration provides them.
+    has_nomad_core=True,
+    needs_more="",
+    ignores_old_events="while-alone",
     serf=True,
     has_raft=True,
     shutdown=NOMAD.shutdown,

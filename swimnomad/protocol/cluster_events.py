@@ -17,6 +17,10 @@ Life = Literal["absent", "running", "paused", "killed", "left"]
 """State of a node's process; `absent` means that it has not started yet."""
 
 
+QueueName = Literal["broadcasts", "intents", "events"]
+"""The queue of memberlist's own messages, or one of Serf's."""
+
+
 class RunEvent(Value, frozen=True, gc=False):
     """Base class of the events that an observer receives."""
 

@@ -163,6 +163,8 @@ class SimCluster:
         self.app_lists: Mapping[str, Mapping[str, str]] = {}
         """The status of each peer, for the running nodes that have their own protocol."""
         self.join_retry = JOIN_RETRY_INTERVAL
+        self.ignores_old_events: Literal["always", "while-alone", "never"] = "never"
+        """When a node's join discards the user events that were sent before it."""
         self._make_core = make_core
         self._cores: dict[str, GossipCore] = {}
         self._snapshots: dict[str, PoolSnapshot] = {}
@@ -247,7 +249,7 @@ class SimCluster:
         if self.servers is not None:
             self.servers.end(name, in_good_order=False)
         host.kill()
-        del self._cores[name]
+        self._forget_core(name)
 
     def pause(self, name: str) -> None:
         self.host(name).pause()
@@ -276,7 +278,7 @@ class SimCluster:
         if self.servers is not None:
             self.servers.end(name, in_good_order=True)
         self.host(name).stop()
-        del self._cores[name]
+        self._forget_core(name)
 
     def restart(
         self, name: str, *, same_data: bool, new_address: bool, join: Sequence[str]
@@ -339,6 +341,12 @@ class SimCluster:
         return tuple(
             JoinTarget(self.host(name).address, self.specs[name].member_name) for name in names
         )
+
+    def make_join(self, name: str, targets: tuple[JoinTarget, ...], operation: Operation) -> Join:
+        """Return the command with which a running node joins other members."""
+        rule, is_alone = self.ignores_old_events, len(self.members(name)) == 1
+        ignore_old = rule == "always" or (rule == "while-alone" and is_alone)
+        return Join(operation, targets, ignore_old)
 
     def host(self, name: str) -> Host:
         """Return a node's host.
@@ -421,7 +429,7 @@ class SimCluster:
                 at = schedule.now + self.join_retry
                 schedule.at(at, self._join_first, name, boot, join)
 
-        self.command(name, lambda operation: Join(operation, targets), retry)
+        self.command(name, partial(self.make_join, name, targets), retry)
 
     def _force_leave(self, by: str, member: str) -> None:
         self.command(by, lambda operation: ForceLeave(operation, member, False), lambda _: None)
@@ -434,6 +442,11 @@ class SimCluster:
                 then(event)
             else:
                 self._outcomes[operation] = event
+
+    def _forget_core(self, name: str) -> None:
+        del self._cores[name]
+        for observer in self.world.exit_observers:
+            observer(name)
 
     def _remember(self, name: str) -> None:
         """Update the node's Serf snapshot."""

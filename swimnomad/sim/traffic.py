@@ -15,16 +15,6 @@ class MtuCounts:
     dropped: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class ProductSizes:
-    """How a product's messages differ in size from those that its simulated nodes send."""
-
-    probe_bytes: int = 0
-    """Bytes to add for each ping that is answered over UDP."""
-    state_ratio: float = 1.0
-    """Size of its push/pull state, relative to the simulated one."""
-
-
 class Traffic:
     """Counts of the datagrams, streams and bytes that a host has sent and received."""
 

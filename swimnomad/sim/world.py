@@ -48,6 +48,8 @@ class World:
         """Like `observers`, for the diagnostics of the cores that report to `note_remark`."""
         self.boot_observers: list[Callable[[Host], None]] = []
         """Callbacks for each node whose process has started."""
+        self.exit_observers: list[Callable[[str], None]] = []
+        """Callbacks for the name of each node whose gossip core has been stopped or killed."""
         self.inspect: Callable[[Host], Inspector] | None = None
         """The value of `Host.inspect` for the hosts that are added from now on."""
         self.first_address = FIRST_ADDRESS

@@ -74,6 +74,8 @@ class Feed(EventStream):
         self.emit(LeadershipClaimed(now, server, is_leader))
 
     def watch(self, rule, now):
-        watch = PairWatch(self.facts.nodes.lives, self.facts.lists.views, rule, now)
+        watch = PairWatch(
+            self.facts.nodes.lives, self.facts.lists.views, self.facts.lists.leaving, rule, now
+        )
         self.checker.append(watch)
         return watch

@@ -179,6 +179,9 @@ const KINDS = {
   sent(run, at, [kinds]) {
     run.sent.push({ at, kinds });
   },
+  queues(run, at, [depths]) {
+    run.queues.push({ at, depths });
+  },
   message(run, at, [from, to, transport, arrived, contents, appBytes = null]) {
     run.messages.push({
       at,
@@ -251,6 +254,7 @@ export const newRun = (head) => ({
   operations: [],
   writeOutages: [], // { from, to, length }
   sent: [],
+  queues: [], // { at, depths }
   messages: [],
   omitted: [], // the application's messages that were not recorded
   log: [],

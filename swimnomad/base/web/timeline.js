@@ -4,6 +4,7 @@ import { ClientLanes } from "./client_lanes.js";
 import { isTargeted } from "./conditions.js";
 import { html, line, picture, rect, svg, text, textWidth, ticks } from "./draw.js";
 import { drawChecks, drawLeaders, drawNode, drawSteps, groupChecks, placeSteps } from "./lanes.js";
+import { QueueLane } from "./queue_lane.js";
 import { conditionAt, doubtsAt, lastAt, nameOf } from "./record.js";
 import { Tip } from "./tip.js";
 import { axisLabel, clock, count, duration, refutation } from "./words.js";
@@ -183,7 +184,7 @@ export class Timeline {
     return { from, to, end, left, right, tail, x };
   }
 
-  /** Draw the lanes below the nodes: leaders, client operations and checks. */
+  /** Draw the lanes below the nodes: leaders, client operations, queues and checks. */
   drawBelow(scale, top) {
     const { run } = this;
     const drawn = [];
@@ -199,6 +200,12 @@ export class Timeline {
       drawn.push(clients.draw());
       this.extras.push({ y, clients });
       y += ClientLanes.HEIGHT;
+    }
+    if (QueueLane.isNeeded(run)) {
+      const queues = new QueueLane(run, scale, y);
+      drawn.push(queues.draw());
+      this.extras.push({ y, queues });
+      y += QueueLane.HEIGHT;
     }
     if (run.checks.length) {
       const groups = groupChecks(run.checks, scale);
@@ -313,6 +320,7 @@ export class Timeline {
     if (node) return this.describeNode(node, at);
     const extra = this.extras.findLast((one) => y >= one.y);
     if (extra?.clients) return extra.clients.describe({ x, y, at }, (time) => this.clock(time));
+    if (extra?.queues) return extra.queues.describe(at, (time) => this.clock(time));
     if (extra?.terms) {
       const term = lastAt(extra.terms, at, "from");
       const leader =

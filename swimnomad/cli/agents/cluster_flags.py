@@ -20,7 +20,7 @@ from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.tools.pacing import check_speed
-from swimnomad.tools.served.description import check_description, describe, is_nomad
+from swimnomad.tools.served.description import check_description, describe
 from swimnomad.tools.served.gossip.options import PortOptions
 
 ONLY_ON = {"sim": ("speed", "join", "tag", "key_file", "label"), "live": ("serf_rpc", "fake_jobs")}
@@ -65,7 +65,8 @@ class UpFlags(Value, frozen=True, kw_only=True):
             cluster.definition.check_profile(cluster.profile)
             check_description(scenario, self.on)
             spec = replace(
-                spec, settings=dict(agent_settings(cluster)) if is_nomad(cluster) else {}
+                spec,
+                settings=dict(agent_settings(cluster)) if cluster.definition.has_nomad_core else {},
             )
         if self.file:
             spec = replace(spec, names=tuple(cluster.all_places))
@@ -100,7 +101,7 @@ class UpFlags(Value, frozen=True, kw_only=True):
             raise click.UsageError(
                 text + "; for more, add --on sim" * (total <= SIMULATED_NODES_MAX)
             )
-        if not is_nomad(cluster):
+        if not cluster.definition.has_nomad_core:
             if cluster.clients:
                 raise click.UsageError("--clients are Nomad's; with --product, use only --nodes")
         elif (servers := max(cluster.sizes.values())) > SERVERS_MAX:
@@ -137,7 +138,7 @@ class UpFlags(Value, frozen=True, kw_only=True):
             raise click.UsageError("--join requires --speed 1, since real peers run in real time")
         tags, cluster = tuple(map(_parse_tag, self.tag)), scenario.cluster
         PortOptions(self.base, self.join, dict(tags)).check(cluster)
-        product = "" if is_nomad(cluster) else cluster.definition.name
+        product = "" if cluster.definition.has_nomad_core else cluster.definition.name
         return replace(
             spec,
             speed=speed,

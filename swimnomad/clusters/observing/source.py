@@ -64,6 +64,8 @@ class AgentEvent(Value, frozen=True):
     outcome: Literal["refuted", "failed", "left"] = "refuted"
     forced: bool = False
     count: int = 0
+    ltime: int | None = None
+    payload: str | None = None
 
 
 class ListedMember(Value, frozen=True):

@@ -67,6 +67,7 @@ from swimnomad.protocol.serf.pushpull import (
     witness_clocks,
 )
 from swimnomad.protocol.serf.query_replies import QueryReplier
+from swimnomad.protocol.serf.queues import BroadcastQueues
 from swimnomad.protocol.serf.received_queries import ReceivedQueries
 from swimnomad.protocol.serf.sent_queries import SentQueries
 from swimnomad.protocol.serf.stats import stats_block
@@ -290,6 +291,11 @@ class SerfNode:
     def has_broadcasts(self) -> bool:
         """Whether either layer has a message to gossip."""
         return bool(self.swim.queue_length) or self._context.queues.is_waiting()
+
+    @property
+    def queues(self) -> BroadcastQueues:
+        """The queued Serf messages; see `SwimNode.queue`."""
+        return self._context.queues
 
     @property
     def event_buffer(self) -> UserEventBuffer:

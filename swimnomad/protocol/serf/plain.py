@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import random
 
+from msgspec.structs import replace
+
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.delegate import SerfDelegate
 from swimnomad.protocol.serf.inputs import (
@@ -16,7 +18,6 @@ from swimnomad.protocol.serf.inputs import (
     SendQuery,
     SendUserEvent,
     SerfInput,
-    SetTags,
 )
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.events import UserMessageReceived, UserStateReceived
@@ -24,7 +25,10 @@ from swimnomad.protocol.swim.node import SwimNode
 
 
 class PlainNode(SerfNode):
-    """Sends no metadata, user messages or user state, and ignores the last two from its peers."""
+    """Sends no user messages or user state, and ignores those of its peers.
+
+    It has no metadata, unless `SetTags` gives it some.
+    """
 
     __slots__ = ()
 
@@ -32,10 +36,12 @@ class PlainNode(SerfNode):
         self, config: SerfConfig, rng: random.Random, delegate: SerfDelegate
     ) -> SwimNode:
         delegate.is_silent = True
+        # A leave must not wait for an intent that is never sent.
+        self._context.config = replace(config, broadcast_timeout=0.0)
         return SwimNode(config.swim, rng, delegate=delegate, keyring=self._keyring)
 
     def _on_other(self, incoming: SerfInput, now: float) -> None:
-        if isinstance(incoming, (ChangeKeys, ForceLeave, SendQuery, SendUserEvent, SetTags)):
+        if isinstance(incoming, (ChangeKeys, ForceLeave, SendQuery, SendUserEvent)):
             self._refuse(incoming, "this needs Serf, but the node runs plain memberlist")
         else:
             super()._on_other(incoming, now)

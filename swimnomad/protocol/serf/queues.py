@@ -75,7 +75,7 @@ class BroadcastQueues:
         for name, queue in self._in_order:
             depth = len(queue)
             if depth > depth_max:
-                queue.prune(depth_max)
+                queue.trim(depth_max)
             if depth >= self._config.queue_depth_warning or depth > depth_max:
                 warnings.append(QueueTooLong(name, depth, max(0, depth - depth_max)))
         return warnings

@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_left, insort
+from collections.abc import Callable
 from functools import lru_cache
 from itertools import chain
 from typing import Final
@@ -63,6 +64,8 @@ class TransmitLimitedQueue:
         "_tokens",
         "count",
         "finished",
+        "mark",
+        "on_change",
     )
 
     def __init__(self, multiplier: int, items_max: int) -> None:
@@ -84,6 +87,11 @@ class TransmitLimitedQueue:
         self.finished: list[object] = []
         """Tokens to be returned by the next `take_finished` call."""
         self._dropped = 0
+        self.mark = items_max
+        """The depth above which a new message is reported to `on_change`."""
+        self.on_change: Callable[[int], None] | None = None
+        """Called with the number of dropped messages, or with 0 if the queue has passed its mark
+        or has become empty. It must not change the queue."""
 
     def __len__(self) -> int:
         return self.count
@@ -119,7 +127,9 @@ class TransmitLimitedQueue:
         self.count += 1
         if self.count > self._items_max:
             self._dropped += self.count - self._items_max
-            self.prune(self._items_max)
+            self.trim(self._items_max)
+        elif self.count > self.mark and self.on_change is not None:
+            self.on_change(0)
 
     def fetch(self, overhead: int, budget: int, nodes: int) -> list[bytes]:
         """Return the messages for one packet and increment their transmit counts.
@@ -182,6 +192,13 @@ class TransmitLimitedQueue:
         del tiers[limit:]
         return taken
 
+    def trim(self, limit: int) -> None:
+        """Like `prune`, for a queue that is over its limit, so that the messages are lost."""
+        dropped = self.count - limit
+        self.prune(limit)
+        if self.on_change is not None:
+            self.on_change(dropped)
+
     def prune(self, keep: int) -> None:
         """Drop items until `keep` are left: most transmitted first, then shortest, then oldest.
 
@@ -216,3 +233,5 @@ class TransmitLimitedQueue:
             self._bytes -= len(self._messages.pop(key))
         if self._tokens:
             self.finished += [self._tokens.pop(key) for key in keys if key in self._tokens]
+        if not self.count and self.on_change is not None:
+            self.on_change(0)

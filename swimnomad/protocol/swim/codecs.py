@@ -15,7 +15,7 @@ from swimnomad.protocol.wire.packets import PacketCodec, PacketSettings
 
 _SAME_NAMES = (
     *("label", "skip_inbound_label_check", "verify_incoming", "verify_outgoing"),
-    "decompressed_bytes_max",
+    *("accept_any_label", "decompressed_bytes_max"),
 )
 
 

@@ -69,6 +69,9 @@ class SwimConfig(Value, frozen=True):
     avoids fragmentation: losing any fragment loses the whole packet."""
     label: str = ""
     skip_inbound_label_check: bool = False
+    """Whether a proxy has checked and removed the label, so that input must not have one."""
+    accept_any_label: bool = False
+    """Whether input may have any label. Grafana's fork of memberlist does this instead."""
     verify_incoming: bool = True
     verify_outgoing: bool = True
     cidrs_allowed: tuple[str, ...] | None = None

@@ -27,6 +27,7 @@ from swimnomad.base.timers import TimerFired
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.swim.addresses import is_public
 from swimnomad.protocol.swim.announcements import Announcements
+from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue
 from swimnomad.protocol.swim.codecs import codecs
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.context import NoteSample, SwimContext
@@ -237,6 +238,11 @@ class SwimNode:
     def live_count(self) -> int:
         """The number of alive or suspect members, including the local node."""
         return self._context.table.live_count
+
+    @property
+    def queue(self) -> TransmitLimitedQueue:
+        """The membership broadcasts. An observer may set only its `mark` and `on_change`."""
+        return self._context.queue
 
     @property
     def queue_length(self) -> int:

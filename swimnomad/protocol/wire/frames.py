@@ -55,6 +55,7 @@ class StreamSettings(Value, frozen=True):
     compression: bool = True
     label: str = ""
     skip_inbound_label_check: bool = False
+    accept_any_label: bool = False
     verify_incoming: bool = True
     verify_outgoing: bool = True
     encryption_version: int = 1
@@ -295,7 +296,10 @@ class StreamReader:
             if not size:
                 raise MalformedMessage("label header is empty")
             label = yield from self._take(size)
-        check_label_untrusted(label, self._label, self._settings.skip_inbound_label_check)
+        if self._settings.accept_any_label:
+            self._label = label  # The sender has authenticated its own.
+        else:
+            check_label_untrusted(label, self._label, self._settings.skip_inbound_label_check)
 
     def _decrypt(self) -> Generator[None, None, int]:
         """Replace the buffer with its plaintext and return the first byte."""

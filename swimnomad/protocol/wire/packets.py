@@ -46,6 +46,7 @@ class PacketSettings(Value, frozen=True):
     compression: bool = True
     label: str = ""
     skip_inbound_label_check: bool = False
+    accept_any_label: bool = False
     verify_incoming: bool = True
     verify_outgoing: bool = True
     encryption_version: int = 1
@@ -152,11 +153,15 @@ class PacketCodec:
             raise MalformedMessage("empty datagram")
         if data[0] in _BARE and not self.must_check_label and self._keyring.primary is None:
             return Packet((data,))
+        label = self._label
         if self.must_check_label or data[0] == _HAS_LABEL:
-            label, data = strip_label_untrusted(data)
-            check_label_untrusted(label, self._label, self._settings.skip_inbound_label_check)
+            found, data = strip_label_untrusted(data)
+            if self._settings.accept_any_label:
+                label = found  # The sender has authenticated its own.
+            else:
+                check_label_untrusted(found, label, self._settings.skip_inbound_label_check)
         if self._keyring.primary is not None:
-            data = self._decrypt_untrusted(data)
+            data = self._decrypt_untrusted(data, label)
             if data and data[0] in _BARE:
                 return Packet((data,))
         if not self._has_usual_limits:
@@ -168,9 +173,9 @@ class PacketCodec:
                 _packets.put(data, packet)
         return packet
 
-    def _decrypt_untrusted(self, data: bytes) -> bytes:
+    def _decrypt_untrusted(self, data: bytes, label: bytes) -> bytes:
         try:
-            return encryption.open_untrusted(self._keyring.keys, data, self._label)
+            return encryption.open_untrusted(self._keyring.keys, data, label)
         except MalformedMessage:
             if self._settings.verify_incoming:
                 raise

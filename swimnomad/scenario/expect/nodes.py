@@ -1,22 +1,17 @@
-"""Per-node checks for traffic, events, queries, errors and health."""
+"""Per-node checks for traffic, errors and health."""
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 from typing import ClassVar
 
 from swimnomad.base.prose import plural
-from swimnomad.base.suggestions import choices
 from swimnomad.protocol.gossip_settings import gossip_settings
-from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.backend import Inspection, Usage, ability
-from swimnomad.scenario.steps.base.check_context import Judgement, Scene, TargetNodes, named, some
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep, word_of
-from swimnomad.scenario.steps.requests import EventStep, QueryStep
+from swimnomad.scenario.steps.base.check_context import Judgement, Scene, some
+from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
 
 _NOTHING = Usage(0, 0)
 
@@ -97,97 +92,6 @@ def _since(now: int | None, before: int | None) -> int:
     """Return the increase of a counter, which restarts at zero with its process."""
     now, before = now or 0, before or 0
     return now - before if now >= before else now
-
-
-class ArrivalCheck(CheckKind):
-    """Base class for checks that the event or query `name` was delivered."""
-
-    HAS_HISTORY: ClassVar[bool] = True
-    NEEDS_SERF: ClassVar[bool] = True
-    KIND: ClassVar = "news"
-    READS: ClassVar = ("news",)
-    SHORT: ClassVar[str] = "name"
-    SENT_BY: ClassVar[type[EventStep]]
-    """The type of step that sends the event or query."""
-    VERB: ClassVar[tuple[str, str]] = ("reach", "reached")
-    name: str
-
-    def targets(self) -> Targets:
-        """Return the nodes that must receive the event, or reply to the query."""
-        raise NotImplementedError
-
-    def problems(self, survey: Survey, key: str) -> Problems:
-        """Require a name that an earlier step has sent."""
-        steps = (step.args for step in survey.steps.values())
-        known = {step.name: None for step in steps if type(step) is self.SENT_BY}
-        if self.name not in known:
-            word, sent = word_of(self.SENT_BY), choices(self.name, known)
-            text = f"no earlier step sends the {word} {self.name!r}; sent so far: {sent}"
-            yield Problem(f"{key}.name", text)
-
-    def waits_from(self, facts: Facts, now: float) -> float:
-        """Return the send time, so that deliveries before the wait are also counted."""
-        return facts.messages.sent.get((self.SENT_BY.KIND, self.name), now)
-
-    def begin(self, scene: Scene) -> None:
-        super().begin(scene)
-        self._nodes = TargetNodes(self.targets(), scene.facts)
-
-    def _first(self, node: str) -> float:
-        """Return the first arrival time at a node; infinity if there is none yet."""
-        times = self.scene.facts.messages.arrivals(self.SENT_BY.KIND, self.name).get(node, ())
-        return min((time for time in times if time >= self.scene.start), default=math.inf)
-
-    def _firsts(self) -> dict[str, float]:
-        return {
-            name: self._first(name)
-            for name in self.scene.facts.nodes.running
-            if name in self._nodes
-        }
-
-    def judge(self) -> Judgement:
-        firsts = self._firsts()
-        if missing := [name for name, time in firsts.items() if time == math.inf]:
-            return Judgement(False, still_fails=lambda: self._first(missing[-1]) == math.inf)
-        return Judgement(bool(firsts), since=max(firsts.values(), default=None))
-
-    def measured(self) -> str:
-        """Return the time of the last arrival, or the nodes that are missing."""
-        firsts, what = self._firsts(), f"{word_of(self.SENT_BY)} {self.name}"
-        missing = [name for name, time in firsts.items() if time == math.inf]
-        if missing or not firsts:
-            return f"{what} did not {self.VERB[0]} {some(missing) or 'any node'}"
-        last = show_seconds(max(firsts.values()) - self.scene.start)
-        return f"{what} {self.VERB[1]} {plural(len(firsts), 'node')} after {last}"
-
-
-class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
-    """The user event `name` has reached every running node of `to`."""
-
-    NEEDS_MEMBER: ClassVar[bool] = True
-    SENT_BY: ClassVar = EventStep
-    to: Targets = ("*",)
-
-    def targets(self) -> Targets:
-        return self.to
-
-    def expected(self) -> str:
-        return f"event {self.name} reaches {named(self.to, self.scene.facts)}"
-
-
-class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}):
-    """Every running node of `by` has answered or acknowledged the query `name`."""
-
-    NEEDS_MEMBER: ClassVar[bool] = True
-    SENT_BY: ClassVar = QueryStep
-    VERB: ClassVar[tuple[str, str]] = ("get replies from", "got replies from")
-    by: Targets = ("*",)
-
-    def targets(self) -> Targets:
-        return self.by
-
-    def expected(self) -> str:
-        return f"query {self.name} gets replies from {named(self.by, self.scene.facts)}"
 
 
 class NoErrorsCheck(CheckKind, tag="no-errors"):

@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Hashable, Iterator, Sequence
+from collections.abc import Container, Hashable, Iterator, Mapping, Sequence
 from copy import copy
 from functools import partial
 from itertools import chain
 from typing import ClassVar, Literal
+
+import msgspec
+from msgspec.structs import replace
 
 from swimnomad.base.overlay import differing_keys
 from swimnomad.base.prose import plural
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.pair_watch import PairWatch, Report
 from swimnomad.scenario.facts.topic import Change
+from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.targets import is_late, of_step
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.backend import Inspection
 from swimnomad.scenario.steps.base.check_context import (
     Judgement,
     Scene,
@@ -30,13 +35,17 @@ from swimnomad.scenario.steps.base.check_context import (
 from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
 
 View = Literal["alive", "failed", "left", "none"]
+Status = Literal["alive", "leaving", "failed", "left", "none"]
 VIEWS = ("alive", "failed", "left", "none")
 Pair = tuple[str, str]
 """An (observer, member) pair."""
 
 
 class ConvergedCheck(CheckKind, tag="converged"):
-    """Every running node lists exactly the running nodes as alive, at their current addresses."""
+    """Every running node lists exactly the running nodes as alive, at their current addresses.
+
+    On `sim`, a node that is listed as leaving does not count as alive.
+    """
 
     HAS_HISTORY: ClassVar[bool] = True
     IS_UNIVERSAL: ClassVar[bool] = True
@@ -50,7 +59,9 @@ class ConvergedCheck(CheckKind, tag="converged"):
         """Start a separate watch, so that wrong views from before the step do not count."""
         super().begin(scene)
         lists = scene.facts.lists
-        self._watch = PairWatch(scene.facts.nodes.lives, lists.views, lists, scene.start)
+        self._watch = PairWatch(
+            scene.facts.nodes.lives, lists.views, lists.leaving, lists, scene.start
+        )
         self.follow = self._watch.follow
 
     def judge(self) -> Judgement:
@@ -131,7 +142,9 @@ class AgreeCheck(CheckKind, tag="agree"):
     def _status(self, observer: str, member: str) -> str:
         facts = self.scene.facts
         seen = "alive" if observer == member else facts.lists.views[observer].get(member, "none")
-        status = facts.lists.other_views.get(observer, {}).get(member, seen)
+        status = facts.lists.strangers.get(observer, {}).get(member, seen)
+        if member in facts.lists.leaving.get(observer, ()):
+            status = "leaving"
         return status if facts.lists.keep_dead or status == "alive" else "not alive"
 
     def _differ(self, one: str, other: str, member: str) -> bool:
@@ -141,7 +154,8 @@ class AgreeCheck(CheckKind, tag="agree"):
         """Return the members that two nodes list differently, in no particular order."""
         facts = self.scene.facts
         members = {one, other, *differing_keys(facts.lists.views[one], facts.lists.views[other])}
-        members.update(facts.lists.other_views.get(one, ()), facts.lists.other_views.get(other, ()))
+        for table in (facts.lists.strangers, facts.lists.leaving):
+            members.update(table.get(one, ()), table.get(other, ()))
         return [member for member in members if self._differ(one, other, member)]
 
     def _difference(self, one: str, other: str) -> str:
@@ -153,7 +167,9 @@ class AgreeCheck(CheckKind, tag="agree"):
 class StatusCheck(CheckKind, tag="status"):
     """All running observers (`seen-by`, default: all) list each node of `of` with a status in `as`.
 
-    The statuses are `alive`, `failed`, `left` and `none` (not listed).
+    The statuses are `alive`, `failed`, `left` and `none` (not listed). On `sim`, there is also
+    `leaving`, which `alive` includes only for a node that is not running. There, `tags` also
+    requires each entry to have these tags.
     """
 
     HAS_HISTORY: ClassVar[bool] = True
@@ -161,12 +177,19 @@ class StatusCheck(CheckKind, tag="status"):
     KIND: ClassVar = "state"
     HAS_BOUND: ClassVar[bool] = True
     of: Targets
-    seen: tuple[View, ...]
+    seen: tuple[Status, ...]
     by: Targets = ("*",)
+    tags: dict[str, str] = msgspec.field(default_factory=dict)
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """Reject a check that can never fail."""
-        if set(self.seen) >= set(VIEWS):
+        """Reject a check that can never fail, or that needs more than the backend can see."""
+        if not supports(survey.on, Inspection) or survey.cluster.has_own_protocol:
+            where = "observed only on sim, and not in the member lists of your own protocol"
+            if self.tags:
+                yield Problem(f"{key}.tags", f"tags are {where}")
+            if "leaving" in self.seen:
+                yield Problem(f"{key}.as", f"`leaving` is {where}")
+        if set(self.seen) >= set(VIEWS) and not self.tags:
             yield Problem(f"{key}.as", "lists every status, so the check can never fail")
         if not self.seen:
             yield Problem(f"{key}.as", f"expected at least one of {', '.join(VIEWS)}")
@@ -179,7 +202,11 @@ class StatusCheck(CheckKind, tag="status"):
 
     def expected(self) -> str:
         """Describe the expected statuses."""
-        return f"{_lists(self.by, self.of, self.scene.facts, 'list')} {_as(self.seen, ' or ')}"
+        return f"{_lists(self.by, self.of, self.scene.facts, 'list')} {self._wanted()}"
+
+    def _wanted(self) -> str:
+        tags = f" with {_tags_text(self.tags)}" if self.tags else ""
+        return _as(self.seen, " or ") + tags
 
     @property
     def expects_health(self) -> bool:
@@ -191,28 +218,59 @@ class StatusCheck(CheckKind, tag="status"):
         facts, self._allowed = scene.facts, frozenset[str](self.seen)
         self._of, self._by = TargetNodes(self.of, facts), TargetNodes(self.by, facts)
         follows_steps = self._of.follows_steps or self._by.follows_steps
-        self._lives, views = facts.nodes.lives, facts.lists.views
-        self._watch = PairWatch(self._lives, views, self, scene.start, follows_steps=follows_steps)
+        self._lives, lists = facts.nodes.lives, facts.lists
+        # A node that really is leaving passes through that status on its way from alive to left.
+        self._allowed_if_stopped = self._allowed | ({"leaving"} if "alive" in self.seen else set())
+        self._watch = PairWatch(
+            self._lives, lists.views, lists.leaving, self, scene.start, follows_steps=follows_steps
+        )
         self.follow = self._watch.follow
 
     def allowed(self, observer: str, subject: str) -> Container[str] | None:
         """Return the expected statuses, if the check selects this pair."""
         is_selected = subject in self._of and observer in self._by and observer != subject
-        return self._allowed if is_selected and self._lives.get(observer) == "running" else None
+        if not is_selected or self._lives.get(observer) != "running":
+            return None
+        return self._allowed if self._lives.get(subject) == "running" else self._allowed_if_stopped
 
     def kind_of(self, subject: str) -> Hashable:
-        """Return whether the check selects a subject."""
-        return subject in self._of
+        """Return whether the check selects a subject, and whether that is running."""
+        return subject in self._of, self._lives.get(subject) == "running"
 
     def judge(self) -> Judgement:
-        return _judge_watch(self._watch)
+        judgement = _judge_watch(self._watch)
+        if not (self.tags and judgement.holds):
+            return judgement
+        if pair := next(self._wrong_tags(), None):
+            return Judgement(False, still_fails=partial(self._lacks_tags, *pair))
+        return replace(judgement, since=None)  # The tags may have arrived after the statuses.
+
+    def _wrong_tags(self) -> Iterator[Pair]:
+        for subject in (name for name in self._lives if name in self._of):
+            for observer in self._lives:
+                if self.allowed(observer, subject) and self._lacks_tags(observer, subject):
+                    yield observer, subject
+
+    def _lacks_tags(self, observer: str, subject: str) -> bool:
+        facts = self.scene.facts
+        if facts.lists.status(observer, subject) == "none":
+            return False
+        return not self.tags.items() <= (facts.tags.listed(observer, subject) or {}).items()
 
     def measured(self) -> str:
         """Describe when the statuses became correct, or the first few mismatches."""
         watch, scene = self._watch, self.scene
         if watch.holds_since is None:
             return wrong_views(watch, scene.facts)
-        return self.passed_text(watch.holds_since)
+        if not self.tags:
+            return self.passed_text(watch.holds_since)
+        if wrong := [(*pair, self._listed_tags(*pair)) for pair in self._wrong_tags()]:
+            return grouped(wrong, "{} lists {} with {}", "{} list {} with {}")
+        return f"{_lists(self.by, self.of, scene.facts, 'listed')} {self._wanted()}"
+
+    def _listed_tags(self, observer: str, subject: str) -> str:
+        tags = self.scene.facts.tags.listed(observer, subject) or {}
+        return ", ".join(f"{key}={tags[key]}" if key in tags else f"no {key}" for key in self.tags)
 
     def passed_text(self, since: float) -> str:
         """Format the result of a check that has been passing since the given time."""
@@ -348,3 +406,7 @@ def _as(seen: Sequence[str], between: str = ", then ") -> str:
 
 def _path(seen: Sequence[str]) -> str:
     return ", then ".join(seen) or "nothing"
+
+
+def _tags_text(tags: Mapping[str, str]) -> str:
+    return ", ".join(f"{key}={value}" for key, value in tags.items())

@@ -13,6 +13,7 @@ from typing import Any
 
 from swimnomad.protocol.cluster_events import RunEvent, ViewChanged
 from swimnomad.scenario.facts.applications import Applications
+from swimnomad.scenario.facts.deliveries import Deliveries
 from swimnomad.scenario.facts.detection import Detections
 from swimnomad.scenario.facts.failures import FailureEvents
 from swimnomad.scenario.facts.faults import FaultLog, ProbeTiming
@@ -23,7 +24,9 @@ from swimnomad.scenario.facts.lists import MemberLists
 from swimnomad.scenario.facts.messages import Messages
 from swimnomad.scenario.facts.nodes import NodeTable
 from swimnomad.scenario.facts.nomad_clients import NomadClients
+from swimnomad.scenario.facts.queues import Queues
 from swimnomad.scenario.facts.raft import RaftStates
+from swimnomad.scenario.facts.tags import MemberTags
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import SUBSCRIPTIONS, Aspect, Change
 
@@ -43,6 +46,9 @@ class Facts:
         self.raft = RaftStates(timeline, nodes)
         self.history = History()
         self.messages = Messages(timeline)
+        self.deliveries = Deliveries(timeline, nodes)
+        self.tags = MemberTags(timeline)
+        self.queues = Queues(faults)
         self.apps = Applications()
 
         self._handlers: dict[type, list[Callable[[Any], Change | None]]] = {}

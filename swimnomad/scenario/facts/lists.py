@@ -7,6 +7,7 @@ failed.
 from __future__ import annotations
 
 from collections.abc import Container, Hashable, Mapping, MutableMapping
+from typing import TypeVar
 
 from swimnomad.base.overlay import Overlay
 from swimnomad.protocol.cluster_events import HealthScoreChanged, RunEvent, ViewChanged
@@ -20,10 +21,11 @@ from swimnomad.scenario.facts.nodes import (
     ProcessChanging,
     RulesChanged,
 )
-from swimnomad.scenario.facts.pair_watch import PairWatch, Report
+from swimnomad.scenario.facts.pair_watch import LeavingReport, PairWatch, Report
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Aspect, Change, on
 
+V = TypeVar("V")
 DEAD: Container[str] = frozenset(("failed", "left", "none"))
 ALIVE: Container[str] = frozenset(("alive",))
 _LISTED: Mapping[str, Seen] = {
@@ -70,7 +72,7 @@ class StrangerListed(RunEvent, frozen=True):
 
 
 class MemberReplaced(RunEvent, frozen=True):
-    """A simulated node has started a new member, which knows no strangers or leaving members."""
+    """A simulated node has started a new member, which knows no strangers."""
 
     time: float
     node: str
@@ -106,8 +108,10 @@ class MemberLists:
     def __init__(self, timeline: Timeline, nodes: NodeTable) -> None:
         self._timeline, self._nodes = timeline, nodes
         self.views: dict[str, MutableMapping[str, Seen]] = {}
-        self.other_views: dict[str, dict[str, str]] = {}
-        """What simulated nodes list beyond `views`: `leaving`, and members that are not nodes."""
+        self.leaving: dict[str, dict[str, bool]] = {}
+        """The members that each simulated node lists as leaving. In `views` they are alive."""
+        self.strangers: dict[str, dict[str, str]] = {}
+        """The statuses of the members in each simulated node's list that are not nodes."""
         self.wrong_addresses: dict[str, dict[str, bool]] = {}
         """Maps each node that has had multiple addresses to the peers with an incorrect address."""
         self.ever_failed: set[str] = set()
@@ -122,7 +126,7 @@ class MemberLists:
         """Whether all nodes report the start and the end of each suspicion."""
         self.show_probes = False
         """Whether a node names itself as the accuser only after a probe of its own has failed."""
-        self.converged = PairWatch(nodes.lives, self.views, self, 0.0)
+        self.converged = PairWatch(nodes.lives, self.views, self.leaving, self, 0.0)
         self.converged_since: float | None = 0.0
         """The time since which every list has been correct; None while one is not."""
         self._is_tracked = False
@@ -201,12 +205,14 @@ class MemberLists:
     def _on_process(self, change: ProcessChanged) -> None:
         if change.is_start:
             self._timeline.put(self.views, change.node, {})
+            self._timeline.put(self.leaving, change.node, None)
             self._timeline.put(self.health, change.node, None)
         elif change.is_exit:
             for observers in self.wrong_addresses.values():
                 self._timeline.put(observers, change.node, None)
 
     @on(Report)
+    @on(LeavingReport)
     @on(ProcessChanging)
     @on(ProcessChanged)
     @on(RulesChanged)
@@ -237,21 +243,29 @@ class MemberLists:
         self.converged_since = event.converged_since
 
     @on(LeavingChanged, "views")
-    def _on_leaving(self, event: LeavingChanged) -> None:
-        self._set_other(event.observer, event.subject, "leaving" if event.is_leaving else None)
+    def _on_leaving(self, event: LeavingChanged) -> Change | None:
+        observer, subject, is_leaving = event.observer, event.subject, event.is_leaving
+        if (subject in self.leaving.get(observer, ())) == is_leaving:
+            return None
+        self._put_entry(self.leaving, observer, subject, is_leaving or None)
+        is_alive = self.status(observer, subject) == "alive"
+        return LeavingReport(event.time, observer, subject, is_leaving) if is_alive else None
 
     @on(StrangerListed, "views")
     def _on_stranger(self, event: StrangerListed) -> None:
-        self._set_other(event.observer, event.member, None if event.seen == "none" else event.seen)
+        seen = None if event.seen == "none" else event.seen
+        self._put_entry(self.strangers, event.observer, event.member, seen)
 
-    def _set_other(self, observer: str, member: str, status: str | None) -> None:
-        if observer not in self.other_views:
-            self._timeline.put(self.other_views, observer, {})
-        self._timeline.put(self.other_views[observer], member, status)
+    def _put_entry(
+        self, table: dict[str, dict[str, V]], observer: str, member: str, value: V | None
+    ) -> None:
+        if observer not in table:
+            self._timeline.put(table, observer, {})
+        self._timeline.put(table[observer], member, value)
 
     @on(MemberReplaced, "views", "health")
     def _on_member_replaced(self, event: MemberReplaced) -> None:
-        self._timeline.put(self.other_views, event.node, None)
+        self._timeline.put(self.strangers, event.node, None)
         self._timeline.put(self.health, event.node, None)
 
     @on(HealthScoreChanged, "health")

@@ -14,7 +14,15 @@ from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import on
 from swimnomad.sim.traffic import MtuCounts
 
-WarningKind = Literal["tcp-only-probe", "refutation", "name-conflict", "dropped-message", "queue"]
+WarningKind = Literal[
+    "tcp-only-probe",
+    "refutation",
+    "name-conflict",
+    "dropped-message",
+    "queue",
+    "queue-depth",
+    "stored-keyring",
+]
 
 
 class WarningText(NamedTuple):
@@ -39,31 +47,82 @@ WARNING_TEXTS: Mapping[str, WarningText] = {
     "refutation": WarningText("Refuting a suspect or dead message", "refutation", "by"),
     "name-conflict": WarningText("Name conflict for NODE", "name conflict", "over"),
     "dropped-message": WarningText(
-        "(an incoming message was rejected or timed out)", "discarded message", "at"
+        "(an incoming message was discarded)", "discarded message", "at"
     ),
     "queue": WarningText("Queue depth exceeds limit", "broadcast queue overflow", "at"),
+    "queue-depth": WarningText("Intent, Query or Event queue depth: N", "deep queue", "at"),
+    "stored-keyring": WarningText(
+        "Keyring exists but -encrypt given, using keyring",
+        "stored keyring",
+        "at",
+        ", which took precedence over the configured key",
+    ),
 }
 
 
+DropReason = Literal[
+    "wrong-key",
+    "wrong-label",
+    "too-old",
+    "rejected-tags",
+    "limit",
+    "wrong-node",
+    "timeout",
+    "invalid",
+]
+DROP_TEXTS: Mapping[str, str] = {
+    "wrong-key": "wrong gossip key",
+    "wrong-label": "wrong label",
+    "too-old": "older than the event or query buffer",
+    "rejected-tags": "a member's tags were rejected",
+    "limit": "over a limit",
+    "wrong-node": "meant for another node",
+    "timeout": "the connection timed out",
+    "invalid": "malformed or unexpected",
+}
+"""Each reason for which a node discards a message, in words."""
 ERRORS_KEPT_MAX = 1000
 NewsKind = Literal["event", "query"]
 
 
 class MessageSent(RunEvent, frozen=True):
-    """A step sends a user event or a query."""
+    """A step sends a user event or a query from each of `nodes`."""
 
     time: float
     kind: NewsKind
     name: str
+    nodes: tuple[str, ...] = ()
+
+
+class MessageRefused(RunEvent, frozen=True):
+    """The user event or query that a step was going to send at `sent_at` has not been sent."""
+
+    time: float
+    kind: NewsKind
+    name: str
+    sent_at: float
 
 
 class MessageArrived(RunEvent, frozen=True):
-    """A user event has reached `node`, or the reply of `node` has reached the sender of a query."""
+    """A user event has reached `node`, or the reply of `node` has reached the sender of a query.
+
+    `ltime` and `payload` identify a user event. `ltime` is None if the node reports only its name.
+    """
 
     time: float
     kind: NewsKind
     name: str
     node: str
+    ltime: int | None = None
+    payload: bytes = b""
+
+
+class MessageDiscarded(RunEvent, frozen=True):
+    """A simulated node has discarded an incoming message."""
+
+    time: float
+    node: str
+    reason: DropReason
 
 
 class AgentWarned(RunEvent, frozen=True):
@@ -95,6 +154,10 @@ class Messages:
         self._timeline = timeline
         self.sent: dict[tuple[NewsKind, str], float] = {}
         """When each event or query was last sent, by its kind and name."""
+        self.senders: dict[tuple[NewsKind, str], tuple[str, ...]] = {}
+        """The nodes that sent it then."""
+        self.discarded: Counter[str] = Counter()
+        """The number of messages that nodes have discarded, by reason."""
         self.errors: list[tuple[float, str, str]] = []
         """The time, node and text of the first errors."""
         self.error_count = self.violation_count = 0
@@ -121,6 +184,12 @@ class Messages:
     @on(MessageSent)
     def _on_sent(self, event: MessageSent) -> None:
         self.sent[event.kind, event.name] = event.time
+        self.senders[event.kind, event.name] = event.nodes
+
+    @on(MessageDiscarded)
+    def _on_discarded(self, event: MessageDiscarded) -> None:
+        self.discarded[event.reason] += 1
+        self._on_warned(AgentWarned(event.time, "dropped-message", (event.node,)))
 
     @on(MessageArrived, "news")
     def _on_arrived(self, event: MessageArrived) -> None:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from itertools import count
+from typing import NamedTuple
 
 from swimnomad.base.names import OUTSIDE
 from swimnomad.protocol.cluster_events import Life, LifeChanged, RunEvent
@@ -72,6 +73,14 @@ class ForcedOut(RunEvent, frozen=True):
     node: str
 
 
+class NameVoteLost(RunEvent, frozen=True):
+    """One of two processes with a node's name has lost the vote on it, and is shutting down."""
+
+    time: float
+    node: str
+    is_duplicate: bool
+
+
 class NodesChosen(RunEvent, frozen=True):
     """The step with the ID `step` acts on these nodes."""
 
@@ -121,6 +130,14 @@ class RulesChanged(Change, frozen=True):
     is_step: bool
 
 
+class Split(NamedTuple):
+    """A period in which the live nodes formed up to `parts` separate pools."""
+
+    start: float
+    parts: int
+    end: float | None = None
+
+
 class NodeTable:
     """The processes of the members, and their roles."""
 
@@ -131,12 +148,16 @@ class NodeTable:
         self.boots: dict[str, int] = {}
         """The number of each node's latest start, among the starts of all nodes."""
         self.boot_count = 0
+        self.started: dict[str, float] = {}
+        """When the latest process of each node started."""
         self.ended: dict[str, float] = {}
         """When the process of each node last exited, even if it is running again."""
         self.leaving: set[str] = set()
         """The nodes that count as left, but whose process has not stopped yet."""
         self.labels: dict[str, str] = {}
         """The label of each node that has one."""
+        self.label_splits: list[Split] = []
+        """The periods in which labels divided nodes that had started as one pool."""
         self.regions: dict[str, str] = {}
         self.places = NodePlaces()
         """Zone of every node, or its region if it is in no zone."""
@@ -153,10 +174,13 @@ class NodeTable:
         """The nodes that each step with an ID acted on most recently."""
         self.forced_out: set[str] = set()
         """The targets of `force-leave` and `prune` steps."""
+        self.name_votes: dict[str, NameVoteLost] = {}
+        """The latest lost vote on each name."""
         self.peak_count = 0
         """The largest `count` so far, plus the replaced nodes that were still running then."""
         self._overlapping: set[str] = set()
         self._modelled = 0
+        self._was_one_pool = False
 
     @property
     def count(self) -> int:
@@ -237,6 +261,7 @@ class NodeTable:
         self.regions.update(event.regions)
         self.places = NodePlaces(event.places, event.places.servers)
         self.labels.update(event.labels)
+        self._was_one_pool = len({event.labels.get(name, "") for name in event.regions}) == 1
         self.tests, self.has_outside = event.tests, event.has_outside
 
     @on(NodeAdded, "nodes")
@@ -265,11 +290,24 @@ class NodeTable:
         if change.is_start:
             self.boot_count += 1
             put(self.boots, name, self.boot_count)
+            put(self.started, name, event.time)
         elif change.is_exit:
             put(self.ended, name, event.time)
             self._overlapping.discard(name)
         self.peak_count = max(self.peak_count, self.count + len(self._overlapping))
+        if self._was_one_pool and (self.labels or self.label_splits):
+            self._note_split(event.time)
         return change
+
+    def _note_split(self, now: float) -> None:
+        parts = len({self.labels.get(name, "") for name in self.lives if self.is_live(name)})
+        splits = self.label_splits
+        if splits and splits[-1].end is None:
+            splits[-1] = Split(
+                splits[-1].start, max(splits[-1].parts, parts), None if parts > 1 else now
+            )
+        elif parts > 1:
+            splits.append(Split(now, parts))
 
     @on(LabelChanged, "nodes")
     def _on_label(self, event: LabelChanged) -> None:
@@ -290,6 +328,10 @@ class NodeTable:
     @on(ForcedOut)
     def _on_forced_out(self, event: ForcedOut) -> None:
         self.forced_out.add(event.node)
+
+    @on(NameVoteLost)
+    def _on_vote_lost(self, event: NameVoteLost) -> None:
+        self.name_votes[event.node] = event
 
     @on(NodesChosen, "nodes")
     def _on_chosen(self, event: NodesChosen) -> Change | None:

@@ -32,6 +32,15 @@ class Report(Change, frozen=True):
     incarnation: int | None = None
 
 
+class LeavingReport(Change, frozen=True):
+    """An observer that lists a member as alive has started or ceased to mark it as leaving."""
+
+    time: float
+    observer: str
+    subject: str
+    is_leaving: bool
+
+
 class PairRule(Protocol):
     """The statuses that member lists may have."""
 
@@ -50,6 +59,7 @@ class PairWatch:
     Args:
         nodes: The names of all nodes so far; the collection may grow.
         views: The status of each subject, by observer; the mapping may change.
+        leaving: The subjects that each observer marks as leaving, which replaces `alive`.
         rule: The allowed statuses.
         now: The start time of the watch.
         follows_steps: Whether the rule depends on the nodes of a step.
@@ -59,13 +69,14 @@ class PairWatch:
         self,
         nodes: Collection[str],
         views: Mapping[str, Mapping[str, str]],
+        leaving: Mapping[str, Collection[str]],
         rule: PairRule,
         now: float,
         *,
         follows_steps: bool = False,
     ) -> None:
         self._nodes = nodes
-        self._views = views
+        self._views, self._leaving = views, leaving
         self._rule = rule
         self._follows_steps = follows_steps
         self._before = 0, 0
@@ -85,7 +96,15 @@ class PairWatch:
     def follow(self, change: Change) -> None:
         """Update the counts after a change of the facts."""
         if type(change) is Report:
-            self._observe(change)
+            before: str = change.before
+            seen: str = change.seen
+            if change.subject in self._leaving.get(change.observer, ()):
+                before, seen = ("leaving" if one == "alive" else one for one in (before, seen))
+            self._observe(change, before, seen)
+        elif type(change) is LeavingReport:
+            self._observe(
+                change, *(("alive", "leaving") if change.is_leaving else ("leaving", "alive"))
+            )
         elif type(change) is ProcessChanging:
             self._before = self._count_pairs_of(change.node)
         elif type(change) is ProcessChanged:
@@ -116,12 +135,12 @@ class PairWatch:
         self.pairs += after[0] - before[0]
         self._set(now, self.wrong + after[1] - before[1])
 
-    def _observe(self, report: Report) -> None:
-        allowed, seen = self._rule.allowed(report.observer, report.subject), report.seen
+    def _observe(self, report: Report | LeavingReport, before: str, seen: str) -> None:
+        allowed = self._rule.allowed(report.observer, report.subject)
         if allowed is not None:
             if self.first_wrong is None and seen not in allowed:
                 self.first_entry = report.observer, report.subject, seen
-            wrong = self.wrong + (seen not in allowed) - (report.before not in allowed)
+            wrong = self.wrong + (seen not in allowed) - (before not in allowed)
             self._set(report.time, wrong)
 
     def differences(self, observers: Iterable[str]) -> Iterator[tuple[str, str, str]]:
@@ -129,14 +148,13 @@ class PairWatch:
         places = {name: place for place, name in enumerate(self._nodes)}
         known: dict[int, _Groups] = {}
         for observer in observers:
-            views = self._views.get(observer, _NO_VIEWS)
             single, groups = self._split(observer, self._nodes, known)
             wrong = [one for one in single if self._is_wrong(observer, one)]
             for group in groups.values():
                 if self._is_group_wrong(observer, group, single):
                     wrong += [one for one in group if one not in single]
             for subject in sorted(wrong, key=places.__getitem__):
-                yield observer, subject, views.get(subject, "none")
+                yield observer, subject, self._status(observer, subject)
 
     def _count(self, observers: Iterable[str], subjects: Collection[str]) -> tuple[int, int]:
         counts: dict[bool | None, int] = {True: 0, False: 0, None: 0}
@@ -171,7 +189,8 @@ class PairWatch:
             groups = known[id(first)] = {}
             for one in subjects:
                 groups.setdefault((self._rule.kind_of(one), first.get(one, "none")), {})[one] = None
-        return {one: None for one in (observer, *changed) if one in subjects}, groups
+        single = (observer, *changed, *self._leaving.get(observer, ()))
+        return {one: None for one in single if one in subjects}, groups
 
     def _is_group_wrong(
         self, observer: str, group: Iterable[str], single: Container[str]
@@ -183,7 +202,11 @@ class PairWatch:
         allowed = self._rule.allowed(observer, subject)
         if allowed is None:
             return None
-        return self._views.get(observer, _NO_VIEWS).get(subject, "none") not in allowed
+        return self._status(observer, subject) not in allowed
+
+    def _status(self, observer: str, subject: str) -> str:
+        seen = self._views.get(observer, _NO_VIEWS).get(subject, "none")
+        return "leaving" if seen == "alive" and subject in self._leaving.get(observer, ()) else seen
 
     def _set(self, now: float, wrong: int) -> None:
         self.wrong = wrong

@@ -23,6 +23,7 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.kinds import Requirement, Scenario, StepKind
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.loops import all_steps, map_steps
+from swimnomad.scenario.steps.nodes import ForceLeaveStep, GracefulLeaveStep
 
 
 def programs_of(scenario: Scenario) -> list[Program]:
@@ -195,6 +196,19 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
     return notes
 
 
+def _version_notes(scenario: Scenario) -> Iterator[str]:
+    """Yield the settings that an earlier version ignores, and its faults that are not simulated."""
+    cluster, product = scenario.cluster, scenario.cluster.definition
+    steps = (step.args for step in all_steps(scenario.steps))
+    has_leaves = any(isinstance(step, GracefulLeaveStep | ForceLeaveStep) for step in steps)
+    for earlier in product.differences(cluster.version):
+        if earlier.leave_note and has_leaves:
+            yield earlier.leave_note
+        for name, value in earlier.fixed.items():
+            if cluster.overrides.get(name, value) != value:
+                yield f"{product.title} before {earlier.before} ignores `{name}`."
+
+
 def stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
     """Yield what is assumed when swimnomad's own code runs in place of a product."""
     cluster, product = scenario.cluster, scenario.cluster.definition
@@ -205,6 +219,7 @@ def stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
             f"{product.title} {cluster.version} is older than {product.oldest_version}, the oldest "
             "version that is modelled; its gossip, Raft and Autopilot may behave differently."
         )
+    yield from _version_notes(scenario)
     if cluster.has_wan_pool:
         yield _pool_note(cluster)
     if cluster.clients and not capabilities(on).is_simulated:

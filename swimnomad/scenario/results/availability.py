@@ -18,7 +18,6 @@ from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.kinds import word_of
 from swimnomad.scenario.steps.machines import DiskStep
-from swimnomad.scenario.steps.requests import EventStep
 
 ITEMS_MAX = 3
 """Maximum number of regions, MTUs, or events and queries that are described."""
@@ -187,24 +186,8 @@ def _headline_reason(run: ObservedRun) -> str | None:
     return outages[0].reason if is_plain and outages[0].lost_quorum else None
 
 
-def deliveries(run: ObservedRun) -> Clauses:
-    """Describe which nodes user events and queries reached, and what each MTU dropped."""
-    facts = run.facts
-    shown = {step.args.KIND for step in run.shown_steps() if isinstance(step.args, EventStep)}
-    sent = [
-        (kind, name, time) for (kind, name), time in facts.messages.sent.items() if kind in shown
-    ]
-    for kind, name, sent_at in sent[:ITEMS_MAX]:
-        arrivals = facts.messages.arrivals(kind, name)
-        missing = [node for node in facts.nodes.running if node not in arrivals]
-        count = plural(len(arrivals), "node")
-        nodes = f"{count} but not {some_names(missing)}" if missing else f"all {count}"
-        if kind == "query":
-            yield Topic.DELIVERY, f"query {name} got replies from {nodes}"
-        else:
-            last = max((node_times[-1] for node_times in arrivals.values()), default=sent_at)
-            within = "" if missing else f" within {show_seconds(last - sent_at)}"
-            yield Topic.DELIVERY, f"event {name} reached {nodes}{within}"
+def mtu_drops(run: ObservedRun) -> Clauses:
+    """Describe what each MTU dropped."""
     for traffic in run.result.mtu[:ITEMS_MAX]:
         yield Topic.DELIVERY, _describe_mtu(traffic)
 

@@ -8,7 +8,7 @@ from functools import partial
 from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.flap_text import flap_clauses
-from swimnomad.scenario.results import availability, clients_down, membership
+from swimnomad.scenario.results import availability, clients_down, deliveries, membership
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
 from swimnomad.scenario.results.result import FaultCost
@@ -96,7 +96,10 @@ WRITERS = (
     clients_down.heartbeats,
     availability.writes,
     availability.causes,
-    availability.deliveries,
+    deliveries.user_events,
+    deliveries.queries,
+    deliveries.tags,
+    availability.mtu_drops,
     membership.symptoms,
 )
 """The writers of a drill's summary."""

@@ -16,7 +16,7 @@ from swimnomad.base.prose import (
 )
 from swimnomad.products.catalog import product_named
 from swimnomad.products.program import OWN_AGENT
-from swimnomad.scenario.expect.nodes import EventDeliveredCheck
+from swimnomad.scenario.expect.messages import EventDeliveredCheck
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import Fault

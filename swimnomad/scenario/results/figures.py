@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Sequence
 
-from swimnomad.scenario.expect.nodes import EventDeliveredCheck
+from swimnomad.scenario.expect.messages import EventDeliveredCheck
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.results.convergence import convergence_of
+from swimnomad.scenario.results.deliveries import event_deliveries, tag_spread
 from swimnomad.scenario.results.outages import with_availability
+from swimnomad.scenario.results.queues import deepest_queue, queue_results
 from swimnomad.scenario.results.result import Result, Spread, detection_of, spread_of
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.kinds import Scenario
@@ -29,6 +32,8 @@ def figures_of(
         facts.apps.traffic,
         convergence_of(facts, now),
     )
+    events, queues = event_deliveries(facts, scenario.cluster), queue_results(facts)
+    replays = [one.replayed for one in events if one.replayed is not None]
     result = Result(
         scenario=scenario.name,
         backend=on,
@@ -60,6 +65,13 @@ def figures_of(
         event_spread=_event_spread(scenario, facts),
         failure_spread=_failure_spread(facts),
         unobserved=facts.lists.unobserved,
+        user_events=events,
+        events_lost=sum(one.lost for one in events) if events else None,
+        events_replayed=sum(replays) if events and len(replays) == len(events) else None,
+        tag_spread_s=tag_spread(facts),
+        queues=queues,
+        queue_peak=deepest_queue(queues),
+        dropped_messages=dict(facts.messages.discarded.most_common()) if on == "sim" else None,
     )
     return with_availability(result, scenario, facts, now)
 
@@ -68,14 +80,16 @@ def _event_spread(scenario: Scenario, facts: Facts) -> Spread | None:
     """Return the spread of the first event that is not merely a marker for other checks."""
     checks = [expectation.args for expectation in scenario.expect]
     checked = {check.name for check in checks if isinstance(check, EventDeliveredCheck)}
-    for (kind, name), sent in facts.messages.sent.items():
-        if kind == "event" and (name in checked or not checks):
+    for name, events in facts.deliveries.by_name.items():
+        if events.sent and (name in checked or not checks):
+            sent = events.sent[-1]
             arrivals = {
-                node: min(time for time in times if time >= sent)
-                for node, times in facts.messages.arrivals(kind, name).items()
-                if times and max(times) >= sent
+                node: times[first]
+                for node, times in events.arrivals.items()
+                if (first := bisect_left(times, sent)) < len(times)
             }
-            return spread_of(list(arrivals.values()), len({*arrivals, *facts.nodes.running}), sent)
+            nodes = (node for node in facts.nodes.running if facts.deliveries.expected(name, node))
+            return spread_of(list(arrivals.values()), len({*arrivals, *nodes}), sent)
     return None
 
 

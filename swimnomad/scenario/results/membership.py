@@ -15,9 +15,10 @@ from swimnomad.scenario.expect.flap_text import (
 )
 from swimnomad.scenario.expect.nodes import HealthScoreCheck
 from swimnomad.scenario.expect.servers import PeersCheck
+from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE
 from swimnomad.scenario.facts.flaps import Flap
-from swimnomad.scenario.facts.messages import WARNING_TEXTS
+from swimnomad.scenario.facts.messages import DROP_TEXTS, WARNING_TEXTS
 from swimnomad.scenario.results.convergence import (
     EPSILON,
     Convergence,
@@ -34,6 +35,8 @@ from swimnomad.scenario.steps.nodes import ConflictStep, JoinStep, PruneStep
 
 STOPPED_NODES_MAX = 100
 """Maximum number of stopped nodes whose final status is looked up. Each lookup is O(n)."""
+SPLIT_NODES_MAX = 1000
+"""Maximum number of nodes that are searched for separate groups, which takes O(n²) time."""
 TOO_SOON = "the run ended before peers could react to the last fault"
 
 
@@ -157,6 +160,38 @@ def symptoms(run: ObservedRun) -> Clauses:
         yield Topic.WARNINGS, f"agents {warned} of {listed(warnings)}"
 
 
+def splits(run: ObservedRun) -> Clauses:
+    """Say if labels have divided the pool, or if its nodes end in groups that ignore each other."""
+    facts = run.facts
+    if periods := facts.nodes.label_splits:
+        ends = (run.now if split.end is None else split.end for split in periods)
+        length = sum(ends) - sum(split.start for split in periods)
+        parts = max(split.parts for split in periods)
+        yield Topic.SPLIT, f"labels split the pool in {parts} for {show_seconds(length)}"
+    # During a partition, the summary already names its sides.
+    is_explained = facts.nodes.labels or facts.faults.active_cuts()
+    if is_explained or facts.lists.converged_since is not None:
+        return
+    if len(sizes := _group_sizes(facts)) > 1:
+        groups = (
+            listed([f"{size:,}" for size in sizes]) if len(sizes) <= 3 else f"up to {sizes[0]:,}"
+        )
+        yield Topic.SPLIT_AT_END, f"the pool is split into {len(sizes):,} groups of {groups} nodes"
+
+
+def _group_sizes(facts: Facts) -> list[int]:
+    """Return the sizes of the groups of running nodes that list no node of another as alive."""
+    rest, status, sizes = facts.nodes.running, facts.lists.status, []
+    while 0 < len(rest) <= SPLIT_NODES_MAX:
+        group = [rest.pop()]
+        for node in group:  # It grows.
+            peers = {peer for peer in rest if "alive" in (status(node, peer), status(peer, node))}
+            group += sorted(peers)
+            rest = [peer for peer in rest if peer not in peers]
+        sizes.append(len(group))
+    return sorted(sizes, reverse=True)
+
+
 def convergence(run: ObservedRun) -> Clauses:
     """Say whether the member lists are right at the end, and since when."""
     facts, converged = run.facts, convergence_of(run.facts, run.now)
@@ -171,7 +206,11 @@ def convergence(run: ObservedRun) -> Clauses:
             yield Topic.DIVERGED, "membership did not converge"
         # Member lists show a suspect as alive, but the pages tell the two apart.
         if views := wrong_views(facts.lists.converged, facts, alive="alive or suspect"):
-            yield Topic.WRONG_VIEWS, views
+            wrong = facts.lists.converged.differences(facts.lists.leaving)
+            is_stuck = any(
+                seen == "leaving" and facts.nodes.is_live(name) for _, name, seen in wrong
+            )
+            yield Topic.STUCK_LEAVING if is_stuck else Topic.WRONG_VIEWS, views
     # A paused node has no correct status, so it does not count against convergence.
     elif paused := [name for name, life in facts.nodes.lives.items() if life == "paused"]:
         exception = f"apart from {some_names(paused)} (still paused)"
@@ -216,13 +255,22 @@ def end_state(run: ObservedRun) -> Clauses:
         )
     conflicts = (step.nodes[0] for step in run.steps if isinstance(step.args, ConflictStep))
     for name in dict.fromkeys(conflicts):
-        yield Topic.END_STATE, f"the original {name} kept its name"
+        if (vote := facts.nodes.name_votes.get(name)) is None:
+            yield Topic.END_STATE, f"the original {name} kept its name"
+        elif vote.is_duplicate:
+            loss = "the duplicate lost the vote and shut down"
+            yield Topic.END_STATE, f"the original {name} kept its name, and {loss}"
+        else:
+            yield Topic.END_STATE, f"the original {name} lost the vote on its name and shut down"
 
 
 def _warning(run: ObservedRun, kind: str) -> str:
     """Describe the warnings of one kind, with their node if they all involve the same one."""
     text, node = WARNING_TEXTS[kind], run.facts.messages.warned_node(kind)
     where = f" {text.preposition} {node}" if node else ""
+    if kind == "dropped-message":
+        reasons = (DROP_TEXTS[reason] for reason in run.result.dropped_messages or ())
+        return f"{text.noun}s{where} ({'; '.join(reasons)})"
     return f"{text.noun}s{where}{text.detail}"
 
 

@@ -39,10 +39,17 @@ class Quantity(Enum):
     """Seconds too, but a missing value means that it was not observed, rather than "never"."""
     TOTAL = "s in a run"
     COUNT = "in a run"
+    PEAK = "at once"
+    """A whole number too, but one that is not added up over runs."""
     FRACTION = "of the runs"
     RATE = "1/s"
     BYTES = "B/s"
     HOURLY = "1/h"
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether a run's value is a whole number without a unit."""
+        return self in (Quantity.COUNT, Quantity.PEAK)
 
 
 class Figure(NamedTuple):
@@ -57,6 +64,7 @@ class Figure(NamedTuple):
         heading: A shorter name for the tables and charts of a sweep.
         column: Its name in a sweep's files, if that is not the name of the field.
         lower_bound: The field `…_is_lower_bound` that applies to it, if there is one.
+        shown_from: The value below which only files have it, because it says nothing of interest.
     """
 
     label: str
@@ -65,6 +73,7 @@ class Figure(NamedTuple):
     heading: str = ""
     column: str = ""
     lower_bound: str = ""
+    shown_from: int = 0
 
     @property
     def title(self) -> str:
@@ -206,6 +215,46 @@ class LateStep(Value, frozen=True):
     waited_for: str | None = None
 
 
+class EventDelivery(Value, frozen=True):
+    """What became of the user events with one name.
+
+    Attributes:
+        sent: The number of events.
+        lost: The deliveries that are missing on the nodes that are running at the end.
+        lost_reasons: Those by reason: `too-old`, `restart`, `merged`, `not-arrived` or `unknown`.
+        replayed: The deliveries to a node that already had the event; null if that is unknown.
+    """
+
+    name: str
+    sent: int
+    lost: int
+    lost_reasons: dict[str, int]
+    replayed: int | None
+
+
+class QueueFigures(Value, frozen=True):
+    """One kind of gossip queue. All figures are null if its depth was not read.
+
+    Attributes:
+        peak: The most messages that were queued on any node.
+        drained_s: Seconds from the start of the last step until the queue was empty on all nodes
+            for the rest of the run; null if it was not empty at the end.
+        dropped: The messages that were dropped at the queue's limit; null on real agents.
+    """
+
+    peak: int | None = None
+    drained_s: float | None = None
+    dropped: int | None = None
+
+
+class QueueResults(Value, frozen=True):
+    """The queues of memberlist (`broadcasts`) and of Serf (`intents` and `events`)."""
+
+    broadcasts: QueueFigures = QueueFigures()
+    intents: QueueFigures = QueueFigures()
+    events: QueueFigures = QueueFigures()
+
+
 class Result(Value, frozen=True):
     """The result of one run of one scenario.
 
@@ -269,6 +318,9 @@ class Result(Value, frozen=True):
         notable_write_outages: Every write outage of at least a second, in order of its start.
             `write_outages` has the longest of each step, however short.
         leaderless_periods: Every time without a leader after a region's first election.
+        user_events: One entry for each name of a user event.
+        dropped_messages: The incoming messages that nodes discarded, by reason; null unless the
+            nodes were simulated one by one.
     """
 
     scenario: str
@@ -404,6 +456,30 @@ class Result(Value, frozen=True):
     profile: str | None = None
     notable_write_outages: tuple[WriteOutage, ...] = ()
     leaderless_periods: tuple[LeaderlessPeriod, ...] = ()
+    user_events: tuple[EventDelivery, ...] = ()
+    events_lost: Annotated[
+        int | None,
+        Figure("lost events", Quantity.COUNT, "deliveries of user events that did not happen"),
+    ] = None
+    events_replayed: Annotated[
+        int | None,
+        Figure("replayed events", Quantity.COUNT, "deliveries of a user event that a node had"),
+    ] = None
+    tag_spread_s: Annotated[
+        float | None,
+        Figure("tag spread", Quantity.PERIOD, "the longest time until all peers had new tags"),
+    ] = None
+    queues: QueueResults = QueueResults()
+    queue_peak: Annotated[
+        int | None,
+        Figure(
+            "deepest queue",
+            Quantity.PEAK,
+            "the most messages in any gossip queue of a node",
+            shown_from=16,
+        ),
+    ] = None
+    dropped_messages: dict[str, int] | None = None
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""

@@ -20,7 +20,9 @@ from swimnomad.scenario.results import (
     application,
     availability,
     clients_down,
+    deliveries,
     membership,
+    queues,
     traffic,
 )
 from swimnomad.scenario.results.executed import ObservedRun, describe_steps
@@ -39,12 +41,17 @@ WRITERS = (
     availability.writes,
     availability.leaders,
     availability.causes,
-    availability.deliveries,
+    deliveries.user_events,
+    deliveries.queries,
+    deliveries.tags,
+    availability.mtu_drops,
     membership.flaps,
     membership.crashes,
+    membership.splits,
     membership.convergence,
     membership.end_state,
     membership.symptoms,
+    queues.backlogs,
     traffic.rates,
 )
 

@@ -14,7 +14,7 @@ from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.flap_text import flap_rows
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.facts.messages import WARNING_TEXTS
+from swimnomad.scenario.facts.messages import DROP_TEXTS, WARNING_TEXTS
 from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP, Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.units import show_seconds
@@ -140,7 +140,11 @@ def _warning_list(result: Result) -> Iterator[str]:
         logged = "would have logged" if capabilities(result.backend).is_simulated else "logged"
         yield f"Warnings that agents {logged}:"
         for kind, count in result.warnings.items():
-            yield f"{count:>6,}  {WARNING_TEXTS[kind].log_line}"
+            if kind == "dropped-message" and result.dropped_messages:
+                for reason, dropped in result.dropped_messages.items():
+                    yield f"{dropped:>6,}  Discarded a message: {DROP_TEXTS[reason]}"
+            else:
+                yield f"{count:>6,}  {WARNING_TEXTS[kind].log_line}"
 
 
 def _figures(result: Result, verbose: bool) -> Iterator[str]:

@@ -17,12 +17,17 @@ class Topic(IntEnum):
     WRITE_OUTAGE = auto()
     OUTAGE_LEADER = auto()
     FLAPS = auto()
+    LOST_EVENTS = auto()
+    SPLIT = auto()
     DIVERGED = auto()
+    STUCK_LEAVING = auto()
+    SPLIT_AT_END = auto()
     TOO_SOON = auto()
     TRAFFIC = auto()
     CLIENTS = auto()
     LEADER_CHANGE = auto()
     WRITES = auto()
+    REPLAYS = auto()
     DELIVERY = auto()
     END_STATE = auto()
     HEALTH = auto()
@@ -33,6 +38,7 @@ class Topic(IntEnum):
     NO_FLAPS = auto()
     CRASHES = auto()
     CLOSE_CALLS = auto()
+    BACKLOG = auto()
     WARNINGS = auto()
     CONVERGED = auto()
     WRONG_VIEWS = auto()
@@ -57,13 +63,18 @@ LABELS: Mapping[Topic, str] = {
     Topic.FLAPS: "Flaps",
     Topic.MORE_FLAPS: "Flaps",
     Topic.NO_OTHER_FLAPS: "Flaps",
+    Topic.LOST_EVENTS: "Delivery",
+    Topic.SPLIT: "Membership",
     Topic.DIVERGED: "Membership",
+    Topic.STUCK_LEAVING: "Membership",
+    Topic.SPLIT_AT_END: "Membership",
     Topic.TOO_SOON: "Membership",
     Topic.TRAFFIC: "Traffic",
     Topic.LEADER_CHANGE: "Leader",
     Topic.CLIENTS: "Clients",
     Topic.WRITES: "Writes",
     Topic.DELIVERY: "Delivery",
+    Topic.REPLAYS: "Delivery",
     Topic.CRASH: "Detection",
     Topic.CRASHES: "Detection",
     Topic.END_STATE: "Membership",
@@ -78,6 +89,7 @@ LABELS: Mapping[Topic, str] = {
     Topic.SAME_LEADER: "Leader",
     Topic.REQUESTS: "Client requests",
     Topic.FALSE_POSITIVES: "False positives",
+    Topic.BACKLOG: "Queues",
     Topic.WARNINGS: "Logs",
     Topic.LOGGED: "Exceptions",
 }

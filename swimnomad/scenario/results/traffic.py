@@ -28,7 +28,7 @@ def notes(run: ObservedRun) -> Iterator[str]:
         return
     cluster = run.scenario.cluster
     is_stand_in = not (cluster.program or capabilities(run.result.backend).is_simulated)
-    lacks_coordinates = is_stand_in and cluster.product_sizes.probe_bytes > 0
+    lacks_coordinates = is_stand_in and cluster.added_probe_bytes > 0
     omitted = " and Serf's coordinates (130 bytes per ack)" if lacks_coordinates else ""
     has_joins = cluster.start == "empty" and not run.scenario.settle
     joins = ", and includes the initial joins" if has_joins else ""

@@ -114,10 +114,10 @@ class Pending:
             self.follow = self._followers[self] = check.follow
         self.watch(check)
 
-    def watch(self, check: CheckKind) -> None:
-        """Take over a check that has been started."""
+    def watch(self, check: CheckKind, start: float | None = None) -> None:
+        """Take over a check that has been started. Its limit counts from `start`, or from then."""
         self.check, expectation, scene = check, self.expectation, check.scene
-        self.start = self._acted = scene.start
+        self.start = self._acted = scene.start if start is None else start
         self.is_watching = self.is_open or expectation.always
         if expectation.within == "bound":
             self.deadline = self.start + check.time_needed(scene.cluster, self._nodes.count)
@@ -135,13 +135,22 @@ class Pending:
             self.begin(event.scene)
             self._is_in_step, self._faults = phase == "started", event.faults
             self._follows_disturbance = step.args.DISTURBS or phase == "ended"
+            if self._waits_for_loop(step):
+                self.is_watching, self.due = False, math.inf
         elif self._is_in_step and phase == "returned":
             self._is_in_step, self._faults = False, event.faults
+            if self.check is not None and self._waits_for_loop(step):
+                self.watch(self.check, event.scene.start)
             if step.args.STARTS_NODES:
                 self._acted = event.scene.start
         elif self._is_in_step and phase == "failed" and self.result is None:
             self.stop()
             self.check, self._is_in_step = None, False
+
+    def _waits_for_loop(self, step: TimedStep) -> bool:
+        """Return whether the time limit counts from the end of a loop, which may send more."""
+        is_news = self.expectation.args.KIND == "news"
+        return is_news and step.args.RUNS_STEPS and self.expectation.within is not None
 
     def first_phase(self, step: TimedStep) -> Phase:
         """Return whether the check starts with its step, or when the step's faults have ended.
@@ -314,7 +323,8 @@ class Pending:
         holds = self._judge(now).holds
         if self.expectation.always:
             return self._result_of_always(now)
-        return self._result(holds, "at the end", hint)
+        assert self.check is not None
+        return self._result(holds, "at the end", hint if self.check.may_need_time() else "")
 
     def _report(self, now: float, result: CheckResult) -> None:
         self.result = result
@@ -323,7 +333,7 @@ class Pending:
     def _result(self, passed: bool, when: str, hint: str = "") -> CheckResult:
         """Describe the latest evaluation. A check that never had any data to evaluate fails."""
         assert self.check is not None
-        measured = self._measured() if self.has_looked else "there was nothing to check"
+        measured = self._measured() if self.has_looked else self.check.without_data()
         if hint and self.has_looked and not passed:
             measured = f"{measured}; {hint}"
         return CheckResult(

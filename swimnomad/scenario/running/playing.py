@@ -17,7 +17,6 @@ from swimnomad.scenario.running.step_log import StepFailed
 from swimnomad.scenario.spec.bounds import heartbeat_bounds
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
 from swimnomad.scenario.steps.base.backend import Backend
-from swimnomad.sim.app.turns import AWAIT_SECONDS
 
 CLIENTS_POLL = 1.0
 """Seconds between two evaluations of the clients' statuses."""
@@ -172,6 +171,10 @@ class Player:
 async def wait_for_crashed_tasks(run: Run[Backend]) -> None:
     """Continue until each task that has raised an exception is awaited, or fails the run."""
     apps, backend = run.facts.apps, run.backend
+    if not apps.is_simulated:
+        return
+    from swimnomad.sim.app.turns import AWAIT_SECONDS
+
     waiting, limit = dict(apps.crashed_tasks), backend.now + AWAIT_SECONDS
     while not apps.errors and waiting.items() & apps.crashed_tasks.items():
         if backend.now > limit:  # Its node is paused, or has a slow clock.

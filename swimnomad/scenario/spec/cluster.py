@@ -15,11 +15,11 @@ from swimnomad.base.names import Value
 from swimnomad.products.agent_settings import AGENT_TYPES
 from swimnomad.products.catalog import product_named
 from swimnomad.products.launch import MemberSource
-from swimnomad.products.nomad import NOMAD
 from swimnomad.products.product import Product, Profile
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.gossip_keys import decode_key
-from swimnomad.protocol.gossip_settings import expand_lifeguard
+from swimnomad.protocol.gossip_settings import expand_lifeguard, gossip_settings, serf_settings
+from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.scenario.spec.bounds import ConvergenceBound, convergence_bound
 from swimnomad.scenario.spec.quantities import (
     Duration,
@@ -32,7 +32,6 @@ from swimnomad.scenario.spec.quantities import (
 )
 from swimnomad.scenario.spec.targets import NodePlaces, matching
 from swimnomad.sim.cluster import node_names
-from swimnomad.sim.traffic import ProductSizes
 
 Targets = tuple[str, ...]
 """A selection of nodes; `targets.py` lists the forms."""
@@ -42,9 +41,6 @@ _IMPLIED: Any = ""
 """Placeholder for a default that depends on the product; `__post_init__` replaces it."""
 COORDINATE_BYTES = 129
 """Bytes that Serf's network coordinate adds to an ack."""
-UNTAGGED_STATE_RATIO = 0.46
-"""Size of a compressed push/pull state without tags, relative to one with tags. Six real Serf
-agents send 406 bytes, and six real Consul agents 878."""
 FIRST_KEY = bytes(range(32))
 """The gossip key of an encrypted cluster, unless its scenario names another."""
 
@@ -176,19 +172,25 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         }
 
     @property
-    def product_sizes(self) -> ProductSizes:
-        """The corrections to count traffic as the product sends it.
+    def added_probe_bytes(self) -> int:
+        """The bytes to add for each answered ping, to count traffic as the product sends it.
 
-        Simulated nodes have the names and tags of Nomad servers, and compute no coordinates.
+        Simulated nodes compute no coordinates, which would take as much CPU time as the rest of
+        the protocol. Their member names end with their region, as those of Nomad's servers do.
         """
         product = self.definition
         if not product.serf or product is OWN_AGENT.definition:
-            return ProductSizes()
-        probe_bytes = 0 if "coordinates" in self.overrides else COORDINATE_BYTES
-        if product is not NOMAD and not self.is_wan_pool:  # A ping has two names.
-            probe_bytes -= 2 * len(f".{next(iter(self.sizes))}")
-        # The tags are there to find Raft servers, so a plain Serf agent has none.
-        return ProductSizes(probe_bytes, 1.0 if product.has_raft else UNTAGGED_STATE_RATIO)
+            return 0
+        added = 0 if "coordinates" in self.overrides else COORDINATE_BYTES
+        if not (product.has_nomad_core or self.is_wan_pool):  # A ping has two names.
+            added -= 2 * len(f".{next(iter(self.sizes))}")
+        return added
+
+    @property
+    def event_buffer(self) -> int:
+        """The number of Lamport times for which a node accepts user events."""
+        swim = gossip_settings(self.profile)
+        return serf_settings(self.settings, SerfConfig(swim=swim)).event_buffer
 
     def key_of(self, value: object) -> bytes:
         """Return the key for a value of the setting `encrypt`; empty for no encryption."""

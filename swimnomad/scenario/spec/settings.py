@@ -130,7 +130,7 @@ class TunedAgent(AgentConfig, frozen=True):
 
     overrides: Mapping[str, object] = msgspec.field(default_factory=dict)
     is_client: bool = False
-    """Whether the node is a client that gossips, as Consul's do."""
+    """Whether the node gossips without being a server."""
 
     def server_tags(self, node_id: str) -> dict[str, str]:
         """Return the node's Serf tags. Those of a client lack the role and the Raft tags."""
@@ -145,7 +145,12 @@ class TunedAgent(AgentConfig, frozen=True):
         config = serf_settings(settings, AgentConfig.serf_config(self, node_id))
         if self.gossip.compat != "upstream":
             return config
-        # Serf encodes tags in the random order of a Go map. Member lists then compress less well,
-        # which makes a push/pull about 20% larger.
-        tags = random.Random(node_id).sample(list(config.tags.items()), len(config.tags))
-        return msgspec.structs.replace(config, tags=dict(tags))
+        return msgspec.structs.replace(config, tags=in_go_order(config.tags, node_id))
+
+
+def in_go_order(tags: Mapping[str, str], node_id: str) -> dict[str, str]:
+    """Return a node's tags in a random order, as Serf encodes them from a Go map.
+
+    Member lists then compress less well, which makes a push/pull about 20% larger.
+    """
+    return dict(random.Random(node_id).sample(list(tags.items()), len(tags)))

@@ -77,7 +77,7 @@ class BootStep(NodeStep, frozen=True, kw_only=True):
     def applied(self, run: StepContext, settings: NodeSettings) -> NodeSettings:
         """Return a node's settings with the step's changes."""
         changes = expand_lifeguard(self.changes)
-        key = run.cluster.key_of(changes["encrypt"]) if "encrypt" in changes else settings.key
+        key = run.settings.key_of(changes["encrypt"]) if "encrypt" in changes else settings.key
         return replace(settings, values={**settings.values, **changes}, key=key)
 
     def with_changes(self, others: Sequence[str]) -> str:
@@ -142,7 +142,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
                 raise UsageError(f"node {name} already exists; use restart for a dead node")
 
         async def boot(name: str) -> None:
-            settings = self.applied(run, run.cluster.node_settings(name))
+            settings = self.applied(run, run.settings.for_new_node(run.cluster.node_settings(name)))
             if self.server:
                 settings = replace(settings, is_server=True)
             await run.boot(name, settings, self.region, joins=self.join, copy_of=self.copy_of)
@@ -173,8 +173,9 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
     an unused one with `address: new`. `data: empty-log` keeps a server's node ID, and with
     `data: older` its Raft log is as it was at its previous start.
 
-    `overrides` changes settings, which then stay changed; `encrypt` is short for that setting. A
-    node whose key changes loses its stored keyring. On `live` and `compose`, settings are fixed.
+    `overrides` changes settings, which then stay changed; `encrypt` is short for that setting.
+    Consul and Nomad keep using a stored keyring, whatever their new key is. Any other node whose
+    key changes loses its keyring. On `live` and `compose`, settings are fixed.
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True
@@ -236,10 +237,9 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
         settings = replace(self.applied(run, run.settings[name]), joins=self.join)
         if self.label is not None:
             settings = replace(settings, label=self.label)
-            run.set_label(name, self.label)
         if self.program:
             settings = replace(settings, program=run.cluster.program_named(self.program))
-        run.settings[name] = settings
+        run.note_settings(name, settings)
         seeds = run.seeds(name) if self.join else []
         for node in (name, other) if other else (name,) * (self.address == "new"):
             run.stream.emit(NodeMoving(run.backend.now, node, run.backend.host_of(node)))

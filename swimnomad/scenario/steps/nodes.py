@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from functools import partial
 from typing import ClassVar, Literal, Protocol, runtime_checkable
 
-from msgspec.structs import replace
-
 from swimnomad.base.prose import some_names
 from swimnomad.errors import UsageError
 from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE, FaultInjected, FaultKind
@@ -240,9 +238,8 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
         return names
 
     async def _boot_successor(self, run: StepContext, name: str) -> None:
-        new, settings = run.facts.nodes.successor_name(name), run.settings[name]
-        if run.settings.key != run.cluster.key_of(True):  # The key has been rotated.
-            settings = replace(settings, key=run.settings.key)
+        new = run.facts.nodes.successor_name(name)
+        settings = run.settings.for_new_node(run.settings[name])
         await run.boot(
             new, self.applied(run, settings), run.facts.nodes.regions[name], replaces=name
         )

@@ -10,12 +10,12 @@ from typing import ClassVar, Protocol, runtime_checkable
 import msgspec
 
 from swimnomad.base.prose import plural
-from swimnomad.errors import OperationError
+from swimnomad.errors import OperationError, UsageError
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
 from swimnomad.scenario.facts.faults import FaultInjected
 from swimnomad.scenario.facts.history import ANSWER_TIME, Workload, WorkloadStarted
-from swimnomad.scenario.facts.messages import MessageSent, NewsKind
+from swimnomad.scenario.facts.messages import MessageRefused, MessageSent, NewsKind
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
@@ -47,9 +47,15 @@ class EventStep(StepKind, frozen=True, tag="event"):
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose(self.target, "running")
-        run.stream.emit(MessageSent(run.backend.now, self.KIND, self.name))
+        start = run.backend.now
+        run.stream.emit(MessageSent(start, self.KIND, self.name, names))
         for name in names:
-            await self.send(run, name)
+            try:
+                await self.send(run, name)
+            except (OperationError, UsageError):
+                if name == names[0]:  # If it was sent after all, its deliveries show that.
+                    run.stream.emit(MessageRefused(run.backend.now, self.KIND, self.name, start))
+                raise
         return names
 
     async def send(self, run: StepContext, name: str) -> None:

@@ -18,6 +18,8 @@ class CheckBuilder:
 
     def converged(self) -> CheckSpec:
         """Every running node lists exactly the running nodes as alive, at their current addresses.
+
+        On `sim`, a node that is listed as leaving does not count as alive.
         """
         return CheckSpec("converged", {})
 
@@ -29,15 +31,17 @@ class CheckBuilder:
 
     def status(
         self, of: Targets,
-        as_: Literal["alive", "failed", "left", "none"] | Sequence[Literal["alive", "failed", "left", "none"]],
-        *, seen_by: Targets = "*"
+        as_: Literal["alive", "leaving", "failed", "left", "none"] | Sequence[Literal["alive", "leaving", "failed", "left", "none"]],
+        *, seen_by: Targets = "*", tags: Mapping[str, str] | None = None
     ) -> CheckSpec:
         """All running observers (`seen_by`, default: all) list each node of `of` with a status in
         `as_`.
 
-        The statuses are `alive`, `failed`, `left` and `none` (not listed).
+        The statuses are `alive`, `failed`, `left` and `none` (not listed). On `sim`, there is also
+        `leaving`, which `alive` includes only for a node that is not running. There, `tags` also
+        requires each entry to have these tags.
         """
-        return CheckSpec("status", {"of": of, "as": as_, "seen-by": seen_by})
+        return CheckSpec("status", {"of": of, "as": as_, "seen-by": seen_by, "tags": tags})
 
     def transitions(
         self, of: str,
@@ -89,6 +93,29 @@ class CheckBuilder:
         """
         return CheckSpec("dissemination", {"of": of, "as": as_, "max": timed(max)})
 
+    def event_delivered(self, name: str, *, to: Targets = "*") -> CheckSpec:
+        """Every user event with this `name` has reached every running node of `to`.
+
+        A node need not get the events from before its first start. After `repeat` or `rolling`,
+        `within` counts from the end of the loop.
+        """
+        return CheckSpec("event-delivered", {"name": name, "to": to})
+
+    def query_answered(self, name: str, *, by: Targets = "*") -> CheckSpec:
+        """Every running node of `by` has answered or acknowledged the query `name`."""
+        return CheckSpec("query-answered", {"name": name, "by": by})
+
+    def queues(
+        self, *, broadcasts: int | None = None, intents: int | None = None,
+        events: int | None = None
+    ) -> CheckSpec:
+        """No node has had more than this many queued `broadcasts`, `intents` or `events`.
+
+        Real agents are sampled, so a brief peak can be missed. The check fails if a depth was not
+        read.
+        """
+        return CheckSpec("queues", {"broadcasts": broadcasts, "intents": intents, "events": events})
+
     def load(
         self, *, messages_per_second: float | None = None, bytes_per_second: float | None = None
     ) -> CheckSpec:
@@ -96,14 +123,6 @@ class CheckBuilder:
         return CheckSpec("load", {
             "messages-per-second": messages_per_second, "bytes-per-second": bytes_per_second
         })
-
-    def event_delivered(self, name: str, *, to: Targets = "*") -> CheckSpec:
-        """The user event `name` has reached every running node of `to`."""
-        return CheckSpec("event-delivered", {"name": name, "to": to})
-
-    def query_answered(self, name: str, *, by: Targets = "*") -> CheckSpec:
-        """Every running node of `by` has answered or acknowledged the query `name`."""
-        return CheckSpec("query-answered", {"name": name, "by": by})
 
     def no_errors(self) -> CheckSpec:
         """No node has dropped a message or seen a name conflict. Real agents do not report drops.

@@ -56,8 +56,8 @@ class StepMethods(Generic[T]):
         and with `data="older"` its Raft log is as it was at its previous start.
 
         `overrides` changes settings, which then stay changed; `encrypt` is short for that setting.
-        A node whose key changes loses its stored keyring. On `live` and `compose`, settings are
-        fixed.
+        Consul and Nomad keep using a stored keyring, whatever their new key is. Any other node
+        whose key changes loses its keyring. On `live` and `compose`, settings are fixed.
         """
         return self._step(StepSpec("restart", {
             "target": target, "data": data, "address": address, "join": join, "label": label,

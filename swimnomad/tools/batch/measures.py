@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 
+from swimnomad.scenario.facts.queues import QUEUE_NAMES
 from swimnomad.scenario.results.result import Figure, Quantity, Result, declared_figures
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.statistics import Estimate, mean_count, percentile, wilson_interval
@@ -45,6 +46,7 @@ class Measure:
         unended: The measure that says whether the value is only a lower bound, if it can be.
         is_shown: Whether it appears in tables and charts, and not only in files.
         is_always_written: Whether files have its column even if no run has a value.
+        shown_from: The value that some run must reach for it to appear in tables and charts.
     """
 
     title: str
@@ -54,6 +56,7 @@ class Measure:
     unended: str = ""
     is_shown: bool = True
     is_always_written: bool = False
+    shown_from: int = 0
 
     def value(self, result: Result) -> float:
         """Return the value in a run, or `NEVER` if it has none."""
@@ -107,6 +110,7 @@ def _declared(*fields: str) -> dict[str, Measure]:
             attrgetter(field),
             unended=_unended_column(figure),
             is_shown=field != FLAPS,  # Tables divide them into healthy and faulty flaps.
+            shown_from=figure.shown_from,
         )
         for field, figure in figures.items()
     }
@@ -130,6 +134,16 @@ def _every_figure() -> Iterator[tuple[str, Measure]]:
         yield from _declared(field).items()
         if figure.lower_bound:
             yield from _unended(field).items()
+
+
+def _queue_measures() -> Iterator[tuple[str, Measure]]:
+    for name in QUEUE_NAMES:
+        for field, quantity, about in (
+            ("peak", Quantity.PEAK, f"the most {name} that were queued on a node"),
+            ("drained_s", Quantity.PERIOD, f"time from the last step until no {name} were queued"),
+        ):
+            title, read = f"{name} {field.removesuffix('_s')}", attrgetter(f"queues.{name}.{field}")
+            yield f"{name}_{field}", Measure(title, quantity, about, read, is_shown=False)
 
 
 _RELEASED: Mapping[str, Measure] = {
@@ -249,6 +263,7 @@ _RELEASED: Mapping[str, Measure] = {
 MEASURES: Mapping[str, Measure] = {
     **_RELEASED,
     **{name: measure for name, measure in _every_figure() if name not in _RELEASED},
+    **dict(_queue_measures()),
 }
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
 APPENDED = tuple(MEASURES)[tuple(MEASURES).index(CONVERGENCE) :]
@@ -275,7 +290,7 @@ def show_number(number: float | None, quantity: Quantity) -> str:
         return "–"
     if quantity is Quantity.FRACTION and number is not None:
         return f"{100 * number:.3g}%"
-    if quantity is Quantity.COUNT and number is not None and 0 < number < 100:
+    if quantity.is_whole and number is not None and 0 < number < 100:
         return f"{number:.3g}" if number >= 0.001 else f"{number:.6f}"
     scale, unit = _unit(quantity, number)
     return f"{_digits(number, scale)}{unit}"
@@ -286,7 +301,7 @@ def show_figure(number: float, quantity: Quantity, *, is_lower_bound: bool = Fal
     if quantity in (Quantity.SECONDS, Quantity.PERIOD, Quantity.TOTAL):
         text = show_seconds(number)
     else:
-        text = f"{number:,}" if quantity is Quantity.COUNT else show_number(number, quantity)
+        text = f"{number:,}" if quantity.is_whole else show_number(number, quantity)
     return f"at least {text}" if is_lower_bound else text
 
 
@@ -307,7 +322,7 @@ def show_interval(found: Estimate, quantity: Quantity) -> str:
 
 def _unit(quantity: Quantity, number: float | None) -> tuple[float, str]:
     """Return the divisor and unit suffix for a number of this magnitude."""
-    if number is None or quantity is Quantity.COUNT or math.isinf(number):
+    if number is None or quantity.is_whole or math.isinf(number):
         return 1.0, ""
     if quantity is Quantity.FRACTION:
         return 0.01, "%"

@@ -81,9 +81,9 @@ class _Contents:
             yield "Flaps (estimated)", str(sum(not flap.across_partition for flap in self._flaps))
         has_membership = self._result.get("has_membership", True)
         for field, figure in declared_figures().items():
-            is_count = figure.quantity is Quantity.COUNT
-            value = self._field(field, int) if is_count else self._field(field, float)
-            if value is not None and (value or has_membership):
+            is_whole = figure.quantity.is_whole
+            value = self._field(field, int) if is_whole else self._field(field, float)
+            if value is not None and value >= figure.shown_from and (value or has_membership):
                 is_bound = bool(self._result.get(figure.lower_bound))
                 yield figure.title, show_figure(value, figure.quantity, is_lower_bound=is_bound)
 

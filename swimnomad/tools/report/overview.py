@@ -148,7 +148,8 @@ def _figures(runs: RunSet) -> Element:
     if count < runs.total:
         pairs.append(("Interrupted", tag("dd", f"after {count} of {runs.total} runs")))
     for field, figure in declared_figures().items():
-        if known := [run for run in runs.results if getattr(run, field) is not None]:
+        known = [run for run in runs.results if getattr(run, field) is not None]
+        if any(getattr(run, field) >= figure.shown_from for run in known):
             pairs.append((figure.title, tag("dd", _figure(field, figure, known))))
     pairs.append(("Backend", tag("dd", runs.backend)))
     return tag("dl", *(tag("div", tag("dt", name), value) for name, value in pairs))

@@ -41,7 +41,7 @@ _QUICK, _SMALLEST = 4, 9
 _SOURCES = Path(__file__).parent / "page"
 # Matching "\n" instead of "^" makes these searches many times faster.
 _IMPORT = re.compile(r'\nimport (\{[^}]*\}) from "\./([\w-]+\.js)";')
-_DESCRIBED = re.compile(rb'\n(\{.*|\[[^,]*,"(?!message"|sent"|health"|log").*)')
+_DESCRIBED = re.compile(rb'\n(\{.*|\[[^,]*,"(?!message"|sent"|queues"|health"|log").*)')
 """The lines of a record without its header, and without frequent kinds that are only drawn."""
 _EXPORT = re.compile(r"\nexport (?=(?:const|class|function|async function) (\w+))")
 

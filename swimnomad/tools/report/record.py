@@ -218,6 +218,13 @@ class SentLine(RecordLine, frozen=True, array_like=True):
     kinds: dict[str, tuple[int, int]]
 
 
+class QueuesLine(RecordLine, frozen=True, array_like=True):
+    """The most messages in any node's queues, by kind, since the previous traffic sample."""
+
+    kind = "queues"
+    depths: dict[str, int]
+
+
 class MessageLine(RecordLine, frozen=True, array_like=True):
     """A single packet. `arrived` is null if it was lost.
 

@@ -47,6 +47,7 @@ from swimnomad.scenario.facts.events import (
     StartedConverged,
 )
 from swimnomad.scenario.facts.history import AccessOutcome, KeyAccess, OperationEnded
+from swimnomad.scenario.facts.queues import QueueDepthSeen
 from swimnomad.scenario.results.result import RunEnded
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.record import (
@@ -69,6 +70,7 @@ from swimnomad.tools.report.record import (
     OperationLine,
     OperationOutcome,
     OverLine,
+    QueuesLine,
     RefutesLine,
     Seen,
     SeesLine,
@@ -118,6 +120,11 @@ class LineMaker:
         self._met: tuple[float, str] | None = None
         """Time and observer of the pending `meets` line, which will list `_subjects`."""
         self._subjects: list[int] = []
+        self._depths: dict[str, int] = {}
+        """The latest depth of each kind of queue."""
+        self._deepest: dict[str, int] = {}
+        """The greatest depths since the previous traffic sample."""
+        self._written_depths: dict[str, int] = {}
 
     def __call__(self, event: RunEvent) -> None:
         number, write = self._number, self._write
@@ -128,8 +135,13 @@ class LineMaker:
                 self._write_suspicion(event)
             case HealthScoreChanged(now, node, score):
                 write(HealthLine(_time(now), number(now, node), score))
-            case TrafficSampled(now, kinds) if kinds:
-                write(SentLine(_time(now), dict(kinds)))
+            case QueueDepthSeen(_, queue, depth):
+                self._depths[queue] = depth
+                self._deepest[queue] = max(self._deepest.get(queue, 0), depth)
+            case TrafficSampled(now, kinds):
+                if kinds:
+                    write(SentLine(_time(now), dict(kinds)))
+                self._write_queues(now)
             case PacketsCaptured(packets):
                 self._write_packets(packets)
             case ClaimRefuted(now, node, claim, accuser, incarnation):
@@ -264,6 +276,12 @@ class LineMaker:
         accuser = None if event.accuser is None else self._number_or_name(event.accuser)
         seen = cast("Seen", event.seen)
         self._write(SeesLine(_time(now), watcher, member, seen, incarnation, accuser))
+
+    def _write_queues(self, now: float) -> None:
+        depths = {queue: depth for queue, depth in self._deepest.items() if depth}
+        if depths != self._written_depths:
+            self._write(QueuesLine(_time(now), depths))
+        self._written_depths, self._deepest = depths, dict(self._depths)
 
     def _write_packets(self, packets: Sequence[ShownPacket]) -> None:
         packets = packets[: MESSAGES_MAX - self._messages]

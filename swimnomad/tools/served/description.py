@@ -11,7 +11,6 @@ from msgspec.structs import replace
 
 from swimnomad.base.yaml_nodes import compose
 from swimnomad.errors import UsageError
-from swimnomad.products.nomad import NOMAD
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.scenario.files.capacity import RESERVE_BYTES, estimate, free_bytes
@@ -24,11 +23,6 @@ from swimnomad.scenario.steps.base.kinds import Scenario
 
 CLIENT_BYTES = 60_000
 """The memory of a simulated client, with its records on five servers."""
-
-
-def is_nomad(cluster: ScenarioCluster) -> bool:
-    """Return whether the nodes are servers of Nomad or of swimnomad."""
-    return cluster.definition is NOMAD or cluster.definition is OWN_AGENT.definition
 
 
 def bare_scenario(cluster: ScenarioCluster, network: NetworkSpec | None = None) -> Scenario:
@@ -57,7 +51,11 @@ def describe(path: Path | None, fields: Mapping[str, Any]) -> Scenario:
         cluster = cluster.with_product(fields["product"])
     overrides = {**cluster.overrides, **fields.get("overrides", {})}
     cluster = replace(cluster, **{**fields, "overrides": overrides})
-    if not has_raft_key and is_nomad(cluster) and max(cluster.sizes.values()) <= SERVERS_MAX:
+    if (
+        not has_raft_key
+        and cluster.definition.has_nomad_core
+        and max(cluster.sizes.values()) <= SERVERS_MAX
+    ):
         cluster = replace(cluster, raft=True)
     return bare_scenario(cluster if cluster.raft else replace(cluster, raft_protocol=None), network)
 
@@ -95,7 +93,7 @@ def check_description(scenario: Scenario, on: str) -> None:
         raise UsageError("servers: a local cluster cannot mix servers with nodes that only gossip")
     if on == "sim":
         _check_memory(scenario)
-    elif not is_nomad(cluster):
+    elif not cluster.definition.has_nomad_core:
         raise UsageError(f"the product {cluster.product} requires --on sim")
     elif scenario.network != NetworkSpec():
         raise UsageError("network requires --on sim; on real agents, use `swimnomad faults set`")

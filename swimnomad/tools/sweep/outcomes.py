@@ -142,11 +142,13 @@ class SweepTable(Value, frozen=True):
     @property
     def shown(self) -> list[str]:
         """The measures to display, in order. Those that are 0 in every run are left out."""
-        return [
-            name
-            for name in display_order(self.combinations[0].measures)
-            if self.is_nonzero(name) or any(one.worst.get(name, 0) > 0 for one in self.combinations)
-        ]
+        return list(filter(self._is_notable, display_order(self.combinations[0].measures)))
+
+    def _is_notable(self, name: str) -> bool:
+        if least := MEASURES[name].shown_from:
+            found = (one.measures[name] for one in self.combinations if name in one.measures)
+            return any(least <= estimate.value < NEVER for estimate in found)
+        return self.is_nonzero(name) or any(one.worst.get(name, 0) > 0 for one in self.combinations)
 
     @property
     def is_ranked(self) -> bool:

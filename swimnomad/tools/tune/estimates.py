@@ -29,6 +29,8 @@ PROBE_BYTES = 96
 """Size of a ping and its ack. This and the next two sizes were measured in the simulator."""
 STATE_BYTES = 400
 STATE_BYTES_PER_MEMBER = 70
+UNTAGGED_STATE_RATIO = 0.46
+"""Size of a compressed push/pull state without tags, relative to one with tags."""
 SEGMENTS = 6
 """Number of segments in a TCP fallback probe, which is assumed to fail if any is lost."""
 
@@ -38,7 +40,10 @@ class ClosedForms:
 
     def __init__(self, targets: Targets) -> None:
         self._members = targets.members
-        self._sizes = ScenarioCluster(product=targets.product).product_sizes
+        self._probe_bytes = PROBE_BYTES + ScenarioCluster(product=targets.product).added_probe_bytes
+        product = targets.definition
+        has_tags = product.has_nomad_core or bool(product.member_tags)
+        self._state_ratio = 1.0 if has_tags else UNTAGGED_STATE_RATIO
         self._fixed = targets.values
         self._latency = slowest_latency(targets.network)
         self._hop = quantile(self._latency, 0.9)
@@ -85,8 +90,7 @@ class ClosedForms:
         """Return the idle traffic per member, in bytes per second."""
         state = STATE_BYTES + STATE_BYTES_PER_MEMBER * self._members
         period = timings.push_pull_period(self._members)
-        probe = PROBE_BYTES + self._sizes.probe_bytes
-        return probe / timings.probe_interval + 2 * state * self._sizes.state_ratio / period
+        return self._probe_bytes / timings.probe_interval + 2 * state * self._state_ratio / period
 
     def suspicion_rate(self, timings: Timings) -> float:
         """Return how many probes per second fail because of lost and late packets."""

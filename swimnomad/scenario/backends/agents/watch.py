@@ -32,7 +32,7 @@ from swimnomad.errors import OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.logs.messages import LogMessage, MessageKind, host_of
-from swimnomad.protocol.cluster_events import ignore
+from swimnomad.protocol.cluster_events import QueueName, ignore
 from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo, Seen
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.backends.agents.silences import Silences
@@ -41,6 +41,7 @@ from swimnomad.scenario.facts.leadership import LeadershipClaimed
 from swimnomad.scenario.facts.lists import AddressSeen, ListsDescribed
 from swimnomad.scenario.facts.messages import AgentWarned, MessageArrived
 from swimnomad.scenario.facts.nomad_clients import ClientsListed
+from swimnomad.scenario.facts.queues import QueueDepthSeen
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
@@ -54,6 +55,8 @@ POLL_INTERVAL_MAX = 1.0
 PEERS_INTERVAL = 0.5
 """Seconds between two reads of the Raft peers of swimnomad's agent, which have no event."""
 TRAFFIC_INTERVAL = 2.0
+QUEUE_INTERVAL, QUEUE_BACKOFF = 1.0, 10.0
+"""The time between two samples of all queues: seconds, and a multiple of what a sample takes."""
 SILENCE_MAX = 30.0
 """Seconds for which a running node may fail to return its member list before the run ends."""
 
@@ -109,6 +112,7 @@ class AgentsWatch:
         self._tasks.append(self._start_task(self._poll_addresses))
         for name in facts.nodes.running:
             await self.follow(name)
+        self._tasks.append(self._start_task(self._poll_queues))
         if facts.clients.lives:
             self._tasks.append(self._start_task(self._poll_clients))
         while missing := sorted(facts.clients.lives.keys() - facts.clients.ready):
@@ -241,6 +245,19 @@ class AgentsWatch:
             }
             await run_for_each(self._read_addresses, observers)
 
+    async def _poll_queues(self) -> None:
+        """Emit the deepest queue of each kind at intervals. Slow replies make them longer."""
+        while True:
+            began, nodes = self.now, self._facts.nodes
+            names = [name for name in nodes.running if name not in (*self.slowed, *nodes.tests)]
+            deepest: dict[QueueName, tuple[int, str]] = {}
+            for name in names:  # One at a time, so that the nodes are not starved of CPU.
+                for queue, depth in (await self._roster.members[name].queue_depths()).items():
+                    deepest[queue] = max(deepest.get(queue, (0, "")), (depth, name))
+            for queue, (depth, name) in deepest.items():
+                self._emit(QueueDepthSeen(self.now, queue, depth, name))
+            await trio.sleep(max(QUEUE_INTERVAL, QUEUE_BACKOFF * (self.now - began)))
+
     async def _read_addresses(self, observer: str) -> None:
         facts = self._facts
         with trio.move_on_after(ANSWER_TIME), suppress(NoAnswer, OperationError):
@@ -305,7 +322,8 @@ class AgentsWatch:
         at = event.time - self._zero
         match event.event:
             case "user-event":
-                self._emit(MessageArrived(at, "event", event.name, name))
+                payload = (event.payload or "").encode()
+                self._emit(MessageArrived(at, "event", event.name, name, event.ltime, payload))
             case "query-replied" if event.node:
                 self._emit(MessageArrived(at, "query", event.name, event.node))
             case "events-lost":  # The list may be wrong from now on, and no sample corrects it.

@@ -237,7 +237,9 @@ class HostsFleet(Fleet):
         number_journal(node.directory)
         if wipe:
             shutil.rmtree(node.directory / "data", ignore_errors=True)
-        if settings.key != self._settings[name].key:  # A stored keyring would take precedence.
+        product = settings.program.definition
+        if settings.key != self._settings[name].key and not (product and product.keeps_keyring):
+            # A stored keyring would take precedence.
             for keyring in node.directory.glob("data/**/*keyring"):
                 keyring.unlink()
         self._settings[name], node.program = settings, settings.program

@@ -27,9 +27,7 @@ from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.members import MessageSizes
 from swimnomad.sim.tcp_packets import tcp_settings
-from swimnomad.sim.traffic import ProductSizes
 
-_UNCHANGED = ProductSizes()
 SAMPLE_MAX = 200
 """Maximum sample size. The LZW dictionary is full at this size, so compression levels off."""
 
@@ -53,7 +51,8 @@ class ModelBackend:
                 len(places),
                 is_compressed=swim.compression,
                 compat=spec.compat,
-                product=spec.product_sizes,
+                product=spec.product,
+                ack_payload=spec.added_probe_bytes,
             ),
             reconnect_interval=serf.reconnect_interval,
             tcp=tcp_settings(spec.settings) if spec.definition.packets == "tcp" else None,
@@ -132,12 +131,15 @@ def message_sizes(
     *,
     is_compressed: bool,
     compat: Literal["safe", "upstream"] = "safe",
-    product: ProductSizes = _UNCHANGED,
+    product: str = "",
+    ack_payload: int = 0,
 ) -> MessageSizes:
-    """Return message sizes for a cluster of `nodes` servers. Only push/pull is compressed."""
+    """Return message sizes for a cluster of `nodes` members. Only push/pull is compressed."""
     count = min(nodes, SAMPLE_MAX)
     settings: dict[str, object] = {"compression": is_compressed, "probe_interval": 0.0}
-    sample = ScenarioCluster(nodes=count, overrides=settings, start="converged", compat=compat)
+    sample = ScenarioCluster(
+        nodes=count, product=product, overrides=settings, start="converged", compat=compat
+    )
     backend = SimBackend(EventStream(), 0, has_journal=False)
     run_to_end(backend.open(sample, NetworkSpec()))
     hosts = list(backend.world.hosts.values())
@@ -154,6 +156,6 @@ def message_sizes(
         ),
         alive=len(encode(Alive(name, 1, own.ip, own.port, own.meta, own.versions))),
         accusation=len(encode(Suspect(name, 1, name))),
-        record=product.state_ratio * state / count,
-        ack_payload=product.probe_bytes,
+        record=state / count,
+        ack_payload=ack_payload,
     )

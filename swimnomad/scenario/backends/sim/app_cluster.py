@@ -138,7 +138,8 @@ class AppCluster(SimCluster):
         for event in self._facts.apps.abandoned_tasks(self.world.now, name):
             self._stream.emit(event)  # They might have been awaited.
         self._views.lists.pop(name, None)
-        if self._cores.pop(name, None):
+        if name in self._cores:
+            self._forget_core(name)
             node.host.kill()
         node.host.feed()
         node.on_exit()
@@ -239,7 +240,7 @@ class AppCluster(SimCluster):
                 self._bind(name, session)
             case Shutdown():
                 self.host(name).stop()
-                del self._cores[name]
+                self._forget_core(name)
                 self._nodes[name].events.clear()
                 loses_list = facts.nodes.lives[name] == "running" and not self.app.has_members
                 for peer in list(facts.lists.views[name]) if loses_list else ():

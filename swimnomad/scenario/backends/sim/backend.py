@@ -19,7 +19,7 @@ from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.protocol.serf.events import Outcome
+from swimnomad.protocol.serf.events import NameVoteFinished, Outcome
 from swimnomad.protocol.serf.inputs import (
     ChangeKeys,
     ForceLeave,
@@ -30,15 +30,17 @@ from swimnomad.protocol.serf.inputs import (
 )
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import JoinFinished
-from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave
+from swimnomad.protocol.swim.inputs import JoinTarget, Leave
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.events import SimEvents
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
+from swimnomad.scenario.backends.sim.queue_watch import QueueWatch
 from swimnomad.scenario.facts.applications import AppSimulated, AppTimingsSet
 from swimnomad.scenario.facts.events import StartedConverged
 from swimnomad.scenario.facts.history import Then, TokenRequest
 from swimnomad.scenario.facts.lists import AddressSeen, ConvergenceTracked, ListsDescribed
-from swimnomad.scenario.facts.messages import LinksCounted, ViolationFound
+from swimnomad.scenario.facts.messages import AgentWarned, LinksCounted, ViolationFound
+from swimnomad.scenario.facts.nodes import NameVoteLost
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.capacity import guard_memory
 from swimnomad.scenario.spec.bounds import bound_of
@@ -48,7 +50,6 @@ from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_e
 from swimnomad.sim.cluster import BOOT_SPACING, CoreFactory, GossipCore, NodeSpec, SimCluster
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host
-from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.tcp_packets import TcpPackets, tcp_settings
 from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
@@ -63,6 +64,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.watch import SimWatch
     from swimnomad.sim.excess import Excess
     from swimnomad.sim.idle import IdleSkipper
+    from swimnomad.sim.invariants import Invariants
 
 T = TypeVar("T")
 START_UP_MAX = 1.0
@@ -103,8 +105,11 @@ class SimBackend(Backend):
         self.invariants: Invariants | None = None
         """Checker that inspects every node after each of its steps; None if disabled."""
         if has_invariants:
+            from swimnomad.sim.invariants import Invariants
+
             self.invariants = Invariants(self.world, self._bound, self.patience)
             self.invariants.before_violation = lambda: stream.emit(ViolationFound(self.now))
+        self._queues = QueueWatch(self.world, stream)
         self._core_factory = self._followed(make_core or self._make_core)
         self.cluster: SimCluster
         """The simulated cluster, set by `open`."""
@@ -145,6 +150,7 @@ class SimBackend(Backend):
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self.cluster.join_retry = cluster.definition.join_retry
+        self.cluster.ignores_old_events = cluster.definition.ignores_old_events
         self._events = events = SimEvents(self._stream, self._names, self.host_of)
         self.world.observers.append(events.on_event)
         self.world.remark_observers.append(events.on_remark)
@@ -195,7 +201,9 @@ class SimBackend(Backend):
         sockets = SocketMessages(self._facts.faults) if self._facts.apps.is_simulated else None
         if sockets is not None:
             self._stream.listen(ViewChanged, sockets.observe)
-        return SimWatch(self.world, self._stream, self._names, self._app_traffic, sockets)
+        return SimWatch(
+            self.world, self._stream, self._names, self._app_traffic, sockets, self._queues
+        )
 
     def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
         if cluster.runs_own_code:  # Importing the event loops would slow down every other run.
@@ -228,6 +236,7 @@ class SimBackend(Backend):
     def stop_recording(self) -> None:
         """Stop updating the facts, so that memory does not grow in a run that has no result."""
         self._stream.emit(ConvergenceTracked(self.now, is_tracked=False))
+        self._queues.stop()
         self.world.observers.remove(self._events.on_event)
         self.world.remark_observers.remove(self._events.on_remark)
         if self.cluster.servers is not None:
@@ -313,6 +322,8 @@ class SimBackend(Backend):
         before = self.cluster.specs[name]
         spec = self.cores.configure(name, settings, before.region, before.expect)
         self.cluster.specs[name] = spec
+        if self.cores.ignores_key(name):
+            self._stream.emit(AgentWarned(self.now, "stored-keyring", (name,)))
         self.cluster.restart(name, same_data=same_data, new_address=new_address, join=join)
         has_raft_peers = same_data and self.cluster.server(name) is not None
         if self._spec.definition.name == "swimnomad" and not (has_raft_peers or self._app):
@@ -347,8 +358,9 @@ class SimBackend(Backend):
         await self._join(names, self.cluster.join_targets(to))
 
     async def _join(self, names: Sequence[str], targets: tuple[JoinTarget, ...]) -> None:
-        outcomes = await self._finish(names, lambda operation: Join(operation, targets), "join")
-        for name, outcome in zip(names, outcomes, strict=True):
+        joins = {name: partial(self.cluster.make_join, name, targets) for name in names}
+        outcomes = await self._finish_each(joins, "join")
+        for name, outcome in zip(joins, outcomes, strict=True):
             if isinstance(outcome, JoinFinished) and not outcome.joined:
                 reasons = "; ".join(reason for _, reason in outcome.failures)
                 raise OperationError(f"{name} could not join: {reasons}", may_have_happened=False)
@@ -462,6 +474,8 @@ class SimBackend(Backend):
         """Boot a second node with the same name at a different address."""
         spec = self.cluster.specs[name]
         twin = f"{name}{TWIN_MARK}"
+        if self._on_name_vote not in self.world.observers:
+            self.world.observers.append(self._on_name_vote)
         if (host := self.world.hosts.get(twin)) is None:
             self._assign_sites(twin)
             self.cluster.start(msgspec.structs.replace(spec, name=twin, expect=0), join)
@@ -472,7 +486,21 @@ class SimBackend(Backend):
 
     async def kill_twin(self, name: str) -> None:
         """Kill the duplicate of a node."""
-        self.cluster.kill(f"{name}{TWIN_MARK}")
+        if self.cluster.host(twin := f"{name}{TWIN_MARK}").is_running:
+            self.cluster.kill(twin)
+
+    def _on_name_vote(self, now: float, node: str, event: Event) -> None:
+        if type(event) is NameVoteFinished and event.is_lost and self._app is None:
+            self.world.schedule.at(now, self._exit_after_vote, node)
+
+    def _exit_after_vote(self, node: str) -> None:
+        """End the process of a node that has lost the vote on its name."""
+        if self.cluster.host(node).is_running:
+            name = node.removesuffix(TWIN_MARK)
+            self._stream.emit(NameVoteLost(self.now, name, is_duplicate=node != name))
+            if node == name:
+                self._stream.set_life(self.now, name, "killed")
+            self.cluster.stop(node)
 
     async def flood(
         self, name: str, rate: int, size: int, duration: float, rng: random.Random
@@ -584,6 +612,7 @@ class SimBackend(Backend):
             core = make_core(spec, rng)
             swim = core.serf.swim
             self._events.follow(self.world, spec.name, core.serf)
+            self._queues.follow(spec.name, core.serf, has_serf=self._spec.definition.serf)
             swim.set_remark_listener(partial(self.world.note_remark, spec.name))
             if self._spec.definition.packets == "tcp":
                 values = self.cores.settings_of(spec.name).values
@@ -606,11 +635,16 @@ class SimBackend(Backend):
         self, names: Sequence[str], make: Callable[[Operation], Value], word: str
     ) -> list[Event]:
         """Send a command to nodes, and run the simulation until all report an outcome."""
+        return await self._finish_each(dict.fromkeys(names, make), word)
+
+    async def _finish_each(
+        self, commands: Mapping[str, Callable[[Operation], Value]], word: str
+    ) -> list[Event]:
         cluster, world = self.cluster, self.world
-        operations = [cluster.command(name, make) for name in names]
+        operations = {name: cluster.command(name, make) for name, make in commands.items()}
         outcomes: list[Event] = []
         limit = world.now + OPERATION_TIMEOUT * self._spec.scale
-        for name, operation in zip(names, operations, strict=True):
+        for name, operation in operations.items():
             await self._run_until(limit, partial(self._is_pending, operation))
             outcome = cluster.outcome(operation)
             if outcome is None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -35,8 +36,14 @@ from swimnomad.protocol.swim.remarks import (
 )
 from swimnomad.scenario.facts.events import LeavingChanged
 from swimnomad.scenario.facts.lists import AddressSeen, MemberReplaced, StrangerListed
-from swimnomad.scenario.facts.messages import AgentWarned, MessageArrived
+from swimnomad.scenario.facts.messages import (
+    AgentWarned,
+    DropReason,
+    MessageArrived,
+    MessageDiscarded,
+)
 from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.facts.tags import TagsSeen, TagsSet
 from swimnomad.sim.world import World
 
 Handler = Callable[[float, str, Any], None]
@@ -47,6 +54,32 @@ SEEN: Mapping[type[Event], Seen] = {
     serf.MemberFailed: "failed",
     serf.MemberReaped: "none",
 }
+_REASON_OF_KIND: Mapping[str, DropReason] = {
+    "refused": "rejected-tags",
+    "full": "limit",
+    "incarnation": "limit",
+    "ping": "wrong-node",
+    "timeout": "timeout",
+}
+_REASON_OF_TEXT: tuple[tuple[re.Pattern[str], DropReason], ...] = (
+    (re.compile(r"^label .* is not ours$|^unexpected label header"), "wrong-label"),
+    (re.compile(r"^(?!user event |query ).*(?:[Ee]ncrypt|decrypt)"), "wrong-key"),
+    (re.compile(r"buffer reaches back$"), "too-old"),
+    (
+        re.compile(r"buffer is full$|: too many |: larger than any|over the limit$|^more than "),
+        "limit",
+    ),
+)
+"""Journals fix the fields of a core's events, so these reasons are recognized by their texts."""
+
+
+def drop_reason(event: InputDropped | serf.MessageDropped) -> DropReason:
+    """Return why a node has discarded a message."""
+    if isinstance(event, InputDropped) and event.kind in _REASON_OF_KIND:
+        return _REASON_OF_KIND[event.kind]
+    return next(
+        (reason for text, reason in _REASON_OF_TEXT if text.search(event.reason)), "invalid"
+    )
 
 
 class SimEvents:
@@ -62,6 +95,7 @@ class SimEvents:
         self, stream: EventStream, names: Mapping[str, str], host_of: Callable[[str], str]
     ) -> None:
         self._emit, self._lists = stream.emit, stream.facts.lists
+        self._tags = stream.facts.tags
         self._host_of = host_of
         self._names = names
         self._members: dict[str, SerfNode] = {}
@@ -70,6 +104,7 @@ class SimEvents:
         self._handlers: dict[type[Event], Handler] = {
             **dict.fromkeys(SEEN, self._on_member),
             **dict.fromkeys((InputDropped, serf.MessageDropped), self._on_dropped),
+            serf.MemberUpdated: self._on_updated,
             NodeSuspected: self._on_suspected,
             NodeRecovered: self._on_recovered,
             serf.NameConflict: self._on_conflict,
@@ -83,11 +118,16 @@ class SimEvents:
     def follow(self, world: World, node: str, member: SerfNode) -> None:
         """Forget a node's previous member, and listen for the statuses that have no event."""
         if node in self._members:
+            for subject in list(self._lists.leaving.get(node, ())):
+                self._emit(LeavingChanged(world.now, node, subject, is_leaving=False))
             self._emit(MemberReplaced(world.now, node))
         self._members[node] = member
+        self._emit(TagsSet(world.now, node, member.config.tags))
 
         def on_leaving(name: str, is_leaving: bool) -> None:
-            if subject := self._names.get(name):
+            # A member that has gone is still leaving until its event, or it would seem alive.
+            has_news = is_leaving or member.members[name].status is serf.Status.ALIVE
+            if has_news and (subject := self._names.get(name)):
                 self._emit(LeavingChanged(world.now, node, subject, is_leaving))
 
         member.table.on_leaving = on_leaving
@@ -117,13 +157,26 @@ class SimEvents:
         if subject in self._lists.wrong_addresses:
             is_right = host_of_ip(event.member.ip) == self._host_of(subject)
             self._emit(AddressSeen(now, node, subject, is_right))
-        if subject == node:
-            return
-        entry = self._members[node].swim.table.get(name)
-        incarnation = None if entry is None else entry.incarnation
-        if seen == "alive" and incarnation == 1:  # Omit the default, to keep records small.
-            incarnation = None
-        self._emit(ViewChanged(now, node, subject, seen, incarnation))
+        if subject != node:
+            entry = self._members[node].swim.table.get(name)
+            incarnation = None if entry is None else entry.incarnation
+            if seen == "alive":
+                self._note_tags(now, node, subject, event.member)
+                if incarnation == 1:  # Omit the default, to keep records small.
+                    incarnation = None
+            self._emit(ViewChanged(now, node, subject, seen, incarnation))
+        if seen != "alive" and subject in self._lists.leaving.get(node, ()):
+            self._emit(LeavingChanged(now, node, subject, is_leaving=False))
+
+    def _on_updated(self, now: float, node: str, event: serf.MemberUpdated) -> None:
+        if (subject := self._names.get(event.member.name)) == node:
+            self._emit(TagsSet(now, node, event.member.tags, is_change=True))
+        elif subject is not None:
+            self._note_tags(now, node, subject, event.member)
+
+    def _note_tags(self, now: float, node: str, subject: str, member: serf.Member) -> None:
+        if member.tags != self._tags.listed(node, subject):
+            self._emit(TagsSeen(now, node, subject, member.tags))
 
     def _on_suspected(self, now: float, node: str, event: NodeSuspected) -> None:
         if (subject := self._listed_as_alive(node, event.name)) is None:
@@ -147,14 +200,14 @@ class SimEvents:
         self._emit(HealthScoreChanged(now, node, event.score))
 
     def _on_user_event(self, now: float, node: str, event: serf.UserEventReceived) -> None:
-        self._emit(MessageArrived(now, "event", event.name, node))
+        self._emit(MessageArrived(now, "event", event.name, node, event.ltime, event.payload))
 
     def _on_reply(self, now: float, _: str, event: serf.QueryReplied) -> None:
         if replier := self._names.get(event.node):
             self._emit(MessageArrived(now, "query", event.name, replier))
 
     def _on_dropped(self, now: float, node: str, event: InputDropped | serf.MessageDropped) -> None:
-        self._emit(AgentWarned(now, "dropped-message", (node,)))
+        self._emit(MessageDiscarded(now, node, drop_reason(event)))
         self._emit(ErrorOccurred(now, node, event.reason))
 
     def _on_conflict(self, now: float, node: str, event: serf.NameConflict) -> None:
@@ -167,5 +220,7 @@ class SimEvents:
         self._emit(ClaimRefuted(now, node, event.claim, accuser, event.incarnation))
 
     def _on_queue(self, now: float, node: str, event: serf.QueueTooLong) -> None:
+        if event.depth >= self._members[node].config.queue_depth_warning:
+            self._emit(AgentWarned(now, "queue-depth", (node,)))
         if event.dropped:
             self._emit(AgentWarned(now, "queue", (node,)))

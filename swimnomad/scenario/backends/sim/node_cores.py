@@ -7,24 +7,27 @@ from collections import Counter
 from collections.abc import Sequence
 from functools import partial
 from typing import Literal
+from uuid import UUID
 
 from msgspec.structs import replace
 
+from swimnomad.journal.recipe import NODE_ID_BITS
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.products.program import Program
-from swimnomad.protocol.gossip_settings import serf_settings
+from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.serf.plain import PlainNode
 from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
-from swimnomad.scenario.spec.settings import USUAL, TunedAgent
+from swimnomad.scenario.spec.settings import USUAL, TunedAgent, in_go_order
 from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of, server_settings
 from swimnomad.sim.cores import gossip_node
-from swimnomad.sim.traffic import ProductSizes, Traffic
+from swimnomad.sim.traffic import Traffic
 
 TWIN_MARK = "+twin"
 """Suffix of the host that runs a duplicate of a node. It is not valid in a node name."""
@@ -37,8 +40,8 @@ class NodeCores:
         self._cluster = cluster
         self._settings: dict[str, NodeSettings] = {}
         self._keys: dict[str, Sequence[bytes]] = {}
-        """Stored gossip keys by node, if they differ from the configured key."""
-        self._sizes = cluster.product_sizes
+        """The gossip keys in the data directory of each node, with the primary key first."""
+        self._product, self._probe_bytes = cluster.definition, cluster.added_probe_bytes
         self._latest: dict[str, SwimNode] = {}
         """The latest process on each host, if its acks are counted."""
         self._earlier_acks: Counter[str] = Counter()
@@ -48,8 +51,7 @@ class NodeCores:
         if host not in self._latest:
             return 0
         acks = self._earlier_acks[host] + self._latest[host].pings_answered + traffic.skipped_acks
-        state_bytes = round(traffic.stream_bytes_sent * (self._sizes.state_ratio - 1))
-        return acks * self._sizes.probe_bytes + state_bytes
+        return acks * self._probe_bytes
 
     def settings_of(self, host: str) -> NodeSettings:
         """Return the settings of the node on a host, which may be a duplicate."""
@@ -72,7 +74,8 @@ class NodeCores:
     def configure(self, name: str, settings: NodeSettings, region: str, expect: int) -> NodeSpec:
         """Keep the settings for a node's next boot, and return its spec."""
         cluster = self._cluster
-        if settings.key != self._settings.get(name, settings).key:
+        has_new_key = settings.key != self._settings.get(name, settings).key
+        if has_new_key and not self._product.keeps_keyring:
             self.forget_keys(name)
         self._settings[name] = settings
         raft = None
@@ -89,9 +92,15 @@ class NodeCores:
         )
 
     def _rejoins(self, settings: NodeSettings) -> Literal["always", "unless-left", "never"]:
-        if not self._cluster.definition.serf:  # It has no snapshot, only its join addresses.
+        if not self._product.serf:  # It has no snapshot, only its join addresses.
             return "always" if settings.joins else "never"
-        return "always" if settings.values["rejoin_after_leave"] else "unless-left"
+        values = {**settings.values, **self._product.fixed_values(self._cluster.version)}
+        return "always" if values["rejoin_after_leave"] else "unless-left"
+
+    def ignores_key(self, name: str) -> bool:
+        """Return whether a node is configured with a gossip key that its stored keyring lacks."""
+        key = self._settings[name].key
+        return self._product.keeps_keyring and bool(key) and key not in self._keys.get(name, (key,))
 
     def forget_keys(self, name: str) -> None:
         """Delete a node's stored keyring."""
@@ -104,18 +113,37 @@ class NodeCores:
             own = spec.keys or tuple(filter(None, [settings.key]))
             keyring = Keyring(own, own[0]) if own else None
             return SerfNode(self._member_config(spec.serf, settings), rng, keyring=keyring)
-        core = NomadCore(
-            self._agent_config(spec),
-            rng,
-            node_id=node_id_of(spec, rng),
-            keyring=self._keyring(name),
-            keep_keys=partial(self._keep_keys, name),
-        )
-        if self._sizes != ProductSizes():
+        keyring, keep_keys = self._keyring(name), partial(self._keep_keys, name)
+        core: GossipCore
+        # Simulated Raft is Nomad's, whatever the product, and finds its peers by Nomad's tags.
+        if self._product.has_nomad_core or spec.raft is not None:
+            config, node_id = self._agent_config(spec), node_id_of(spec, rng)
+            core = NomadCore(config, rng, node_id=node_id, keyring=keyring, keep_keys=keep_keys)
+        else:
+            kind = SerfNode if self._product.serf or self._cluster.raft else PlainNode
+            core = kind(self._product_config(spec), rng, keyring=keyring, keep_keys=keep_keys)
+        if self._probe_bytes:
             if spec.name in self._latest:
                 self._earlier_acks[spec.name] += self._latest[spec.name].pings_answered
             self._latest[spec.name] = gossip_node(core)
         return core
+
+    def _product_config(self, spec: NodeSpec) -> SerfConfig:
+        """Return the configuration of a member that is not a Nomad server."""
+        cluster, product = self._cluster, self._product
+        name, settings = spec.name.removesuffix(TWIN_MARK), self.settings_of(spec.name)
+        # Not from the core's generator, which a journal must be able to replay.
+        node_id = spec.node_id or str(UUID(int=random.Random(spec.name).getrandbits(NODE_ID_BITS)))
+        templates = product.wan_tags if cluster.is_wan_pool else product.member_tags
+        tags = {key: text.format(id=node_id, region=spec.region) for key, text in templates.items()}
+        swim = replace(
+            gossip_settings(spec.profile, spec.scale),
+            name=self.member_name(name, spec.region),
+            label=settings.label,
+            compat=cluster.compat,
+        )
+        config = SerfConfig(swim=swim, tags=in_go_order(tags, node_id))
+        return serf_settings({**USUAL, **settings.gossip}, config)
 
     def _agent_config(self, spec: NodeSpec) -> TunedAgent:
         name, settings = spec.name.removesuffix(TWIN_MARK), self.settings_of(spec.name)
@@ -129,16 +157,18 @@ class NodeCores:
                 scale=spec.scale,
                 compat=self._cluster.compat,
                 label=settings.label,
-                allow_any_serf=self._cluster.has_clients,
+                allow_any_serf=self._cluster.has_clients or not self._product.has_nomad_core,
             ),
             overrides=settings.gossip,
             is_client=spec.is_client,
         )
 
     def _keyring(self, name: str) -> Keyring | None:
-        configured = self._settings[name].key
-        keys = self._keys.get(name, (configured,))
-        return Keyring(keys, primary=keys[0]) if configured else None
+        """Return the keyring of a booting node. At its first boot with a key, it stores one."""
+        if configured := self._settings[name].key:
+            self._keys.setdefault(name, (configured,))
+        keys = self._keys.get(name)
+        return Keyring(keys, primary=keys[0]) if keys else None
 
     def _member_config(self, asked: SerfConfig, settings: NodeSettings) -> SerfConfig:
         """Return what an application has passed to `join`, with the scenario's changes."""

@@ -184,6 +184,15 @@ class _Process:
                 yield "WARN", f"serf: minority in name conflict resolution, quiting {tally}"
             case serf.NameVoteFinished(matching, answers):
                 yield "INFO", f"serf: majority in name conflict resolution [{matching} / {answers}]"
+            case serf.QueueTooLong(queue, depth, dropped):
+                text = f"serf: {queue.capitalize()} queue depth"
+                if depth >= self._core.config.queue_depth_warning:
+                    yield "WARN", f"{text}: {depth}"
+                if dropped:
+                    yield (
+                        "WARN",
+                        f"{text} ({depth}) exceeds limit ({depth - dropped}), dropping messages!",
+                    )
             case serf.RejoinFinished(None):
                 yield "WARN", "serf: Failed to re-join any previously known node"
             case serf.RejoinFinished(by) if by is not None:

@@ -17,6 +17,7 @@ from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.swim.sent_kinds import SentCounts
 from swimnomad.scenario.backends.sim.messages import SimMessages
+from swimnomad.scenario.backends.sim.queue_watch import QueueWatch
 from swimnomad.scenario.backends.sim.socket_messages import SocketMessages
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.sim.cluster import SimCluster
@@ -38,6 +39,7 @@ class SimWatch:
         names: Scenario node names, by member name. The caller may add entries later.
         app_traffic: The counters of the application's sockets.
         sockets: Selects the application's messages; None without an application.
+        queues: Emits the depths of the queues, which each traffic sample includes.
     """
 
     def __init__(
@@ -47,7 +49,9 @@ class SimWatch:
         names: Mapping[str, str],
         app_traffic: Traffic,
         sockets: SocketMessages | None,
+        queues: QueueWatch,
     ) -> None:
+        self._queues = queues
         self._app_traffic, self._app_sampled = app_traffic, (0, 0)
         self._world = world
         self._emit = stream.emit
@@ -116,6 +120,7 @@ class SimWatch:
     # --- traffic ----------------------------------------------------------------------------------
 
     def _sample_traffic(self) -> None:
+        self._queues.sample()
         kinds, app = self._sent.take(), self._app_traffic
         messages, size = self._app_sampled
         self._app_sampled = app.sendings, app.bytes_sent

@@ -283,6 +283,14 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
         """Return the seconds within which the check must pass again, with `count` nodes."""
         return cluster.bound(count).total
 
+    def may_need_time(self) -> bool:
+        """Return whether a running check that fails could pass if the run were longer."""
+        return True
+
+    def without_data(self) -> str:
+        """Describe a running check that has never had anything to evaluate."""
+        return "there was nothing to check"
+
     def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
         """Return the seconds that a fault may take to affect this check, with `count` nodes."""
         return cluster.bound(count).detection

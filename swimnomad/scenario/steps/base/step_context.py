@@ -38,9 +38,20 @@ class _SettingsByNode(dict[str, NodeSettings]):
         self._cluster = cluster
         self.key = cluster.key_of(True)
         """The current gossip key, if the cluster is encrypted."""
+        self.label_aliases: dict[str, str] = {}
+        """The original label of each cluster that has changed its label without splitting."""
 
     def __missing__(self, name: str) -> NodeSettings:
         return self._cluster.node_settings(name)
+
+    def key_of(self, value: object) -> bytes:
+        """Return the key for a value of the setting `encrypt`. True means the current key."""
+        return self.key if value is True else self._cluster.key_of(value)
+
+    def for_new_node(self, settings: NodeSettings) -> NodeSettings:
+        """Return the settings with the current key, if the cluster's key has been rotated."""
+        is_rotated = self.key != self._cluster.key_of(True)
+        return msgspec.structs.replace(settings, key=self.key) if is_rotated else settings
 
 
 @dataclass(eq=False, repr=False)
@@ -76,10 +87,21 @@ class StepContext:
         """Emit the new state of a process. Do that first, since real nodes may react at once."""
         self.stream.set_life(self.backend.now, name, life, place)
 
-    def set_label(self, name: str, label: str) -> None:
-        """Emit the label with which a stopped node will start, if that is new."""
-        if label != self.facts.nodes.labels.get(name, ""):
-            self.stream.emit(LabelChanged(self.backend.now, name, label))
+    def note_settings(self, name: str, settings: NodeSettings) -> None:
+        """Keep the settings with which a stopped node will start, and emit a change of its cluster.
+
+        A new label does not separate a node from a cluster whose nodes all accept any label. The
+        facts then know that label under the name of the cluster.
+        """
+        nodes, label, aliases = self.facts.nodes, settings.label, self.settings.label_aliases
+        self.settings[name] = settings
+        current = nodes.labels.get(name, "")
+        if settings.values.get("accept_any_label") and label not in nodes.labels.values():
+            peers = (self.settings[peer] for peer in nodes.running_with(name))
+            if all(peer.values.get("accept_any_label") for peer in peers):
+                aliases.setdefault(label, current)
+        if (cluster := aliases.get(label, label)) != current:
+            self.stream.emit(LabelChanged(self.backend.now, name, cluster))
 
     def choose(
         self,
@@ -147,8 +169,7 @@ class StepContext:
         """Start a new node. It takes the place of the node that it replaces, if any."""
         settings = msgspec.structs.replace(settings, joins=joins)
         await self.backend.prepare(name, settings)
-        self.settings[name] = settings
-        self.set_label(name, settings.label)
+        self.note_settings(name, settings)
         self.stream.emit(NodeAdded(self.backend.now, name, region, settings.is_server, replaces))
         seeds = self.seeds(name) if joins else []
         self.set_life(name, "running")

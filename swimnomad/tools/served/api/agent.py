@@ -27,6 +27,7 @@ from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.products.nomad import NOMAD
 from swimnomad.protocol.raft.effects import Event as RaftEvent
 from swimnomad.protocol.raft.events import LeaderChanged
+from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Core, Event
 from swimnomad.protocol.swim.remarks import Remark, SuspicionEnded
@@ -131,7 +132,9 @@ class SimAgent:
         if config.gossip.allow_faults:
             services.faults = ApiFaults(self._backend.world, self.name, self.host.faults)
         if not (client or self.server):
-            return facades.GossipFacade(config, self.core, services)
+            gossip = facades.GossipFacade(config, self.core, services)
+            gossip.regions = self._regions
+            return gossip
         services.remote = self._remote
         if self.server:
             server = facades.SimFacade(config, self.core, services, self.raft)
@@ -160,6 +163,15 @@ class SimAgent:
             warn=partial(self._write_log, "nomad", "warn"),
             complete_node=self._complete_node,
         )
+
+    def _regions(self) -> list[str]:
+        """Return the regions of the live members, also if their tags do not name any."""
+        assert self.core is not None
+        if isinstance(self.host.core, NomadCore):
+            return self.core.servers.regions
+        members, specs = self.core.serf.members, self._backend.cluster.specs.values()
+        listed = ((spec.region, members.get(spec.member_name)) for spec in specs)
+        return sorted({region for region, one in listed if one and one.status is Status.ALIVE})
 
     def start_scheduler(self) -> None:
         """Start the task with which a server completes drains, unless it is running."""

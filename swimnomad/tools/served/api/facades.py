@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import lru_cache
 from typing import Final, TypeVar, cast
@@ -51,12 +51,15 @@ class SimFacade(Agent):
 class GossipFacade(SimFacade):
     """The facade of a simulated node without Raft and RPC."""
 
+    regions: Callable[[], Sequence[str]]
+    """Returns the regions that the node knows, sorted."""
+
     async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
         match request:
             case StatusMembers():
                 return cast(Reply, members_of(self.config, self.require_server()))
             case RegionList():
-                return cast(Reply, tuple(self.require_server().servers.regions))
+                return cast(Reply, tuple(self.regions()))
             case AgentProfile():
                 return cast(Reply, await self.profile_process(request))
             case AgentHost():

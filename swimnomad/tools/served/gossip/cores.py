@@ -17,7 +17,6 @@ from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of
 from swimnomad.sim.world import GOSSIP_PORT
-from swimnomad.tools.served.description import is_nomad
 from swimnomad.tools.served.gossip.admission import Admission
 
 
@@ -28,8 +27,8 @@ class ServedCores(NodeCores):
         self, cluster: ScenarioCluster, tags: Mapping[str, str], admission: Admission
     ) -> None:
         super().__init__(cluster)
-        self._product, self._tags, self._admission = cluster.definition, tags, admission
-        self._is_nomad = is_nomad(cluster)
+        self._tags, self._admission = tags, admission
+        self._is_nomad = cluster.definition.has_nomad_core
         # A real peer may remember that an earlier cluster with the same names has left. At a lower
         # incarnation, every node would have to refute that, which takes a large cluster minutes.
         self._incarnation = 1 if self._is_nomad else int(time.time())
@@ -42,22 +41,18 @@ class ServedCores(NodeCores):
         return replace(spec, has_short_name=not self._is_nomad, incarnation=self._incarnation)
 
     def make(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
-        name, node_id = spec.name.removesuffix(TWIN_MARK), node_id_of(spec, rng)
-        config, member = (
-            self._agent_config(spec).serf_config(node_id),
-            self.member_name(name, spec.region),
-        )
+        name = spec.name.removesuffix(TWIN_MARK)
+        member = self.member_name(name, spec.region)
         if self._is_nomad:
             self._admission.regions.add(spec.region)
-            tags = config.tags
+            config = self._agent_config(spec).serf_config(node_id_of(spec, rng))
         else:
-            templates = self._product.member_tags or {}
-            tags = {key: value.format(id=node_id) for key, value in templates.items()}
+            config = self._product_config(spec)
         self._admission.add_node(member, Address(spec.advertise or spec.address, GOSSIP_PORT))
         # Every peer accepts uncompressed messages, and compression is slow in Python.
         swim = replace(config.swim, name=member, compression=False)
         serf = (SerfNode if self._product.serf else PlainNode)(
-            replace(config, swim=swim, tags={**tags, **self._tags}),
+            replace(config, swim=swim, tags={**config.tags, **self._tags}),
             rng,
             member_filter=self._admission,
             keyring=self._keyring(name),

@@ -14,7 +14,6 @@ from swimnomad.errors import UsageError
 from swimnomad.nomad.gossip.joining import split_address
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.tools.served.description import is_nomad
 
 
 class PortOptions(Value, frozen=True):
@@ -42,13 +41,13 @@ class PortOptions(Value, frozen=True):
         product = cluster.definition
         if cluster.runs_own_code:
             raise UsageError("nodes that run your own code cannot have real ports")
-        if product.member_tags is None:
-            usable = listed([other.name for other in PRODUCTS if other.member_tags is not None])
+        if product.needs_more:
+            usable = listed([other.name for other in PRODUCTS if not other.needs_more])
             raise UsageError(
                 f"simulated nodes cannot join {product.title}, because {product.needs_more}; "
                 f"the supported products are {usable}"
             )
-        if cluster.raft and not is_nomad(cluster):
+        if cluster.raft and not cluster.definition.has_nomad_core:
             raise UsageError(f"simulated members of {product.title} only gossip, without Raft")
         if self.tags and not product.serf:
             raise UsageError(f"members of {product.title} have no tags")

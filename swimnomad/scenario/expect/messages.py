@@ -1,0 +1,260 @@
+"""Checks of what gossip carries: user events, queries, and the queues in which they wait."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from typing import ClassVar
+
+from swimnomad.base.prose import listed, plural
+from swimnomad.base.suggestions import choices
+from swimnomad.protocol.cluster_events import QueueName
+from swimnomad.scenario.facts.deliveries import Losses, LossReason, NamedEvents, loss_text
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.queues import QUEUE_NAMES, QueueDepthSeen
+from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.check_context import Judgement, Scene, TargetNodes, named, some
+from swimnomad.scenario.steps.base.kinds import CheckKind, Survey, word_of
+from swimnomad.scenario.steps.requests import EventStep, QueryStep
+
+
+class ArrivalCheck(CheckKind):
+    """Base class for checks that the event or query `name` was delivered."""
+
+    HAS_HISTORY: ClassVar[bool] = True
+    NEEDS_SERF: ClassVar[bool] = True
+    KIND: ClassVar = "news"
+    READS: ClassVar = ("news",)
+    SHORT: ClassVar[str] = "name"
+    SENT_BY: ClassVar[type[EventStep]]
+    """The type of step that sends the event or query."""
+    name: str
+
+    def targets(self) -> Targets:
+        """Return the nodes that must receive the event, or reply to the query."""
+        raise NotImplementedError
+
+    def problems(self, survey: Survey, key: str) -> Problems:
+        """Require a name that an earlier step has sent."""
+        steps = (step.args for step in survey.steps.values())
+        known = {step.name: None for step in steps if type(step) is self.SENT_BY}
+        if self.name not in known:
+            word, sent = word_of(self.SENT_BY), choices(self.name, known)
+            text = f"no earlier step sends the {word} {self.name!r}; sent so far: {sent}"
+            yield Problem(f"{key}.name", text)
+
+    def waits_from(self, facts: Facts, now: float) -> float:
+        """Return the send time, so that deliveries before the wait are also counted."""
+        return facts.messages.sent.get((self.SENT_BY.KIND, self.name), now)
+
+    def begin(self, scene: Scene) -> None:
+        super().begin(scene)
+        self._nodes = TargetNodes(self.targets(), scene.facts)
+
+    def _running(self) -> list[str]:
+        return [name for name in self.scene.facts.nodes.running if name in self._nodes]
+
+
+class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
+    """Every user event with this `name` has reached every running node of `to`.
+
+    A node need not get the events from before its first start. After `repeat` or `rolling`,
+    `within` counts from the end of the loop.
+    """
+
+    NEEDS_MEMBER: ClassVar[bool] = True
+    SENT_BY: ClassVar = EventStep
+
+    to: Targets = ("*",)
+
+    def targets(self) -> Targets:
+        return self.to
+
+    def expected(self) -> str:
+        return f"event {self.name} reaches {named(self.to, self.scene.facts)}"
+
+    @property
+    def _events(self) -> NamedEvents:
+        return self.scene.facts.deliveries.by_name.get(self.name) or NamedEvents()
+
+    def _misses(self, node: str) -> bool:
+        return self.scene.facts.deliveries.missing(self.name, node) > 0
+
+    def _reached(self) -> list[str]:
+        """Return the selected nodes that have any of the events, even one from before they ran."""
+        arrivals = self.scene.facts.messages.arrivals("event", self.name)
+        return [node for node in self._running() if arrivals.get(node)]
+
+    def judge(self) -> Judgement:
+        if missing := next(filter(self._misses, reversed(self._running())), None):
+            return Judgement(False, still_fails=lambda: self._misses(missing))
+        reached, arrivals = self._reached(), self._events.arrivals
+        times = (time for node in reached for time in arrivals.get(node, ())[-1:])
+        return Judgement(bool(reached), since=max(times, default=None))
+
+    def may_need_time(self) -> bool:
+        """Return whether a missing event can still arrive."""
+        losses = self._losses()
+        return not losses or any(
+            "not-arrived" in one or "unknown" in one for one in losses.values()
+        )
+
+    def _losses(self) -> Losses:
+        if self.name not in (deliveries := self.scene.facts.deliveries).by_name:
+            return {}
+        return deliveries.losses(self.name, self._running(), self.scene.cluster.event_buffer)
+
+    def measured(self) -> str:
+        """Return the longest delay, or the nodes that have missed events and the reason."""
+        events, deliveries = self._events, self.scene.facts.deliveries
+        if missing := list(filter(self._misses, self._running())):
+            known = self._losses()
+            losses: dict[str, Counter[LossReason]] = {}
+            for node in missing:
+                # A check that starts in the past has the reasons for what is missing now.
+                reasons, count = known.get(node, Counter()), deliveries.missing(self.name, node)
+                losses[node] = reasons if reasons.total() == count else Counter({"unknown": count})
+            return loss_text(self.name, events.count(), losses, self.scene.cluster.event_buffer)
+        if not (reached := self._reached()):
+            return f"event {self.name} did not reach any node"
+        count, nodes = events.count(), plural(len(reached), "node")
+        what = f"event {self.name}" if count == 1 else f"all {count:,} {self.name} events"
+        last = max(self.judge().since or 0.0, self.scene.start)
+        return f"{what} reached {nodes} after {show_seconds(last - self.scene.start)}"
+
+
+class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}):
+    """Every running node of `by` has answered or acknowledged the query `name`."""
+
+    NEEDS_MEMBER: ClassVar[bool] = True
+    SENT_BY: ClassVar = QueryStep
+
+    by: Targets = ("*",)
+
+    def targets(self) -> Targets:
+        return self.by
+
+    def expected(self) -> str:
+        return f"query {self.name} gets replies from {named(self.by, self.scene.facts)}"
+
+    def may_need_time(self) -> bool:
+        """Return False: the step has waited for the query's timeout."""
+        return False
+
+    def _first(self, node: str) -> float:
+        """Return the time of a node's first reply; infinity if there is none yet."""
+        times = self.scene.facts.messages.arrivals("query", self.name).get(node, ())
+        return min((time for time in times if time >= self.scene.start), default=math.inf)
+
+    def judge(self) -> Judgement:
+        firsts = {node: self._first(node) for node in self._running()}
+        if missing := [name for name, time in firsts.items() if time == math.inf]:
+            return Judgement(False, still_fails=lambda: self._first(missing[-1]) == math.inf)
+        return Judgement(bool(firsts), since=max(firsts.values(), default=None))
+
+    def measured(self) -> str:
+        """Return the time of the last reply, or the nodes that have not replied."""
+        firsts = {node: self._first(node) for node in self._running()}
+        missing = [name for name, time in firsts.items() if time == math.inf]
+        if missing or not firsts:
+            nodes = some(missing) or "any node"
+            return f"query {self.name} did not get replies from {nodes}{self._advice(missing)}"
+        last = show_seconds(max(firsts.values()) - self.scene.start)
+        return f"query {self.name} got replies from {plural(len(firsts), 'node')} after {last}"
+
+    def _advice(self, missing: list[str]) -> str:
+        """Explain the missing replies that had no direct link, but could have been relayed."""
+        facts, key = self.scene.facts, (self.SENT_BY.KIND, self.name)
+        if not missing or len(senders := facts.messages.senders.get(key, ())) != 1:
+            return ""
+        sent, sender = facts.messages.sent[key], senders[0]
+        faults = [
+            fault for fault in facts.faults.since(sent) if fault.start <= sent and fault.links
+        ]
+
+        def is_blocked(one: str, other: str) -> bool:
+            return any(fault.silences(one, other) for fault in faults)
+
+        relays = [node for node in facts.nodes.running if not is_blocked(node, sender)]
+        for node in missing:
+            others = (relay for relay in relays if relay != sender)
+            if not is_blocked(node, sender) or all(is_blocked(node, relay) for relay in others):
+                return ""
+        return (
+            f"; a reply goes directly to {sender}, and that link was blocked;"
+            " a higher `relay` also sends it through other nodes"
+        )
+
+
+class QueuesCheck(CheckKind, tag="queues"):
+    """No node has had more than this many queued `broadcasts`, `intents` or `events`.
+
+    Real agents are sampled, so a brief peak can be missed. The check fails if a depth was not read.
+    """
+
+    NEEDS_MEMBER: ClassVar[bool] = True
+    KIND: ClassVar = "count"
+    READS: ClassVar = ("queues",)
+    COUNTS_EFFECTS: ClassVar[bool] = True
+
+    broadcasts: int | None = None
+    intents: int | None = None
+    events: int | None = None
+
+    @property
+    def _limits(self) -> dict[QueueName, int]:
+        limits = {name: getattr(self, name) for name in QUEUE_NAMES}
+        return {name: limit for name, limit in limits.items() if limit is not None}
+
+    def problems(self, survey: Survey, key: str) -> Problems:
+        """Require a limit, for a queue that the product has."""
+        if not self._limits:
+            yield Problem(key, f"expected at least one of {listed(QUEUE_NAMES)}")
+        product = survey.cluster.definition
+        for name, limit in self._limits.items():
+            if limit < 0:
+                yield Problem(f"{key}.{name}", f"expected 0 or more, got {limit}")
+            if name != "broadcasts" and not product.serf:
+                yield Problem(f"{key}.{name}", f"{product.title} has no Serf, and so no {name}")
+
+    def expected(self) -> str:
+        limits = [f"{limit:,} {name}" for name, limit in self._limits.items()]
+        return f"no node queues more than {' or '.join(limits)}"
+
+    def _unread(self) -> list[QueueName]:
+        return [name for name in self._limits if name not in self.scene.facts.queues.read]
+
+    def _deepest(self) -> dict[QueueName, QueueDepthSeen]:
+        histories, start = self.scene.facts.queues.read, self.scene.start
+        return {
+            name: histories[name].deepest_since(start) or QueueDepthSeen(start, name, 0)
+            for name in self._limits
+            if name in histories
+        }
+
+    def _too_deep(self) -> list[QueueDepthSeen]:
+        return [seen for name, seen in self._deepest().items() if seen.depth > self._limits[name]]
+
+    def judge(self) -> Judgement:
+        """Evaluate the check against the peaks since its start."""
+        too_deep = self._too_deep()
+        has_run = self.scene.backend.now > self.scene.start
+        return Judgement(not too_deep, looked=bool(too_deep) or (has_run and not self._unread()))
+
+    def without_data(self) -> str:
+        """Name the queues that the nodes do not report."""
+        if unread := self._unread():
+            return f"unknown: the number of queued {listed(unread)} was not read"
+        return super().without_data()
+
+    def measured(self) -> str:
+        """Return the peaks that exceed their limits, or else all peaks."""
+        if too_deep := self._too_deep():
+            return listed([f"{seen.node} queued {seen.depth:,} {seen.queue}" for seen in too_deep])
+        peaks = [f"{seen.depth:,} {name}" for name, seen in self._deepest().items()]
+        if capabilities(self.scene.backend.name).is_simulated:
+            return f"no node queued more than {' or '.join(peaks)}"
+        return f"no sample of a node's queues had more than {' or '.join(peaks)}"

@@ -1,0 +1,119 @@
+"""The figures and clauses on what gossip has carried: user events, queries and tags."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+from swimnomad.base.prose import all_of, plural, some_names
+from swimnomad.scenario.facts.deliveries import LossReason, loss_text
+from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.tags import TagChange
+from swimnomad.scenario.results.executed import ObservedRun
+from swimnomad.scenario.results.result import EventDelivery
+from swimnomad.scenario.results.topics import Clauses, Topic
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.requests import EventStep
+
+NAMES_MAX = 3
+"""Maximum number of event and query names that a summary describes."""
+
+
+def event_deliveries(facts: Facts, cluster: ScenarioCluster) -> tuple[EventDelivery, ...]:
+    """Return what became of the user events with each name, on the nodes that are running."""
+    found = []
+    for name, events in facts.deliveries.by_name.items():
+        losses = facts.deliveries.losses(name, facts.nodes.running, cluster.event_buffer)
+        reasons = sum(losses.values(), Counter[LossReason]())
+        delivery = EventDelivery(
+            name=name,
+            sent=events.count(),
+            lost=reasons.total(),
+            lost_reasons=dict(reasons.most_common()),
+            replayed=events.replays.total() if events.is_identified else None,
+        )
+        found.append(delivery)
+    return tuple(found)
+
+
+def tag_spread(facts: Facts) -> float | None:
+    """Return the longest time until all peers had a tag change; None unless all changes have."""
+    delays = [_tag_delay(facts, node, change) for node, change in _tag_changes(facts)]
+    known = [delay for delay in delays if delay is not None]
+    return round(max(known), 6) if known and len(known) == len(delays) else None
+
+
+def user_events(run: ObservedRun) -> Clauses:
+    """Describe which nodes the user events reached, and which were lost or delivered twice."""
+    facts, deliveries = run.facts, run.result.user_events
+    is_shown = "event" in _shown_kinds(run)
+    worst_first = sorted(deliveries, key=lambda one: (not one.lost, not one.replayed))
+    for delivery in worst_first[:NAMES_MAX]:
+        name, events = delivery.name, facts.deliveries.by_name[delivery.name]
+        if delivery.lost:
+            buffer = run.scenario.cluster.event_buffer
+            losses = facts.deliveries.losses(name, facts.nodes.running, buffer)
+            is_final = delivery.lost_reasons.keys() - {"not-arrived"}
+            if is_final or is_shown:
+                topic = Topic.LOST_EVENTS if is_final else Topic.DELIVERY
+                yield topic, loss_text(name, delivery.sent, losses, buffer)
+        elif is_shown and events.sent and events.arrivals:
+            what = f"event {name}" if delivery.sent == 1 else f"all {delivery.sent:,} {name} events"
+            count = len(events.arrivals)
+            is_all = events.arrivals.keys() >= set(facts.nodes.running)
+            nodes = all_of(count, "node") if is_all else plural(count, "node")
+            within = f" within {show_seconds(events.longest_delay)}" if events.longest_delay else ""
+            yield Topic.DELIVERY, f"{what} reached {nodes}{within}"
+        if delivery.replayed:
+            who, most = some_names(list(events.replays)), max(events.replays.values())
+            again = f"{'up to ' if len(events.replays) > 1 else ''}{plural(most, f'{name} event')}"
+            yield Topic.REPLAYS, f"{who} received {again} again after a restart without a snapshot"
+
+
+def queries(run: ObservedRun) -> Clauses:
+    """Describe which nodes have replied to the queries."""
+    facts = run.facts
+    names = [name for kind, name in facts.messages.sent if kind == "query"]
+    for name in names[:NAMES_MAX] if "query" in _shown_kinds(run) else ():
+        arrivals = facts.messages.arrivals("query", name)
+        missing = [node for node in facts.nodes.running if node not in arrivals]
+        count = plural(len(arrivals), "node")
+        nodes = f"{count} but not {some_names(missing)}" if missing else f"all {count}"
+        yield Topic.DELIVERY, f"query {name} got replies from {nodes}"
+
+
+def tags(run: ObservedRun) -> Clauses:
+    """Describe how long the tag changes took to reach all peers."""
+    facts, changes = run.facts, list(_tag_changes(run.facts))
+    for node, change in changes:
+        if unaware := [
+            one for one in _tag_peers(facts, node, change) if one not in change.arrivals
+        ]:
+            yield Topic.DELIVERY, f"a tag change of {node} did not reach {some_names(unaware)}"
+            return
+    if seconds := run.result.tag_spread_s:
+        what = "the tag change" if len(changes) == 1 else f"each of {len(changes):,} tag changes"
+        yield Topic.DELIVERY, f"{what} reached all peers within {show_seconds(seconds)}"
+
+
+def _shown_kinds(run: ObservedRun) -> set[str]:
+    return {step.args.KIND for step in run.shown_steps() if isinstance(step.args, EventStep)}
+
+
+def _tag_changes(facts: Facts) -> Iterator[tuple[str, TagChange]]:
+    for node, changes in facts.tags.changes.items():
+        yield from ((node, change) for change in changes)
+
+
+def _tag_peers(facts: Facts, node: str, change: TagChange) -> Iterable[str]:
+    """Return the peers that have been running since before a change."""
+    nodes = facts.nodes
+    peers = (peer for peer in nodes.running_with(node) if peer != node)
+    return [peer for peer in peers if nodes.started[peer] <= change.time]
+
+
+def _tag_delay(facts: Facts, node: str, change: TagChange) -> float | None:
+    times = [change.arrivals.get(peer) for peer in _tag_peers(facts, node, change)]
+    known = [time for time in times if time is not None]
+    return max(known, default=change.time) - change.time if len(known) == len(times) else None

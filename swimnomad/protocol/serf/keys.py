@@ -2,7 +2,8 @@
 
 Rotating a key takes three queries: install the new key, use it, and remove the old one. Each must
 succeed on all members before the next. A member that missed the first could not decrypt traffic
-after the second, and would soon be declared dead.
+after the second, and would soon be declared dead. For the same reason, a node sends a key query
+only after its earlier ones have finished: gossip does not keep their order.
 
 Source: serf v0.9.5, serf/keymanager.go, internal_query.go.
 """
@@ -10,12 +11,13 @@ Source: serf v0.9.5, serf/keymanager.go, internal_query.go.
 from __future__ import annotations
 
 import base64
+from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
 
 from swimnomad.errors import KeyringError, MalformedMessage
 from swimnomad.protocol.serf.context import SerfContext
-from swimnomad.protocol.serf.events import KeyQueryAnswered, KeysFinished
+from swimnomad.protocol.serf.events import KeyQueryAnswered, KeysFinished, Lifecycle
 from swimnomad.protocol.serf.inputs import ChangeKeys, KeyAction
 from swimnomad.protocol.serf.query_replies import QueryReplier
 from swimnomad.protocol.serf.sent_queries import (
@@ -31,6 +33,9 @@ from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted, encode_
 
 SMALLEST_KEY_TEXT = 25
 """Serf's estimate of the minimum encoded size of a key in a response, in bytes."""
+
+WAITING_MAX = 64
+"""Maximum number of key commands that wait. Each delays the next by at most the query timeout."""
 
 KeepKeys = Callable[[Sequence[bytes]], str]
 """Callback that persists the keys, primary first. Returns an error message or ""."""
@@ -121,15 +126,46 @@ def list_keys(
 
 
 class KeyManager:
-    """Sends key queries to all members."""
+    """Sends key queries to all members, in the order of the commands.
+
+    As with Serf's read-write lock, a change runs alone, and only listings run at the same time.
+    """
 
     def __init__(self, context: SerfContext, swim: SwimNode, sent_queries: SentQueries) -> None:
         self._context = context
         self._swim = swim
         self._sent_queries = sent_queries
+        self._waiting: deque[ChangeKeys] = deque()
+        self._running: list[ChangeKeys] = []
 
     def change(self, command: ChangeKeys, now: float) -> None:
-        """Send a key query. Emits `KeysFinished` when all members respond or it times out."""
+        """Queue a key query. Emits `KeysFinished` when all members respond or it times out."""
+        if len(self._waiting) >= WAITING_MAX:
+            self._refuse(command, "too many key operations are waiting")
+        else:
+            self._waiting.append(command)
+            self.advance(now)
+
+    def advance(self, now: float) -> None:
+        """Send the waiting commands whose turn has come, or fail them after a shutdown.
+
+        The node calls this after every input, since any input may have finished a query.
+        """
+        while self._waiting:
+            if self._context.lifecycle is Lifecycle.SHUTDOWN:
+                self._refuse(self._waiting.popleft(), "this node is shut down")
+            elif self._may_start(self._waiting[0]):
+                self._send(self._waiting.popleft(), now)
+            else:
+                break
+
+    def _may_start(self, command: ChangeKeys) -> bool:
+        return not self._running or (command.action is self._running[0].action is KeyAction.LIST)
+
+    def _refuse(self, command: ChangeKeys, error: str) -> None:
+        self._context.emit(KeysFinished(command.operation, error, nodes=self._swim.live_count))
+
+    def _send(self, command: ChangeKeys, now: float) -> None:
         nodes = self._swim.live_count
         request = QueryRequest(
             f"{INTERNAL_PREFIX}{command.action.value}",
@@ -137,11 +173,14 @@ class KeyManager:
             relay_factor=command.relay_factor,
             answers_wanted=nodes,
         )
+        self._running.append(command)
         error = self._sent_queries.ask(request, partial(self._report, command, nodes), now)
         if error:
-            self._context.emit(KeysFinished(command.operation, error, nodes=nodes))
+            self._running.remove(command)
+            self._refuse(command, error)
 
     def _report(self, command: ChangeKeys, nodes: int, sent: SentQuery, error: str) -> None:
+        self._running.remove(command)
         failures = 0
         messages: dict[str, str] = {}
         keys: dict[str, int] = {}

@@ -11,9 +11,9 @@ import msgspec
 import pytest
 
 from swimnomad.base.names import Address
-from swimnomad.protocol.serf.events import KeyQueryAnswered
-from swimnomad.protocol.serf.inputs import KeyAction
-from swimnomad.protocol.serf.keys import list_keys
+from swimnomad.protocol.serf.events import KeyQueryAnswered, KeysFinished
+from swimnomad.protocol.serf.inputs import ChangeKeys, KeyAction
+from swimnomad.protocol.serf.keys import WAITING_MAX, list_keys
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import SendDatagram
 from swimnomad.protocol.swim.inputs import DatagramReceived, Start
@@ -48,6 +48,75 @@ def test_key_rotation_is_cluster_wide() -> None:
     assert b.change_keys(LIST).keys == {text(NEW): 3}
     net.run(5)
     assert all(set(host.statuses().values()) == {"alive"} for host in hosts)
+
+
+def submit(host: Host, *commands: tuple[KeyAction, bytes]) -> None:
+    """Pass key commands to a node at the same moment, with operation IDs from 100."""
+    for operation, (action, key) in enumerate(commands, 100):
+        host.feed(ChangeKeys(operation, action, key))
+
+
+def finish_times(host: Host) -> list[float]:
+    return [time for time, event in host.events if isinstance(event, KeysFinished)]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_overlapping_key_commands_run_in_order(seed: int) -> None:
+    net = Net(seed)
+    a, *_ = hosts = net.pool(3, key=OLD)
+    submit(a, (INSTALL, NEW), (LIST, b""), (USE, NEW), (REMOVE, OLD), (LIST, b""))
+    net.run(10)
+    outcomes = a.announced(KeysFinished)
+    assert [(one.operation, one.error) for one in outcomes] == [(n, "") for n in range(100, 105)]
+    assert outcomes[1].keys == {text(OLD): 3, text(NEW): 3}
+    assert outcomes[4].keys == {text(NEW): 3}
+    assert all(set(host.statuses().values()) == {"alive"} for host in hosts)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "delay"),
+    [(INSTALL, USE, 1.6), (INSTALL, LIST, 1.6), (LIST, INSTALL, 1.6), (LIST, LIST, 0.0)],
+)
+def test_key_command_waits_for_a_timeout_unless_both_are_listings(
+    first: KeyAction, second: KeyAction, delay: float
+) -> None:
+    net = Net()
+    a, _, c = net.pool(3, key=OLD)
+    c.kill()
+    submit(a, (first, NEW), (second, NEW))
+    net.run(5)
+    earlier, later = finish_times(a)
+    assert later - earlier == pytest.approx(delay)
+
+
+def test_rejected_key_command_does_not_block_the_next() -> None:
+    net = Net()
+    a, _ = net.pool(2, key=OLD)
+    submit(a, (INSTALL, NEW), (INSTALL, bytes(2000)), (USE, NEW))
+    net.run(2)
+    errors = [outcome.error for outcome in a.announced(KeysFinished)]
+    assert errors == ["", "query exceeds limit of 1024 bytes", ""]
+
+
+def test_number_of_waiting_key_commands_is_limited() -> None:
+    a, _ = Net().pool(2, key=OLD)
+    submit(a, *[(INSTALL, NEW)] * (WAITING_MAX + 2))
+    (refused,) = a.announced(KeysFinished)
+    assert refused.operation == 101 + WAITING_MAX
+    assert refused.error == "too many key operations are waiting"
+    assert not refused.may_have_happened
+
+
+def test_shutdown_fails_waiting_key_commands_without_running_them() -> None:
+    a, _ = Net().pool(2, key=OLD)
+    submit(a, (INSTALL, NEW), (USE, NEW), (LIST, b""))
+    a.shutdown()
+    running, *waiting = a.announced(KeysFinished)
+    assert running.may_have_happened
+    assert [(one.error, one.may_have_happened) for one in waiting] == [
+        ("this node is shut down", False)
+    ] * 2
+    assert len(a.announced(KeyQueryAnswered)) == 1
 
 
 def test_key_operation_finishes_once_all_nodes_respond() -> None:

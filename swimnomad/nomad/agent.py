@@ -340,9 +340,9 @@ class Agent:
         port = self.config.ports.serf or core.serf.swim.address.port
         found = await find_targets(addresses, port, self._services.resolve)
         targets = tuple(item for item in found if isinstance(item, JoinTarget))
-        # Nomad always ignores user events from before a join. We only do so on the first join: an
-        # agent that already has peers would miss events that are still in flight.
-        ignore_old = len(core.serf.members) == 1 if replay is None else not replay
+        # Nomad always ignores user events from before a join. We only do so on the first join: a
+        # later one would lose the events that are still in flight, or that a partition held back.
+        ignore_old = not _has_had_peers(core) if replay is None else not replay
         outcome: JoinFinished | None = None
         if targets:
             await self.before_join([target.address for target in targets])
@@ -568,6 +568,11 @@ def _servers_of(config: AgentConfig) -> Sequence[str]:
         own = (config.bind("rpc"), config.advertised("rpc"))
         return [str(address) for address in dict.fromkeys(own)]
     return config.client.servers
+
+
+def _has_had_peers(core: NomadCore) -> bool:
+    """Return whether a server lists another member, or did so before that member was removed."""
+    return len(core.serf.members) > 1 or core.serf.swim.counters.get("msg.dead", 0) > 0
 
 
 async def _join_at_once(targets: Sequence[Address]) -> None:

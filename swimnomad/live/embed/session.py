@@ -62,6 +62,7 @@ class MemberSession(ABC):
         """Why the member stopped without leaving."""
         self._burst_joins = 0
         """Number of peers that have joined in the current burst."""
+        self._has_had_peers = False
         self._is_syncing = False
         self._sending: dict[Operation, _OpenQuery] = {}
         self._queries: dict[int, _OpenQuery] = {}
@@ -201,6 +202,9 @@ class MemberSession(ABC):
                 await self._join_seeds()
 
     async def _join_seeds(self) -> None:
+        # Only the first join skips earlier broadcasts. A later one must deliver those that the
+        # member missed while it was cut off, and those that are still spreading.
+        is_first = not self._has_had_peers
         # Resolve each time, because addresses change when containers are replaced.
         targets, problems = await self._resolve_seeds()
         is_own_seed = False
@@ -208,11 +212,12 @@ class MemberSession(ABC):
             if target.address == self.node.swim.address:
                 is_own_seed = True
                 continue
-            outcome = await self._command(partial(_join, target))
+            outcome = await self._command(partial(Join, targets=(target,), ignore_old=is_first))
             assert isinstance(outcome, JoinFinished)
             problems += [f"{target.address}: {reason}" for _, reason in outcome.failures]
             self._problems = problems
             if outcome.joined:
+                is_first = False
                 self._set_ready()  # The remaining seeds follow, in case the pool is split.
         self._problems = problems
         if problems:
@@ -256,6 +261,7 @@ class MemberSession(ABC):
 
     def _on_event(self, event: Event) -> None:
         if isinstance(event, MemberJoined) and event.member.name != self.node.name:
+            self._has_had_peers = True
             self._burst_joins += 1
             if self._burst_joins == 1:
                 self._start_soon(self._sync_after_burst, lambda: None)
@@ -298,10 +304,6 @@ class _OpenQuery:
             self.replies[event.node] = event.payload
             if len(self.replies) == self._wanted and not self.future.done():
                 self.future.set_result(self.result())
-
-
-def _join(target: JoinTarget, operation: Operation) -> Join:
-    return Join(operation, (target,), ignore_old=True)
 
 
 def retry_delays() -> Iterator[float]:

@@ -286,6 +286,8 @@ CONSUL = Product(
         isolate="Give each cluster its own `encrypt` key, and check `retry_join` and `datacenter`",
         forget="If the old entry stays, run `consul force-leave -prune NAME`. That needs a leader,"
         " and a server loses its vote until it rejoins",
+        prune="run `consul force-leave -prune NAME`",
+        leave_fix="Consul 1.7.5, or 1.8.1 or later",
         new_id="Remove the file `node-id` from the clone's data directory, or change its `node_id`",
         reunite=REUNITE_RAFT,
         other_ports={8300: "RPC", 8500: "HTTP", 8501: "HTTPS", 8502: "gRPC", 8600: "DNS"},

@@ -217,6 +217,8 @@ NOMAD = Product(
         isolate="Give each cluster its own `server.encrypt` key, and check `server_join`",
         forget="If the old entry stays, run `nomad server force-leave -prune NAME`. That needs a"
         " leader, and a server loses its vote until it rejoins",
+        prune="run `nomad server force-leave -prune NAME`",
+        leave_fix="a release with Serf 0.9.3 or later",
         reunite=REUNITE_RAFT,
         other_ports={4646: "HTTP", 4647: "RPC"},
         http_port=4646,

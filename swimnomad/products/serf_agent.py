@@ -139,6 +139,7 @@ SERF_AGENT = Product(
         join="`-join` and `-retry-join`",
         isolate="Give each cluster its own `-encrypt` key",
         forget="Run `serf force-leave -prune NAME` to drop the old entry",
+        prune="run `serf force-leave -prune NAME`",
         other_ports={7373: "RPC"},
     ),
 )

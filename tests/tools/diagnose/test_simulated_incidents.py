@@ -2,26 +2,18 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-
 import pytest
 
 from reproduce.diagnosis.incidents import FAULTS, simulate
 from reproduce.diagnosis.scoring import HEALTHY, diagnose
-from swimnomad.scenario.backends.sim.node_logs import NodeLogs
-from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.diagnose.analysis import analyse
 from swimnomad.tools.diagnose.reading.reader import read_texts
 from swimnomad.tools.diagnose.rules import RULES
+from tests.tools.diagnose.simulated import logs_of
 
 
 def findings_of(steps, nodes=7, duration="70s", cluster="profile: lan, compat: upstream"):
-    lines = defaultdict(list)
-    text = f"cluster: {{nodes: {nodes}, {cluster}}}\nduration: {duration}\nsteps: [{steps}]"
-    logs = NodeLogs(lambda node, line: lines[f"{node}.log"].append(line))
-    run_scenario(load_text(text, source="test"), options=RunOptions(has_journal=False, logs=logs))
-    return analyse(read_texts({path: "\n".join(own) for path, own in lines.items()}))
+    return analyse(read_texts(logs_of(f"nodes: {nodes}, {cluster}", steps, duration)))
 
 
 def blamed(findings):

@@ -27,6 +27,7 @@ _SETTLE_SECONDS: Final = 5.0
 _PROBE_SECONDS: Final = 0.5
 """Half of the shortest default probe interval."""
 _ECHO_LINES: Final = 4
+_PER_COPY: Final = ("leave-intent", "old-event", "old-query")
 _DOUBLED_FRACTION: Final = 0.9
 PREAMBLE: Final = (MessageKind.OTHER, MessageKind.EXPECTING)
 """Kinds that a process may log before its start-up message."""
@@ -88,7 +89,7 @@ class Life(msgspec.Struct):
 def drop_duplicates(stream: LogStream) -> bool:
     """Keep one copy of each line that was collected twice; return whether nearly all were."""
     timed = [record for record in stream.records if record.precision is not None]
-    copies = Counter((record.time, record.digest) for record in timed)
+    copies = Counter((record.time, record.digest) for record in timed if not _may_repeat(record))
     # A process can also log the same text twice within a second, but not all the time.
     is_doubled = sum(count > 1 for count in copies.values()) > _DOUBLED_FRACTION * len(copies)
     is_doubled = is_doubled and len(copies) > 1
@@ -101,13 +102,19 @@ def drop_duplicates(stream: LogStream) -> bool:
         is_same_log = stream.source or (kept and kept[-1].digest == record.digest)
         if key in seen and (is_doubled or (is_exact and is_same_log)):
             continue
-        if is_doubled or is_exact:
+        if (is_doubled or is_exact) and not _may_repeat(record):
             seen.add(key)
         if event and stream.source and any(_is_echo(record, last) for last in kept[-_ECHO_LINES:]):
             continue
         kept.append(record)
     stream.records = kept
     return is_doubled
+
+
+def _may_repeat(record: KeptLine) -> bool:
+    """Return whether a line is logged for each copy of a message, of which a packet has many."""
+    event = record.event
+    return event is not None and event.entry is not None and event.entry.id in _PER_COPY
 
 
 def _is_echo(record: KeptLine, earlier: KeptLine) -> bool:

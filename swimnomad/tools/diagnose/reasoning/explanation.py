@@ -14,6 +14,8 @@ from swimnomad.tools.diagnose.findings import Alternative, Cause, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reasoning.events import last_time
 
+_SPARING_TCP = ("udp-blocked", "stray-client", "lost-events", "leave-storm")
+
 
 class Fit(enum.IntEnum):
     """How well a cause fits the evidence."""
@@ -68,4 +70,4 @@ class Explanation:
     @property
     def breaks_connections(self) -> bool:
         """Whether it can account for failed TCP connections, and so for an outage."""
-        return self.cause not in ("udp-blocked", "stray-client") and not self.fault.is_udp_only
+        return self.cause not in _SPARING_TCP and not self.fault.is_udp_only

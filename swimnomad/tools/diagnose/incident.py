@@ -267,6 +267,9 @@ def _fault(
         return [(0.0, {"loss": {"rate": rate, "transport": transport, **paths, **lasting}})]
     if cause == "udp-blocked":
         return [(0.0, {"block": {**paths, "transport": "udp", **lasting}})]
+    if cause == "partial-mesh" or (cause == "partition" and len(sides) > 2):
+        groups = {"side": sides[0], "against": sides[1], "groups": sides[2:]}
+        return [(0.0, {"partition": {**groups, **lasting}})]
     if cause == "partition" and (nodes or sides):
         return [(0.0, {"partition": {"side": sides[0] if sides else nodes, **lasting}})]
     length = min(seconds or 1.0, remaining - 1)

@@ -31,7 +31,7 @@ _WAITING = (MessageKind.ELECTION_FAILED, MessageKind.NO_LEADER, MessageKind.NO_P
 
 def leaderless_periods(case: PoolCase) -> list[Leaderless]:
     """Return the periods without a leader, sorted by their start."""
-    regions = _regions(case)
+    regions = regions_of(case)
     by_region: dict[str, list[LogEvent]] = defaultdict(list)
     for event in case.of_kind(
         *ELECTED, *_RESIGNED, *_WAITING, MessageKind.ELECTION, MessageKind.OTHER
@@ -41,7 +41,7 @@ def leaderless_periods(case: PoolCase) -> list[Leaderless]:
     return sorted(periods, key=lambda period: period.start)
 
 
-def _regions(case: PoolCase) -> dict[str, str]:
+def regions_of(case: PoolCase) -> dict[str, str]:
     """Return the region of each writer that gossips, if they are in several."""
     if not (case.product.logs and case.product.logs.has_region_suffix):
         return {}

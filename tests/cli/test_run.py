@@ -80,6 +80,13 @@ FIELDS = [
     "profile",
     "notable_write_outages",
     "leaderless_periods",
+    "user_events",
+    "events_lost",
+    "events_replayed",
+    "tag_spread_s",
+    "queues",
+    "queue_peak",
+    "dropped_messages",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

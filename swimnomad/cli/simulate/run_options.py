@@ -38,6 +38,8 @@ def _parse_seeds(text: str) -> range:
 
 @option_reader
 def parse_settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
+    if not texts:  # Most runs need not import the sweep's modules.
+        return ()
     from swimnomad.tools.sweep.grid import parse_setting
 
     return tuple(map(parse_setting, texts))

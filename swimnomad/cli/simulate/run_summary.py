@@ -90,6 +90,8 @@ def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Ite
     runs = sample.sample_of(results)
     for name in filter(runs.runs_with, APPENDED):
         measure = MEASURES[name]
+        if not measure.is_shown or max(runs.observed(name)) < measure.shown_from:
+            continue
         value = show_number(estimate(runs.values(name), measure.quantity).value, measure.quantity)
         yield f"{measure.label}: {value} {'in the median run' if measure.is_time else 'on average'}"
     lasts = [run.detection.max_s for run in results if run.detection.max_s is not None]

@@ -17,7 +17,6 @@ from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.validate_cluster import no_clients
-from swimnomad.sim.app.program.command import parse_command
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 _ONLY_PRODUCTS = ("binary", "args")
@@ -65,6 +64,8 @@ def _backend(cluster: ScenarioCluster, program: Program, key: str, on: str) -> P
         what = "members.command" if program.members.command else "leader"
         yield Problem(key, f"`{what}` is not supported on {on}; use --on hosts")
     elif all(program.command) and "\0" not in "".join((*program.command, program.directory)):
+        from swimnomad.sim.app.program.command import parse_command
+
         try:
             program.check_directory()
             words = [program.find(program.command[0]), *program.command[1:]]

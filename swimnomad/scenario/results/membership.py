@@ -181,7 +181,7 @@ def splits(run: ObservedRun) -> Clauses:
 
 def _group_sizes(facts: Facts) -> list[int]:
     """Return the sizes of the groups of running nodes that list no node of another as alive."""
-    rest, status, sizes = facts.nodes.running, facts.lists.status, []
+    rest, status, sizes = list(facts.nodes.running), facts.lists.status, []
     while 0 < len(rest) <= SPLIT_NODES_MAX:
         group = [rest.pop()]
         for node in group:  # It grows.

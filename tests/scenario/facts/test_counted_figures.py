@@ -81,7 +81,7 @@ def test_new_node_is_one_of_the_other_nodes(fault, alone):
         "at: 2s, start: extra-1",
         "at: 20s, event: {name: news, target: node-2}",
     )
-    assert f"event news reached 4 nodes but not {alone}" in text_of(result)
+    assert f"event news did not reach {alone}." in text_of(result)
     assert f"{alone} does not list extra-1" in text_of(result)
     assert (result.flaps, result.false_positives) == (0, 0)
 
@@ -93,7 +93,7 @@ def test_new_node_takes_the_side_that_its_name_or_region_selects():
         "at: 2s, start: {target: extra-1, region: us}",
         "at: 20s, event: {name: news, target: eu-1}",
     )
-    assert "event news reached 2 nodes but not us-1, us-2 and extra-1" in text_of(result)
+    assert "event news did not reach us-1, us-2 and extra-1." in text_of(result)
 
 
 @BACKENDS

@@ -14,12 +14,11 @@ import msgspec
 
 from swimnomad.base.cpu_quotas import quota_of
 from swimnomad.base.faults import Latency, LinkFault
-from swimnomad.base.names import OPERATION_TIMEOUT, Operation, Value, host_of_ip
+from swimnomad.base.names import Value, host_of_ip
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.journal.writer import Journal
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import RaftInfo
-from swimnomad.protocol.serf.events import NameVoteFinished, Outcome
 from swimnomad.protocol.serf.inputs import (
     ChangeKeys,
     ForceLeave,
@@ -28,19 +27,18 @@ from swimnomad.protocol.serf.inputs import (
     SendUserEvent,
     SetTags,
 )
-from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import JoinTarget, Leave
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.backends.sim.events import SimEvents
-from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
+from swimnomad.scenario.backends.sim.node_cores import NodeCores
+from swimnomad.scenario.backends.sim.operations import Operations, run_until
 from swimnomad.scenario.backends.sim.queue_watch import QueueWatch
 from swimnomad.scenario.facts.applications import AppSimulated, AppTimingsSet
 from swimnomad.scenario.facts.events import StartedConverged
 from swimnomad.scenario.facts.history import Then, TokenRequest
 from swimnomad.scenario.facts.lists import AddressSeen, ConvergenceTracked, ListsDescribed
 from swimnomad.scenario.facts.messages import AgentWarned, LinksCounted, ViolationFound
-from swimnomad.scenario.facts.nodes import NameVoteLost
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.capacity import guard_memory
 from swimnomad.scenario.spec.bounds import bound_of
@@ -61,6 +59,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.junk_sender import JunkSender
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.backends.sim.server_control import SimServers
+    from swimnomad.scenario.backends.sim.twins import Twins
     from swimnomad.scenario.backends.sim.watch import SimWatch
     from swimnomad.sim.excess import Excess
     from swimnomad.sim.idle import IdleSkipper
@@ -143,12 +142,13 @@ class SimBackend(Backend):
         """Set up the links and boot every node; time counts from the first boot."""
         await self._open_pool(cluster, network)
         if self._facts.clients.lives:
-            await self.client_nodes.start_all(self._run_until, cluster.start != "empty")
+            await self.client_nodes.start_all(run_until, cluster.start != "empty")
 
     async def _open_pool(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         self._spec, self.cores = cluster, self._make_cores(cluster)
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
+        self._operations = Operations(self.cluster, cluster.scale)
         self.cluster.join_retry = cluster.definition.join_retry
         self.cluster.ignores_old_events = cluster.definition.ignores_old_events
         self._events = events = SimEvents(self._stream, self._names, self.host_of)
@@ -186,9 +186,9 @@ class SimBackend(Backend):
             spec = self.cores.initial_spec(name, regions[name])
             first = firsts.setdefault(cluster.label_of(name), name)
             self.cluster.start(spec, join=(first,) if name != first else ())
-            await self._run_until(self.world.now + BOOT_SPACING)
+            await run_until(self.world.now + BOOT_SPACING)
             if cluster.runs_commands:  # As on hosts, the next node finds this one ready.
-                await self._run_until(self.now + START_UP_MAX, partial(self.cluster.is_busy, name))
+                await run_until(self.now + START_UP_MAX, partial(self.cluster.is_busy, name))
 
     def _make_cores(self, cluster: ScenarioCluster) -> NodeCores:
         return NodeCores(cluster)
@@ -359,7 +359,7 @@ class SimBackend(Backend):
 
     async def _join(self, names: Sequence[str], targets: tuple[JoinTarget, ...]) -> None:
         joins = {name: partial(self.cluster.make_join, name, targets) for name in names}
-        outcomes = await self._finish_each(joins, "join")
+        outcomes = await self._operations.finish_each(joins, "join")
         for name, outcome in zip(joins, outcomes, strict=True):
             if isinstance(outcome, JoinFinished) and not outcome.joined:
                 reasons = "; ".join(reason for _, reason in outcome.failures)
@@ -371,9 +371,9 @@ class SimBackend(Backend):
             self._logs.note_leave(names)
         try:
             if self.cluster.servers is None and self._app is None:
-                await self._finish(names, Leave, "leave")
+                await self._operations.finish(names, Leave, "leave")
             else:
-                await self._leave_in_stages(names)
+                await self._operations.leave_in_stages(names)
         except OperationError:
             self._stop(names)  # A real agent exits even if its leave times out.
             raise
@@ -385,21 +385,11 @@ class SimBackend(Backend):
             if self.cluster.host(name).is_running:
                 self.cluster.stop(name)
 
-    async def _leave_in_stages(self, names: Sequence[str]) -> None:
-        """Make servers or applications leave, and wait until all have left."""
-        left: dict[str, None] = {}
-        for name in names:
-            self.cluster.leave(name, partial(left.setdefault, name))
-        limit = self.world.now + OPERATION_TIMEOUT * max(self._spec.scale, 1.0)
-        await self._run_until(limit, lambda: len(left) < len(names))
-        for name in names:
-            if name not in left:
-                text = f"leave at {name} timed out after {OPERATION_TIMEOUT:g} s"
-                raise OperationError(text, may_have_happened=True)
-
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
         member = self.cluster.specs[name].member_name
-        await self._finish([by], lambda number: ForceLeave(number, member, prune), "force-leave")
+        await self._operations.finish(
+            [by], lambda number: ForceLeave(number, member, prune), "force-leave"
+        )
 
     def _wake_client(self, name: str) -> Host | None:
         """Return a Nomad client's host in order to change it, or None for any other node."""
@@ -428,13 +418,15 @@ class SimBackend(Backend):
     async def set_tags(self, name: str, changes: Mapping[str, str], remove: Sequence[str]) -> None:
         tags = {**self._core(name).serf.local_member.tags, **changes}
         kept = tuple((key, value) for key, value in tags.items() if key not in remove)
-        await self._finish([name], lambda operation: SetTags(operation, kept), "tags")
+        await self._operations.finish([name], lambda operation: SetTags(operation, kept), "tags")
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        await self._finish([name], lambda number: SendUserEvent(number, event, payload), "event")
+        await self._operations.finish(
+            [name], lambda number: SendUserEvent(number, event, payload), "event"
+        )
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
-        await self._finish(
+        await self._operations.finish(
             [name],
             lambda operation: SendQuery(
                 operation, query, payload, wants_acks=True, relay_factor=relay
@@ -443,7 +435,9 @@ class SimBackend(Backend):
         )
 
     async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
-        await self._finish([name], lambda number: ChangeKeys(number, action, key), action.value)
+        await self._operations.finish(
+            [name], lambda number: ChangeKeys(number, action, key), action.value
+        )
 
     async def starve(self, name: str, delay: Latency) -> None:
         """Delay a node's processing of its input."""
@@ -472,35 +466,18 @@ class SimBackend(Backend):
 
     async def start_twin(self, name: str, join: Sequence[str]) -> None:
         """Boot a second node with the same name at a different address."""
-        spec = self.cluster.specs[name]
-        twin = f"{name}{TWIN_MARK}"
-        if self._on_name_vote not in self.world.observers:
-            self.world.observers.append(self._on_name_vote)
-        if (host := self.world.hosts.get(twin)) is None:
-            self._assign_sites(twin)
-            self.cluster.start(msgspec.structs.replace(spec, name=twin, expect=0), join)
-        elif not host.is_running:
-            self.cluster.restart(twin, same_data=False, new_address=True, join=join)
-        else:
-            raise UsageError(f"a duplicate of {name} is already running")
+        self._twins.start(name, join)
 
     async def kill_twin(self, name: str) -> None:
         """Kill the duplicate of a node."""
-        if self.cluster.host(twin := f"{name}{TWIN_MARK}").is_running:
-            self.cluster.kill(twin)
+        self._twins.kill(name)
 
-    def _on_name_vote(self, now: float, node: str, event: Event) -> None:
-        if type(event) is NameVoteFinished and event.is_lost and self._app is None:
-            self.world.schedule.at(now, self._exit_after_vote, node)
+    @cached_property
+    def _twins(self) -> Twins:
+        from swimnomad.scenario.backends.sim.twins import Twins
 
-    def _exit_after_vote(self, node: str) -> None:
-        """End the process of a node that has lost the vote on its name."""
-        if self.cluster.host(node).is_running:
-            name = node.removesuffix(TWIN_MARK)
-            self._stream.emit(NameVoteLost(self.now, name, is_duplicate=node != name))
-            if node == name:
-                self._stream.set_life(self.now, name, "killed")
-            self.cluster.stop(node)
+        stops_loser = self._app is None
+        return Twins(self.cluster, self._stream, self._assign_sites, stops_loser=stops_loser)
 
     async def flood(
         self, name: str, rate: int, size: int, duration: float, rng: random.Random
@@ -630,36 +607,3 @@ class SimBackend(Backend):
         if core is None:
             raise UsageError(f"{name} has no running member")
         return core
-
-    async def _finish(
-        self, names: Sequence[str], make: Callable[[Operation], Value], word: str
-    ) -> list[Event]:
-        """Send a command to nodes, and run the simulation until all report an outcome."""
-        return await self._finish_each(dict.fromkeys(names, make), word)
-
-    async def _finish_each(
-        self, commands: Mapping[str, Callable[[Operation], Value]], word: str
-    ) -> list[Event]:
-        cluster, world = self.cluster, self.world
-        operations = {name: cluster.command(name, make) for name, make in commands.items()}
-        outcomes: list[Event] = []
-        limit = world.now + OPERATION_TIMEOUT * self._spec.scale
-        for name, operation in operations.items():
-            await self._run_until(limit, partial(self._is_pending, operation))
-            outcome = cluster.outcome(operation)
-            if outcome is None:
-                text = f"{word} at {name} timed out after {OPERATION_TIMEOUT:g} s"
-                raise OperationError(text, may_have_happened=True)
-            if isinstance(outcome, Outcome) and outcome.error:
-                text = f"{word} at {name}: {outcome.error}"
-                raise OperationError(text, may_have_happened=outcome.may_have_happened)
-            outcomes.append(outcome)
-        return outcomes
-
-    async def _run_until(self, time: float, condition: Callable[[], bool] | None = None) -> None:
-        """Wait until `time`, or until `condition` becomes false."""
-        if condition is None or condition():
-            await VirtualAlarm().wait(time, condition)
-
-    def _is_pending(self, operation: Operation) -> bool:
-        return self.cluster.outcome(operation) is None

@@ -17,6 +17,7 @@ from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
 from swimnomad.scenario.spec.units import show_seconds
 from tests.interop.browser import Tab, open_tab
 from tests.interop.test_report_page import CLOSE_CALLS, LIMIT, open_page_of, text_of
+from tests.scenario.gossip.runs import burst, converged, scenario_text
 from tests.scenario.verdicts.scenarios import scenarios, with_units
 from tests.tools.report.records import CLOSE_CALL_CAUSE, NO_NOTABLE_GAP, write_run
 
@@ -41,11 +42,14 @@ COUNTS = {
     "Leader changes": "leader_changes",
     "Failed members at the end": "failed_members",
     "Write outages": "write_outage_count",
+    "Lost events": "events_lost",
+    "Replayed events": "events_replayed",
 }
 TIMES = {
     "Longest without a leader": "leaderless_s",
     "Longest write outage": "write_outage_s",
     "Write outages in total": "write_outage_total_s",
+    "Tag spread": "tag_spread_s",
 }
 SHOW_ALL = "document.querySelectorAll('.wide > button').forEach((one) => one.click())"
 ROWS = """[...document.querySelectorAll("%s")].map((row) =>
@@ -80,6 +84,8 @@ async def assert_figures(tab: Tab, result: dict) -> None:
     if result["checks"]:
         assert (await text_of(tab, "#outcome")).startswith("PASS" if result["passed"] else "FAIL")
     shown = dict(await tab.evaluate(ROWS % "#figures dl > div"))
+    is_deep = result["queue_peak"] >= 16
+    assert shown.pop("Deepest queue", None) == (f"{result['queue_peak']:,}" if is_deep else None)
     assert {label: text.removeprefix("at least ") for label, text in shown.items()} == {
         label: show(result[field])
         for fields, show in ((COUNTS, "{:,}".format), (TIMES, show_seconds))
@@ -163,6 +169,19 @@ async def test_pages_of_hard_cases_show_the_json(tmp_path: Path) -> None:
         [(text, seed) for text in texts for seed in (1, 2)], tmp_path
     )
     assert {"close_calls", "notable_write_outages", "leaderless_s"} <= covered.keys()
+
+
+async def test_timeline_charts_only_deep_queues(tmp_path: Path) -> None:
+    deep, shallow = (scenario_text(converged(4), burst(count), seconds=20) for count in (200, 5))
+    covered = await assert_pages_match([(deep, 1), (shallow, 1)], tmp_path)
+    assert covered["user_events"] == 2
+    async with open_tab("about:blank", tmp_path / "browser-2") as tab:
+        with trio.fail_after(LIMIT):
+            await open_page_of(tab, tmp_path / "0.jsonl")
+            labels = await tab.evaluate(TEXTS % "#timeline .queues text")
+            assert labels == ["deepest queue:", "events", "200", "0"]
+            await open_page_of(tab, tmp_path / "1.jsonl")
+            assert await tab.evaluate(TEXTS % "#timeline .queues") == []
 
 
 async def test_records_of_all_releases_are_drawn(tmp_path: Path) -> None:

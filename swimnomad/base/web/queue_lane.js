@@ -45,7 +45,7 @@ export class QueueLane {
     const words = [["deepest queue:", "faint"], ...this.names.map((one) => [one, `queue-${one}`])];
     return words.map(([word, className]) => {
       const label = text(x, this.top - 7, `small ${className}`, word);
-      x += textWidth(word, 11) + 10;
+      x += textWidth(word, 12) + 12;
       return label;
     });
   }

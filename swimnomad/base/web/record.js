@@ -179,8 +179,8 @@ const KINDS = {
   sent(run, at, [kinds]) {
     run.sent.push({ at, kinds });
   },
-  queues(run, at, [depths]) {
-    run.queues.push({ at, depths });
+  queues(run, _at, [depths, since]) {
+    run.queues.push({ at: since, depths });
   },
   message(run, at, [from, to, transport, arrived, contents, appBytes = null]) {
     run.messages.push({

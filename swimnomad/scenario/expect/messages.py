@@ -214,9 +214,7 @@ class QueuesCheck(CheckKind, tag="queues"):
         if not self._limits:
             yield Problem(key, f"expected at least one of {listed(QUEUE_NAMES)}")
         product = survey.cluster.definition
-        for name, limit in self._limits.items():
-            if limit < 0:
-                yield Problem(f"{key}.{name}", f"expected 0 or more, got {limit}")
+        for name in self._limits:
             if name != "broadcasts" and not product.serf:
                 yield Problem(f"{key}.{name}", f"{product.title} has no Serf, and so no {name}")
 

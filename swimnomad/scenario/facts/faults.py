@@ -152,6 +152,8 @@ class Fault:
 
     def is_too_short(self, now: float, timing: ProbeTiming) -> bool:
         """Return whether the fault has not lasted long enough to fail a probe."""
+        if self.kind == LEAVE:
+            return False  # Its dead message needs no failed probe, and can overtake its intent.
         if self.end == self.start and not (self.kind.silences or self.links):
             return False  # It is a single event, such as the jump of a clock.
         return timing.is_too_short(min(max(self.end, self.lingers_until), now) - self.start)

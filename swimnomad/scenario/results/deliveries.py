@@ -56,7 +56,7 @@ def user_events(run: ObservedRun) -> Clauses:
             losses = facts.deliveries.losses(name, facts.nodes.running, buffer)
             is_final = delivery.lost_reasons.keys() - {"not-arrived"}
             if is_final or is_shown:
-                topic = Topic.LOST_EVENTS if is_final else Topic.DELIVERY
+                topic = Topic.UNDELIVERED if is_final else Topic.DELIVERY
                 yield topic, loss_text(name, delivery.sent, losses, buffer)
         elif is_shown and events.sent and events.arrivals:
             what = f"event {name}" if delivery.sent == 1 else f"all {delivery.sent:,} {name} events"
@@ -80,7 +80,8 @@ def queries(run: ObservedRun) -> Clauses:
         missing = [node for node in facts.nodes.running if node not in arrivals]
         count = plural(len(arrivals), "node")
         nodes = f"{count} but not {some_names(missing)}" if missing else f"all {count}"
-        yield Topic.DELIVERY, f"query {name} got replies from {nodes}"
+        topic = Topic.UNDELIVERED if missing else Topic.DELIVERY
+        yield topic, f"query {name} got replies from {nodes}"
 
 
 def tags(run: ObservedRun) -> Clauses:

@@ -167,7 +167,7 @@ def splits(run: ObservedRun) -> Clauses:
         ends = (run.now if split.end is None else split.end for split in periods)
         length = sum(ends) - sum(split.start for split in periods)
         parts = max(split.parts for split in periods)
-        yield Topic.SPLIT, f"labels split the pool in {parts} for {show_seconds(length)}"
+        yield Topic.SPLIT, f"labels split the pool into {parts} parts for {show_seconds(length)}"
     # During a partition, the summary already names its sides.
     is_explained = facts.nodes.labels or facts.faults.active_cuts()
     if is_explained or facts.lists.converged_since is not None:

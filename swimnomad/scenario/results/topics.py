@@ -17,7 +17,7 @@ class Topic(IntEnum):
     WRITE_OUTAGE = auto()
     OUTAGE_LEADER = auto()
     FLAPS = auto()
-    LOST_EVENTS = auto()
+    UNDELIVERED = auto()
     SPLIT = auto()
     DIVERGED = auto()
     STUCK_LEAVING = auto()
@@ -63,7 +63,7 @@ LABELS: Mapping[Topic, str] = {
     Topic.FLAPS: "Flaps",
     Topic.MORE_FLAPS: "Flaps",
     Topic.NO_OTHER_FLAPS: "Flaps",
-    Topic.LOST_EVENTS: "Delivery",
+    Topic.UNDELIVERED: "Delivery",
     Topic.SPLIT: "Membership",
     Topic.DIVERGED: "Membership",
     Topic.STUCK_LEAVING: "Membership",

@@ -272,4 +272,6 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
         address = f"the address of {self.address_of}" if self.address_of else "a new address"
         changes += [address] if self.address_of or self.address != "same" else []
         changes += [f"the program {self.program}"] if self.program else []
+        if self.label is not None:
+            changes.append(f"the label {self.label}" if self.label else "no label")
         return f"restart {who}{self.with_changes(changes)}"

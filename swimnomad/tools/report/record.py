@@ -219,10 +219,11 @@ class SentLine(RecordLine, frozen=True, array_like=True):
 
 
 class QueuesLine(RecordLine, frozen=True, array_like=True):
-    """The most messages in any node's queues, by kind, since the previous traffic sample."""
+    """The most messages in any node's queues, by kind, from `since` until this line."""
 
     kind = "queues"
     depths: dict[str, int]
+    since: float
 
 
 class MessageLine(RecordLine, frozen=True, array_like=True):

@@ -125,6 +125,7 @@ class LineMaker:
         self._deepest: dict[str, int] = {}
         """The greatest depths since the previous traffic sample."""
         self._written_depths: dict[str, int] = {}
+        self._sampled_at = 0.0
 
     def __call__(self, event: RunEvent) -> None:
         number, write = self._number, self._write
@@ -135,9 +136,10 @@ class LineMaker:
                 self._write_suspicion(event)
             case HealthScoreChanged(now, node, score):
                 write(HealthLine(_time(now), number(now, node), score))
-            case QueueDepthSeen(_, queue, depth):
+            case QueueDepthSeen(now, queue, depth):
                 self._depths[queue] = depth
-                self._deepest[queue] = max(self._deepest.get(queue, 0), depth)
+                # A cluster that starts converged drops its first announcements at time 0.
+                self._deepest[queue] = max(self._deepest.get(queue, 0), depth) if now else depth
             case TrafficSampled(now, kinds):
                 if kinds:
                     write(SentLine(_time(now), dict(kinds)))
@@ -280,7 +282,8 @@ class LineMaker:
     def _write_queues(self, now: float) -> None:
         depths = {queue: depth for queue, depth in self._deepest.items() if depth}
         if depths != self._written_depths:
-            self._write(QueuesLine(_time(now), depths))
+            self._write(QueuesLine(_time(now), depths, _time(self._sampled_at)))
+        self._sampled_at = now
         self._written_depths, self._deepest = depths, dict(self._depths)
 
     def _write_packets(self, packets: Sequence[ShownPacket]) -> None:

@@ -286,6 +286,14 @@ def test_skipped_label_check_still_authenticates_label() -> None:
     assert read(behind, data[6:], False, 1) == REQUESTS[0]
 
 
+@pytest.mark.parametrize(("ours", "theirs"), [("", "pool"), ("pool", ""), ("pool", "other")])
+def test_any_label_is_accepted_on_request(ours: str, theirs: str) -> None:
+    for key in (None, KEY):
+        data = codec(StreamSettings(label=theirs), key).pack(REQUESTS[0], dialer=True)
+        receiver = codec(StreamSettings(label=ours, accept_any_label=True), key)
+        assert read(receiver, data, False, 1) == REQUESTS[0]
+
+
 def test_limits_come_from_settings() -> None:
     message = PushPull(True, NODES, b"state")
     data = encode_stream(message)

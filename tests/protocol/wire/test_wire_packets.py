@@ -127,6 +127,14 @@ def test_skipped_label_check_still_authenticates_label() -> None:
     assert behind.unpack_untrusted(labelled[6:]).messages == (PING,)
 
 
+@pytest.mark.parametrize(("ours", "theirs"), [("", "pool"), ("pool", ""), ("pool", "other")])
+def test_any_label_is_accepted_on_request(ours: str, theirs: str) -> None:
+    for key in (None, KEY):
+        data = codec(PacketSettings(label=theirs), key).pack(PING)
+        receiver = codec(PacketSettings(label=ours, accept_any_label=True), key)
+        assert receiver.unpack_untrusted(data).messages == (PING,)
+
+
 def test_compounds_and_compression_nest_in_any_order() -> None:
     nested = make_compound([NACK, wrap(make_compound([wrap(PING), NACK])), PING])
     assert codec().unpack_untrusted(wrap(nested)) == Packet((NACK, PING, NACK, PING))

@@ -168,7 +168,7 @@ class Figures:
             fault
             for fault in self.faults
             if fault.end + self.margin >= accusation.probe_start
-            and self.lasts_a_probe(fault, self.now)
+            and (fault.word == "left" or self.lasts_a_probe(fault, self.now))
         ]
 
     def blame(self, observer, subject, accusation):
@@ -281,7 +281,7 @@ class Figures:
 
 def is_converged(state):
     return all(
-        (state.status(observer, node) == "alive") == (node in state.running)
+        (state.checked_status(observer, node) == "alive") == (node in state.running)
         for observer in state.running
         for node in state.nodes("running", "killed", "left")
     )

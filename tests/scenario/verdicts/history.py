@@ -32,6 +32,12 @@ class State:
     def status(self, observer, subject):
         return "alive" if observer == subject else self.views.get((observer, subject), "none")
 
+    def checked_status(self, observer, subject):
+        """Return the status as checks see it: a running node that is leaving is not alive."""
+        status = self.status(observer, subject)
+        is_leaving = observer != subject and self.leaving.get((observer, subject))
+        return "leaving" if is_leaving and status == "alive" and subject in self.running else status
+
     def after(self, time, kind, *fields):
         """Return the state after a line."""
         match kind, fields:

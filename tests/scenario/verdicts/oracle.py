@@ -179,7 +179,8 @@ class Oracle:
 
     def status(self, state):
         observers = self.observers(state) - {self.subject}
-        return all(state.status(one, self.subject) in self.arguments["as"] for one in observers)
+        statuses = (state.checked_status(one, self.subject) for one in observers)
+        return all(status in self.arguments["as"] for status in statuses)
 
     def health_score(self, state):
         return all(state.health[node] <= self.arguments["max"] for node in state.running)

@@ -21,6 +21,7 @@ from swimnomad.tools.report.record import (
     MessageLine,
     OperationLine,
     OverLine,
+    QueuesLine,
     RefutesLine,
     SeesLine,
     SentLine,
@@ -28,6 +29,7 @@ from swimnomad.tools.report.record import (
     SuspicionLine,
 )
 from swimnomad.tools.report.recorder import Recorder
+from tests.scenario.gossip.runs import burst, converged, scenario_text
 
 FROZEN = """
 cluster: {nodes: 5, raft: true}
@@ -256,3 +258,13 @@ def test_run_without_report_does_not_import_the_recorder():
     loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
     assert "swimnomad.scenario.backends.sim.backend" in loaded
     assert not loaded & {"swimnomad.tools.report", "swimnomad.scenario.backends.sim.watch"}
+
+
+def test_record_has_the_peak_of_each_queue_and_its_end(run):
+    result, record = run(scenario_text(converged(4), burst(60), seconds=20))
+    depths = [line.depths.get("events", 0) for line in of(record, QueuesLine)]
+    assert max(depths) == result.queues.events.peak
+    assert depths[-1] == 0 < depths[-2] < max(depths)
+    first, *_, last = of(record, QueuesLine)
+    assert (first.since, list(first.depths)) == (0, ["events"])
+    assert last.since - 1 <= 0.3 + result.queues.events.drained_s <= last.since + 0.01

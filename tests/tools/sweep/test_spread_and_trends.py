@@ -12,6 +12,7 @@ from swimnomad.tools.batch.measures import DETECTION, TRAFFIC
 from swimnomad.tools.batch.sample import Sample
 from swimnomad.tools.sweep.conclusion import Variant, conclusion
 from tests.cli.cli_support import CommandLine
+from tests.scenario.gossip.runs import burst, converged, scenario_text
 from tests.tools.report.page_reader import PageReader
 
 EVENT = """\
@@ -130,3 +131,13 @@ def test_crash_that_was_never_detected_is_not_drawn_as_a_time(swimnomad):
     chart = page.partition('id="detection_p99_s"')[2].partition("</section>")[0]
     assert chart.count("<circle") == 1
     assert ">never</text>" in chart
+
+
+def test_sweep_compares_queues_and_shows_only_deep_ones(swimnomad):
+    Path("burst.yaml").write_text(scenario_text(converged(4), burst(5), seconds=20))
+    command = "sweep burst.yaml --set steps[0].repeat.times={} --seeds 1..2 --csv out.csv"
+    assert "deepest queue" not in swimnomad(command.format("2,5"))
+    assert "deepest queue" in swimnomad(command.format("5,60"))
+    small, large = csv.DictReader(Path("out.csv").read_text().splitlines())
+    assert float(small["events_peak"]) <= 5 < 50 < float(large["events_peak"]) <= 60
+    assert float(small["events_drained_s"]) < float(large["events_drained_s"])

@@ -27,16 +27,13 @@ from swimnomad.journal.recipe import Recipe, make_core
 from swimnomad.journal.types import INPUTS, RAFT_INPUTS, read, read_struct
 from swimnomad.journal.versions import (
     BEFORE_MARKS,
-    LAST_WITH_FIXED_RECONNECTS,
-    LAST_WITH_LATE_JOIN_INTENTS,
     is_before_marks,
     line_before_marks,
+    restore_rules,
     writer_of,
 )
 from swimnomad.journal.writer import FORMAT, line_of_effect, line_of_raft_effect
-from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.raft.node import RaftNode
-from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.inputs import Converge, KnownNode, Roster
 
@@ -162,10 +159,7 @@ class _Node:
             raise UsageError(f"{where}: cannot replay this node: its settings were not recorded")
         with _errors_at(where):
             self.gossip.core = core = make_core(read_struct(Recipe, line["recipe"]))
-        if isinstance(core, SerfNode | NomadCore):
-            joins = core.serf.joins
-            joins.waits_for_reconnect &= self.format > LAST_WITH_FIXED_RECONNECTS
-            joins.announces_while_leaving |= self.format <= LAST_WITH_LATE_JOIN_INTENTS
+        restore_rules(core, self.format)
         self.boots += 1
 
     def _boot_raft(self, fields: Mapping[str, Any]) -> None:

@@ -5,6 +5,10 @@ format 2, commit c984ef2   Raft recipes have `marks`
 format 3                   the header names the version
 format 4                   with `compat: upstream`, the reconnect interval starts after each attempt
 format 5                   with the safe rules, a node that is leaving sends no join intent
+format 7                   a packet's messages are handled in memberlist's order; with the safe
+                           rules, a pruned server is removed from the server tables; with
+                           `compat: upstream`, a refutation replaces no alive message, and a node
+                           that is leaving can change its tags
 """
 
 from __future__ import annotations
@@ -14,12 +18,17 @@ from typing import Any
 
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import FORMAT, line_of_raft_effect
+from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.raft.effects import Emit
 from swimnomad.protocol.raft.events import ElectionAborted, VoteFailed
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.effects import Core
+from swimnomad.protocol.swim.node import SwimNode
 
 OLDEST_FORMAT = 2
 LAST_WITH_FIXED_RECONNECTS = 3
 LAST_WITH_LATE_JOIN_INTENTS = 4
+LAST_WITH_SENDER_ORDER = 6
 BEFORE_MARKS = "0.1.0 at commit 08ce260"
 _FORMAT_2 = "0.1.0 at commit c984ef2 or earlier"
 _VERSION_CHARACTERS_MAX = 100
@@ -39,6 +48,21 @@ def writer_of(header: Mapping[str, Any]) -> str:
             f"line 1: expected journal format {OLDEST_FORMAT} to {FORMAT}, got {found}{writer}"
         )
     return version or _FORMAT_2
+
+
+def restore_rules(core: Core, journal_format: int) -> None:
+    """Make a new gossip core follow the rules of the version that wrote this format."""
+    if journal_format > LAST_WITH_SENDER_ORDER:
+        return
+    if isinstance(core, NomadCore):
+        core = core.serf
+    if isinstance(core, SerfNode):
+        core.joins.waits_for_reconnect &= journal_format > LAST_WITH_FIXED_RECONNECTS
+        core.joins.announces_while_leaving |= journal_format <= LAST_WITH_LATE_JOIN_INTENTS
+        core = core.swim
+    if isinstance(core, SwimNode):
+        core.reorders_messages = False
+        core.membership.refutation_replaces_alive = True
 
 
 def is_before_marks(raft_recipe: Mapping[str, Any]) -> bool:

@@ -69,11 +69,14 @@ def view_of(entry: NodeEntry, cls: type[_View], **more: object) -> _View:
 class Membership:
     """Applies claims to the member table and refutes false claims about the local node."""
 
-    __slots__ = ("_context", "_sender")
+    __slots__ = ("_context", "_sender", "refutation_replaces_alive")
 
     def __init__(self, context: SwimContext, sender: Sender) -> None:
         self._context = context
         self._sender = sender
+        self.refutation_replaces_alive = context.rules.is_safe
+        """Whether a refutation replaces the local node's queued alive message. memberlist queues
+        it under the node's IP address instead of its name, and so gossips both."""
 
     # --- alive ------------------------------------------------------------------------------------
 
@@ -86,7 +89,7 @@ class Membership:
         own.incarnation = incarnation
         own.meta = meta
         self._context.count("msg.alive")
-        self._broadcast_own_alive(notify)
+        self._broadcast_own_alive(own.name, notify)
 
     def apply_alive(self, claim: Alive, source: Address) -> None:
         """Apply an alive message received from `source` in a packet or push/pull."""
@@ -325,13 +328,15 @@ class Membership:
         # A responsive node is rarely accused, so an accusation counts against local health.
         context.apply_health(1)
         context.count(f"msg.{claim}.refuted")
-        self._broadcast_own_alive(None)
+        key = own.name if self.refutation_replaces_alive else own.address.host
+        self._broadcast_own_alive(key, None)
         context.emit(SelfRefuted(incarnation, claim, accuser))
 
-    def _broadcast_own_alive(self, notify: object) -> None:
+    def _broadcast_own_alive(self, key: str, notify: object) -> None:
+        """Queue the local node's alive message, replacing any message with the same key."""
         own = self._context.own
         alive = Alive(own.name, own.incarnation, own.ip, own.port, own.meta, own.versions)
-        self._context.queue.queue(encode(alive), name=own.name, notify=notify)
+        self._context.queue.queue(encode(alive), name=key, notify=notify)
 
 
 def _view_of_claim(claim: Alive) -> NodeView:

@@ -103,6 +103,7 @@ _StreamInput = StreamOpened | StreamReceived | StreamEnded | StreamFailed
 _Command = Start | Converge | LetTicksRest | Join | Leave | UpdateMeta | SendUserMessage | Shutdown
 _ALIVE: Final = NodeState.ALIVE
 _SUSPECT: Final = NodeState.SUSPECT
+_LOW_PRIORITY: Final = frozenset((Suspect, Dead, UserMessage))
 _find_probe: Final = known_probes.get
 _find_claim: Final = known_claims.get
 
@@ -127,7 +128,6 @@ class SwimNode:
         "_is_active",
         "_joins",
         "_keyring",
-        "_membership",
         "_on_message",
         "_on_timer",
         "_packets",
@@ -138,7 +138,9 @@ class SwimNode:
         "_streams",
         "_takes_bare",
         "exchanger",
+        "membership",
         "pings_answered",
+        "reorders_messages",
     )
 
     def __init__(
@@ -152,6 +154,8 @@ class SwimNode:
         config.validate()
         self.pings_answered = 0
         """Number of acks sent for UDP pings. Only these acks can carry a payload."""
+        self.reorders_messages = True
+        """Whether a packet's messages are handled in memberlist's order, not in the sender's."""
         keyring = Keyring() if keyring is None else keyring
         nonces = keyring.nonces or partial(rng.randbytes, NONCE_BYTES)
         self._keyring = keyring
@@ -166,14 +170,14 @@ class SwimNode:
         )
         plain_packets, plain_stream_codec = codecs(config, keyring, nonces, compression=False)
         self._sender = Sender(self._context, self._packets, plain_packets)
-        self._membership = Membership(self._context, self._sender)
+        self.membership = Membership(self._context, self._sender)
         self._streams = Streams(self._context, stream_codec, plain_stream_codec, self._on_request)
-        self.exchanger = Exchanger(self._context, self._membership, self._streams)
-        self._prober = Prober(self._context, self._sender, self._membership, self._streams)
+        self.exchanger = Exchanger(self._context, self.membership, self._streams)
+        self._prober = Prober(self._context, self._sender, self.membership, self._streams)
         self._relays = Relays(self._context, self._sender)
         self._gossiper = Gossiper(self._context, self._sender)
         self._joins = Joins(self._context, self.exchanger)
-        self._announcements = Announcements(self._context, self._membership)
+        self._announcements = Announcements(self._context, self.membership)
         self._is_active = False
         """Whether the node has been started and not yet shut down."""
         # Dispatch is the hot path, and a dict lookup is faster than `match`.
@@ -185,10 +189,10 @@ class SwimNode:
             Alive: (
                 self._on_restricted_alive
                 if self._context.allowed.is_restricted
-                else self._membership.apply_alive
+                else self.membership.apply_alive
             ),
-            Suspect: self._membership.apply_suspect,
-            Dead: self._membership.apply_dead,
+            Suspect: self.membership.apply_suspect,
+            Dead: self.membership.apply_dead,
             UserMessage: self._on_user_message,
         }
         self._on_timer: dict[type[Timer], Callable[[Any], None]] = {
@@ -197,7 +201,7 @@ class SwimNode:
             ProbeTimeout: self._prober.on_timeout,
             ProbeDeadline: self._prober.on_deadline,
             RelayTimeout: self._relays.on_timeout,
-            SuspicionTimeout: self._membership.on_suspicion_timeout,
+            SuspicionTimeout: self.membership.on_suspicion_timeout,
             StreamDeadline: self._streams.on_deadline,
             PushPullTick: self._on_push_pull_tick,
             OperationDeadline: self._announcements.on_deadline,
@@ -427,7 +431,7 @@ class SwimNode:
         self._is_active = True
         context.own = own
         context.table.insert(own)
-        self._membership.announce(start.incarnation, config.meta)
+        self.membership.announce(start.incarnation, config.meta)
         context.emit(view_of(own, NodeJoined))
         self._prober.start()
         self._gossiper.start()
@@ -483,13 +487,34 @@ class SwimNode:
             context.drop(source, "datagram", str(error))
             return
         context.can_remind = True
+        if self.reorders_messages:
+            self._on_messages(packet.messages, source)
+        else:
+            for raw in packet.messages:
+                self._on_messages((raw,), source)
+        context.can_remind = False
+        for problem in packet.problems:
+            context.drop(source, "message", problem)
+
+    def _on_messages(self, messages: tuple[bytes, ...], source: Address) -> None:
+        """Handle the probes in a packet, then its alive messages, then the others.
+
+        The last two groups are each handled in reverse order. A sender puts Serf's messages last,
+        so a leave intent takes effect before the dead message in the same packet, and the leave is
+        not reported as a failure.
+
+        Source: memberlist v0.7.0, net.go, handleCommand, getNextMessage.
+        """
+        context = self._context
         find = context.table.get
-        for raw in packet.messages:
+        alives: list[Alive] = []
+        others: list[PacketMessage] = []
+        for raw in messages:
             message = _find_claim(raw)
             # Fast path: most messages in a storm are duplicates, which `members.judge` finds stale.
             if type(message) is Alive:
                 entry = find(message.node)
-                if (
+                if not (
                     entry is not None
                     and message.incarnation <= entry.incarnation
                     and entry.state is _ALIVE
@@ -498,8 +523,26 @@ class SwimNode:
                     and entry is not context.own
                     and self._skips_stale_alive
                 ):
+                    alives.append(message)
+            elif message is not None:
+                others.append(message)
+            else:
+                try:
+                    message = decode_untrusted(raw)
+                except MalformedMessage as error:  # The rest of the packet is still processed.
+                    context.drop(source, "message", str(error))
                     continue
-            elif type(message) is UserMessage:
+                if type(message) is Alive:
+                    alives.append(message)
+                elif type(message) in _LOW_PRIORITY:
+                    others.append(message)
+                else:
+                    self._on_message[type(message)](message, source)
+        while alives:
+            self._on_message[Alive](alives.pop(), source)
+        while others:
+            message = others.pop()
+            if type(message) is UserMessage:
                 if message.payload:
                     context.effects.append(
                         Emit(UserMessageReceived(message.payload, source, False))
@@ -516,20 +559,11 @@ class SwimNode:
                 known = entry.suspicion if type(message) is Suspect else None
                 if known and (known.is_settled or message.accuser in known.counted):
                     continue
-            else:
-                try:
-                    message = decode_untrusted(raw)
-                except MalformedMessage as error:  # The rest of the packet is still processed.
-                    context.drop(source, "message", str(error))
-                    continue
             self._on_message[type(message)](message, source)
-        context.can_remind = False
-        for problem in packet.problems:
-            context.drop(source, "message", problem)
 
     def _on_restricted_alive(self, alive: Alive, source: Address) -> None:
         if self._context.allowed.allow_host(source.host):
-            self._membership.apply_alive(alive, source)
+            self.membership.apply_alive(alive, source)
         else:
             reason = f"alive of {alive.node!r} from outside the allowed networks"
             self._context.drop(source, "network", reason)

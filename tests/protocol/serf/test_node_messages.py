@@ -20,6 +20,7 @@ from swimnomad.protocol.serf.pushpull import read_state_untrusted
 from swimnomad.protocol.swim.effects import SendDatagram, WriteStream
 from swimnomad.protocol.swim.inputs import DatagramReceived, StreamOpened, StreamReceived
 from swimnomad.protocol.wire.codec import encode
+from swimnomad.protocol.wire.compound import make_compound
 from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import Alive, Dead, NodeRecord, PushPull
@@ -444,3 +445,10 @@ def test_oversized_queue_is_pruned_at_next_check() -> None:
     assert queued(host, "event") == 30
     host.net.run(5.1)
     assert queued(host, "event") == 10
+
+
+def test_dead_message_followed_by_leave_intent_in_one_packet_is_a_plain_leave(host: Host) -> None:
+    introduce(host, "x")
+    parts = [encode(Dead("x", 1, "x")), b"\x08" + encode_serf(LeaveIntent(5, "x"))]
+    host.feed(DatagramReceived(make_compound(parts), PEER))
+    assert host.kinds("x") == ["MemberJoined", "MemberLeft"]

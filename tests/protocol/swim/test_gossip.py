@@ -65,7 +65,7 @@ def test_gossip_to_protocol_v5_node_has_checksum() -> None:
 def test_packet_budget_includes_label_and_encryption() -> None:
     for label, spare in (("", 0), ("pool", 6)):
         rig = Rig(packet_bytes_max=400, gossip_nodes=1, label=label)
-        rig.node._membership.apply_alive(alive("b"), PEER)
+        rig.node.membership.apply_alive(alive("b"), PEER)
         rig.drain()
         for number in range(30):
             rig.node._context.queue.queue(bytes((8, *[number] * 15)))
@@ -74,7 +74,7 @@ def test_packet_budget_includes_label_and_encryption() -> None:
         # The 400-byte limit covers a 2-byte header and 2 + 16 bytes per part, but not the checksum.
         assert len(effect.data) == 2 + 18 * ((398 - spare) // 18) + 5 + spare
     rig = Rig(packet_bytes_max=400, gossip_nodes=1, keyring=Keyring(primary=bytes(16)))
-    rig.node._membership.apply_alive(alive("b"), PEER)
+    rig.node.membership.apply_alive(alive("b"), PEER)
     rig.drain()
     for number in range(30):
         rig.node._context.queue.queue(bytes((8, *[number] * 15)))
@@ -152,7 +152,7 @@ def test_user_message_event_includes_source() -> None:
     source = Address("10.9.9.9", 9)
     rig.hear(UserMessage(b"x"), UserMessage(b"y"), UserMessage(b"z"), source=source)
     assert rig.events(UserMessageReceived) == [
-        UserMessageReceived(payload, source, False) for payload in (b"x", b"y", b"z")
+        UserMessageReceived(payload, source, False) for payload in (b"z", b"y", b"x")
     ]
     rig.hear(UserMessage(b""))
     assert rig.events(UserMessageReceived) == []

@@ -221,7 +221,7 @@ def test_user_broadcasts_state_and_messages_are_delivered() -> None:
     sent = [bytes((8, number, *b"payload")) for number in range(256)]
     hooks["n1"].payloads = list(sent)
     net.run(30.0)
-    assert [event.payload for event in net["n2"].announced(UserMessageReceived)] == sent
+    assert sorted(event.payload for event in net["n2"].announced(UserMessageReceived)) == sent
     net["n2"].feed(SendUserMessage(address_of(1), b"direct", "n1"))
     net.run(1.0)
     (message,) = net["n1"].announced(UserMessageReceived)

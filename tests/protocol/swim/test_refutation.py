@@ -11,7 +11,7 @@ from swimnomad.protocol.swim.events import (
     NameConflictSeen,
     SelfRefuted,
 )
-from swimnomad.protocol.swim.inputs import Leave
+from swimnomad.protocol.swim.inputs import Leave, UpdateMeta
 from swimnomad.protocol.wire.messages import Alive, Dead, NodeState, Suspect
 from tests.protocol.swim.swim_support import OTHER, OWN, Rig, alive, record, rig_with
 
@@ -123,3 +123,16 @@ def test_node_does_not_refute_after_leaving() -> None:
     for claim in (own_alive(9), Suspect("a", 9, "b"), Dead("a", 9, "b")):
         assert rig.hear(claim) == []
     assert rig.own.state is NodeState.LEFT
+
+
+@pytest.mark.parametrize(("compat", "incarnations"), [("safe", [4]), ("upstream", [2, 4])])
+def test_refutation_replaces_a_queued_update_only_with_safe_rules(
+    compat: str, incarnations: list[int]
+) -> None:
+    """With either set of rules, a refutation replaces the previous refutation."""
+    rig = rig_with("b", compat=compat)
+    rig.feed(UpdateMeta(1, b"new"))
+    rig.hear(Suspect("a", 2, "b"))
+    rig.hear(Suspect("a", 3, "b"))
+    queued = sorted(rig.queued(), key=lambda message: message.incarnation)
+    assert queued == [own_alive(incarnation, meta=b"new") for incarnation in incarnations]

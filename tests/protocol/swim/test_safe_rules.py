@@ -73,7 +73,7 @@ def test_stale_alive_sender_receives_its_stored_state(
 def test_one_packet_triggers_at_most_one_reminder() -> None:
     rig = rig_with("b", "c")
     rig.hear(Dead("b", 5, "a"), Dead("c", 5, "a"))
-    rig.hear(alive("b", 1), alive("c", 1, host=OTHER.host))
+    rig.hear(alive("c", 1, host=OTHER.host), alive("b", 1))
     assert rig.sent_first() == [(PEER, Dead("b", 5, "a"))]
     # A push/pull triggers no extra message, because the reply already has the full state.
     rig.merge(record("b", 1))

@@ -57,6 +57,7 @@ def restore_rules(core: Core, journal_format: int) -> None:
     if isinstance(core, NomadCore):
         core = core.serf
     if isinstance(core, SerfNode):
+        core.sets_tags_while_leaving = False
         core.joins.waits_for_reconnect &= journal_format > LAST_WITH_FIXED_RECONNECTS
         core.joins.announces_while_leaving |= journal_format <= LAST_WITH_LATE_JOIN_INTENTS
         core = core.swim

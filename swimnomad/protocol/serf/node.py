@@ -164,6 +164,7 @@ class SerfNode:
         "_sent_queries",
         "_unborn",
         "joins",
+        "sets_tags_while_leaving",
         "swim",
     )
 
@@ -178,6 +179,8 @@ class SerfNode:
         keep_keys: KeepKeys | None = None,
     ) -> None:
         config.validate()
+        self.sets_tags_while_leaving = config.swim.compat == "upstream"
+        """Whether tags can change until the gossip layer has left, as in Serf's SetTags."""
         self._rng = rng
         self._keyring = keyring
         self._reap_timeout = reap_timeout
@@ -509,7 +512,10 @@ class SerfNode:
 
     def _on_set_tags(self, command: SetTags, now: float) -> None:
         context = self._context
-        error = "" if context.is_alive else f"this node is {context.lifecycle.text}"
+        is_allowed = context.is_alive or (
+            self.sets_tags_while_leaving and context.lifecycle is Lifecycle.LEAVING
+        )
+        error = "" if is_allowed else f"this node is {context.lifecycle.text}"
         if not error:
             try:
                 meta = meta_of_tags(dict(command.tags), context.config.protocol_version)

@@ -163,6 +163,18 @@ def test_leaving_node_keeps_its_tags() -> None:
     assert a.announced(TagsFinished) == [TagsFinished(2, "this node is leaving")]
 
 
+def test_leaving_node_changes_its_tags_upstream_until_the_gossip_layer_has_left() -> None:
+    net = Net()
+    a, b = net.pool(2, gossip={"compat": "upstream"})
+    a.leave()
+    a.set_tags(role="web")
+    net.until(lambda: b.status("a") == "left")
+    assert b.node.members["a"].tags == {"role": "web"}
+    operation = a.set_tags(role="db")
+    refusal = TagsFinished(operation, "a node that has left cannot change its metadata")
+    assert a.announced(TagsFinished)[-1] == refusal
+
+
 # -- joins, force-leaves
 
 

@@ -55,6 +55,7 @@ def restore_rules(core: Core, journal_format: int) -> None:
     if journal_format > LAST_WITH_SENDER_ORDER:
         return
     if isinstance(core, NomadCore):
+        core.servers.removes_reaped = False
         core = core.serf
     if isinstance(core, SerfNode):
         core.sets_tags_while_leaving = False

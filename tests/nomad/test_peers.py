@@ -157,7 +157,7 @@ def test_address_used_only_by_other_regions_is_foreign() -> None:
     assert tables.foreign == frozenset()
 
 
-def test_tables_ignore_non_servers_updates_and_reaps() -> None:
+def test_tables_ignore_non_servers_and_updates() -> None:
     tables = ServerTables("aws")
     stranger = member({"role": "web"}, name="web-1")
     assert tables.apply(MemberJoined(stranger)) == NonServerSeen("web-1")
@@ -165,8 +165,15 @@ def test_tables_ignore_non_servers_updates_and_reaps() -> None:
     tables.apply(MemberJoined(member()))
     updated = msgspec.structs.replace(member(), tags={**TAGS, "dc": "elsewhere"})
     assert tables.apply(MemberUpdated(updated)) is None
-    assert tables.apply(MemberReaped(member())) is None
     assert tables.peers["aws"]["s1.aws"].datacenter == "east-aws"
+
+
+def test_reap_removes_a_server_that_has_neither_failed_nor_left() -> None:
+    tables = ServerTables("aws")
+    tables.apply(MemberJoined(member()))
+    assert tables.apply(MemberReaped(member())) == ServerRemoved(parse_server(member()))
+    assert (tables.regions, tables.local_peers) == ([], {})
+    assert tables.apply(MemberReaped(member())) is None
 
 
 def test_region_change_updates_tables() -> None:

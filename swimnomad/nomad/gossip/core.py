@@ -58,7 +58,7 @@ class NomadCore:
         )
         self.region = config.region
         self.allow_any_serf = config.gossip.allow_any_serf
-        self.servers = ServerTables(config.region)
+        self.servers = _server_tables(self.serf, config.region)
 
     @classmethod
     def around(cls, serf: SerfNode, region: str, *, allow_any_serf: bool) -> NomadCore:
@@ -67,7 +67,7 @@ class NomadCore:
         core.serf = serf
         core.region = region
         core.allow_any_serf = allow_any_serf
-        core.servers = ServerTables(region)
+        core.servers = _server_tables(serf, region)
         return core
 
     def handle(self, incoming: SerfInput, now: float) -> list[Effect]:
@@ -83,3 +83,7 @@ class NomadCore:
                 if change is not None:
                     effects.append(Emit(change))
         return effects
+
+
+def _server_tables(serf: SerfNode, region: str) -> ServerTables:
+    return ServerTables(region, removes_reaped=serf.config.swim.compat == "safe")

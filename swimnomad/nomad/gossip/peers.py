@@ -3,6 +3,9 @@
 Member events keep both up to date. Servers are removed when they leave or fail, and a region is
 removed with its last server.
 
+A server that is pruned before it has failed causes neither event, so Nomad keeps it forever. The
+safe rules remove it.
+
 Source: Nomad v1.0.4, nomad/serf.go: nodeJoin, nodeFailed.
 """
 
@@ -20,6 +23,7 @@ from swimnomad.protocol.serf.events import (
     MemberFailed,
     MemberJoined,
     MemberLeft,
+    MemberReaped,
     MemberUpdated,
 )
 from swimnomad.protocol.serf.membership import members_of
@@ -34,7 +38,7 @@ class ServerAdded(Event, frozen=True, gc=False):
 
 
 class ServerRemoved(Event, frozen=True):
-    """A server was removed from the tables because it left or failed."""
+    """A server was removed from the tables because it left, failed or was pruned."""
 
     server: Server
 
@@ -64,9 +68,11 @@ def _by_address(roster: Roster, region: str) -> Mapping[Address, Server]:
 class ServerTables:
     """All servers by region and name, and the local region's servers by Raft address."""
 
-    __slots__ = ("_local", "_peers", "_region", "_shadowed")
+    __slots__ = ("_local", "_peers", "_region", "_shadowed", "removes_reaped")
 
-    def __init__(self, region: str) -> None:
+    def __init__(self, region: str, *, removes_reaped: bool = True) -> None:
+        self.removes_reaped = removes_reaped
+        """Whether a server is removed when its member is erased. Nomad ignores that event."""
         self._region = region
         self._peers: dict[str, MutableMapping[str, Server]] = {}
         self._local: MutableMapping[Address, Server] = {}
@@ -115,6 +121,8 @@ class ServerTables:
         if isinstance(event, MemberUpdated) and self._changes_region(event.member):
             return self._add(event.member)
         if isinstance(event, MemberLeft | MemberFailed):
+            return self._remove(event.member)
+        if isinstance(event, MemberReaped) and self.removes_reaped:
             return self._remove(event.member)
         return None
 

@@ -18,7 +18,7 @@ from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, ServerConfig
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.serf.config import SerfConfig
-from swimnomad.protocol.serf.events import Lifecycle, Member
+from swimnomad.protocol.serf.events import Lifecycle, Member, MemberFailed, MemberLeft
 from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.protocol.serf.lamport import Ltimes
 from swimnomad.protocol.serf.node import SerfNode
@@ -45,6 +45,7 @@ BOOT_SPACING = 0.01
 """Seconds between node boots, so that their timers are not synchronised."""
 JOIN_RETRY_INTERVAL = 2.0
 """Seconds before a node retries a failed initial join."""
+_DEPARTURES = (MemberFailed, MemberLeft)
 
 
 class NodeSpec(Value, frozen=True):
@@ -437,6 +438,8 @@ class SimCluster:
     def _on_event(self, now: float, node: str, event: Event) -> None:
         if self.servers is not None:
             self.servers.on_gossip(node, event)
+        if node in self._snapshots and isinstance(event, _DEPARTURES):
+            self._snapshots[node].remove(event.member.name)
         if self._waiting and (operation := getattr(event, "operation", None)) in self._waiting:
             if then := self._waiting.pop(operation):
                 then(event)

@@ -105,6 +105,25 @@ def test_restarted_node_with_data_rejoins_automatically() -> None:
     assert cluster.world.run_while(lambda: not all_nodes_see(cluster, 4), cluster.world.now + 30)
 
 
+def test_restarted_node_does_not_rejoin_a_member_that_failed_and_was_reaped() -> None:
+    cluster = cluster_of(2)
+    world = cluster.world
+    cluster.kill("node-1")
+    cluster.restart("node-1", same_data=True, new_address=False, join=())
+    world.run_for(5)
+    cluster.kill("node-2")
+    world.run_for(20)
+    assert status_of(cluster, "node-1", "node-2") is Status.FAILED
+    cluster.command("node-1", lambda operation: ForceLeave(operation, "node-2.global", True))
+    world.run_for(1)
+    assert status_of(cluster, "node-1", "node-2") is None
+    cluster.kill("node-1")
+    cluster.restart("node-2", same_data=False, new_address=False, join=())
+    cluster.restart("node-1", same_data=True, new_address=False, join=())
+    world.run_for(20)
+    assert list(cluster.members("node-1")) == ["node-1.global"]
+
+
 def test_restarted_node_without_data_or_join_stays_alone() -> None:
     cluster = cluster_of(3)
     for other in ("node-1", "node-2", "node-3"):

@@ -22,7 +22,9 @@ from swimnomad.live.logs.log import Level, LogWriter
 from swimnomad.live.runtime.whole_file import write_whole
 from swimnomad.protocol.serf.events import (
     MemberEvent,
+    MemberFailed,
     MemberJoined,
+    MemberLeft,
     QueryReceived,
     UserEventReceived,
 )
@@ -100,6 +102,8 @@ class SnapshotFile:
             self._has_news.set()
         if isinstance(event, MemberJoined):
             self._has_joined.set()
+        elif isinstance(event, MemberFailed | MemberLeft) and not self._has_left:
+            self._pool.remove(event.member.name)
 
     async def serve(self, serf: SerfNode) -> None:
         """Keep the file in sync with the state of `serf` until cancelled."""

@@ -36,6 +36,8 @@ class PoolSnapshot:
     def __init__(self) -> None:
         self.nodes: dict[str, Address] = {}
         self.ltimes = Ltimes()
+        self._unwritten: list[str] = []
+        """The member records that the next update returns."""
 
     def read(self, text: str, *, rejoins_after_leave: bool) -> list[str]:
         """Load the records of a snapshot file, ignoring a truncated last line.
@@ -77,6 +79,14 @@ class PoolSnapshot:
         self.nodes.clear()
         self.ltimes = Ltimes()
 
+    def remove(self, name: str) -> None:
+        """Remove a member that failed or left. The next update returns the line for it.
+
+        An update alone would miss a member that has been reaped in the meantime.
+        """
+        if self.nodes.pop(name, None):
+            self._unwritten.append(f"not-alive: {name}\n")
+
     def update(self, members: Iterable[Member], ltimes: Ltimes) -> str:
         """Update the snapshot from the current members and Lamport times.
 
@@ -85,15 +95,15 @@ class PoolSnapshot:
         Returns:
             The lines to add to the file.
         """
-        lines = []
         for member in members:
             if member.status in _PRESENT:
                 address = address_at(member.ip, member.port)
                 if self.nodes.get(member.name) != address and "\n" not in member.name:
                     self.nodes[member.name] = address
-                    lines.append(_alive(member.name, address))
-            elif self.nodes.pop(member.name, None):
-                lines.append(f"not-alive: {member.name}\n")
+                    self._unwritten.append(_alive(member.name, address))
+            else:
+                self.remove(member.name)
+        lines, self._unwritten = self._unwritten, []
         lines += [
             _clock(kind, new)
             for kind, old, new in zip(_CLOCKS, self.ltimes, ltimes, strict=True)

@@ -23,7 +23,7 @@ from swimnomad.live.storage.serf_snapshot import SIZE_MIN, SnapshotFile
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, Ports, ServerConfig
 from swimnomad.nomad.config.load import load_config
-from swimnomad.protocol.serf.events import UserEventReceived
+from swimnomad.protocol.serf.events import Member, MemberFailed, Status, UserEventReceived
 from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.snapshot import PoolSnapshot
@@ -88,6 +88,15 @@ async def test_compaction_preserves_contents(tmp_path: Path) -> None:
         "event-clock: 18",
         "query-clock: 0",
     ]
+
+
+async def test_member_that_is_reaped_before_the_next_write_is_removed(tmp_path: Path) -> None:
+    path = tmp_path / "snapshot"
+    path.write_text("alive: b 127.0.0.2:7946\n")
+    kept = SnapshotNode(path)
+    kept.file.note(MemberFailed(Member("b", bytes((127, 0, 0, 2)), 7946, {}, Status.FAILED, b"")))
+    await kept.file.leave(kept.node)
+    assert "not-alive: b" in kept.text().splitlines()
 
 
 async def test_truncated_line_does_not_corrupt_others(tmp_path: Path) -> None:

@@ -205,3 +205,21 @@ def test_events_are_accepted_at_maximum_clock_value() -> None:
     a.feed(Rejoin((), LTIME_MAX, LTIME_MAX, LTIME_MAX))
     a.user_event("last")
     assert [event.name for event in a.announced(UserEventReceived)] == ["last"]
+
+
+def test_removed_member_is_written_once_although_it_is_no_longer_listed() -> None:
+    snapshot = PoolSnapshot()
+    snapshot.update([member("a", A), member("b", B)], Ltimes())
+    snapshot.remove("b")
+    snapshot.remove("unknown")
+    assert snapshot.update([member("a", A)], Ltimes()) == "not-alive: b\n"
+    assert snapshot.update([member("a", A)], Ltimes()) == ""
+    assert snapshot.nodes == {"a": A}
+
+
+def test_member_that_returns_before_the_next_update_stays_in_the_snapshot() -> None:
+    snapshot = PoolSnapshot()
+    text = snapshot.update([member("b", B)], Ltimes())
+    snapshot.remove("b")
+    text += snapshot.update([member("b", B)], Ltimes())
+    assert read(text).nodes == snapshot.nodes == {"b": B}

@@ -61,6 +61,16 @@ def test_partition_excuses_nothing_within_one_side(on):
     assert result.false_positives >= flap.observers == 4
 
 
+@pytest.mark.slow
+def test_failure_event_right_after_a_leave_is_blamed_on_it():
+    runs = (
+        run(converged(40, "serf"), "at: 1s, leave: 'node-[23]?'", seconds=3, seed=seed)
+        for seed in range(1, 50)
+    )
+    early = next(flap for one in runs for flap in one.flap_episodes if flap.start_s < 1.5)
+    assert (early.fault, early.fault_node) == ("leave", early.node)
+
+
 def test_restart_does_not_hide_later_close_calls():
     pause = "at: 120s, pause: {target: node-1, for: 25s}"
     result = run(converged(5, "nomad"), "at: 1s, restart: node-1", pause, seconds=160)
@@ -81,7 +91,7 @@ def test_new_node_is_one_of_the_other_nodes(fault, alone):
         "at: 2s, start: extra-1",
         "at: 20s, event: {name: news, target: node-2}",
     )
-    assert f"event news reached 4 nodes but not {alone}" in text_of(result)
+    assert f"event news did not reach {alone}." in text_of(result)
     assert f"{alone} does not list extra-1" in text_of(result)
     assert (result.flaps, result.false_positives) == (0, 0)
 
@@ -93,7 +103,7 @@ def test_new_node_takes_the_side_that_its_name_or_region_selects():
         "at: 2s, start: {target: extra-1, region: us}",
         "at: 20s, event: {name: news, target: eu-1}",
     )
-    assert "event news reached 2 nodes but not us-1, us-2 and extra-1" in text_of(result)
+    assert "event news did not reach us-1, us-2 and extra-1." in text_of(result)
 
 
 @BACKENDS

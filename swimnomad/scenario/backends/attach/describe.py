@@ -21,6 +21,7 @@ from swimnomad.clusters.places.place import AttachOptions, FaultLimits, Use
 from swimnomad.clusters.roster import Roster
 from swimnomad.clusters.written_data import keys_url, why_unwritable
 from swimnomad.errors import ClusterRefusal, UsageError
+from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.configuration.command_line import ATTACHABLE
 from swimnomad.products.configuration.documents import ConfigDocument
@@ -211,6 +212,8 @@ def timings_of(
     if protocol := re.fullmatch("[23]", last_value(documents, ("-raft-protocol",))):
         settings["raft_protocol"] = int(protocol[0])
     if is_own:
+        # Scenarios turn coordinates off, but by default an agent sends them in every ack.
+        settings.setdefault("coordinates", GossipConfig().coordinates)
         with suppress(ValueError):
             scale = float(last_value(documents, ("gossip.scale",)))
     return ScenarioCluster(

@@ -116,8 +116,8 @@ def _is_simultaneous(probes: Sequence[Symptom], index: Mapping[str, int]) -> boo
     """Return whether the groups were cut off at the same time, and not one after another."""
     middle = median(map(attrgetter("time"), probes))
     links = grouped(probes, lambda probe: frozenset(index[node] for node in probe.pair)).values()
-    concurrent = sum(own[0].time <= middle <= own[-1].time for own in links)
-    return concurrent >= CONCURRENT_MIN * len(links)
+    concurrent = [own for own in links if own[0].time <= middle <= own[-1].time]
+    return len(concurrent) >= CONCURRENT_MIN * len(links)
 
 
 def _groups_text(case: PoolCase, groups: Sequence[list[str]], regions: Mapping[str, str]) -> str:

@@ -186,3 +186,10 @@ def test_diagnose_reports_an_injected_fault_after_it_is_healed(cluster_at):
         wait_for("s3 is marked failed", lambda: cluster_status()["nodes"][0]["alive_seen"] == 2)
         run("cluster", "heal")
         assert "Injected by swimnomad: partition s3 for" in run("diagnose", "--attach", "local")
+
+
+def test_idle_traffic_is_within_the_predicted_range(cluster_at, tmp_path):
+    (tmp_path / "idle.yaml").write_text("duration: 30s\nexpect: [{flaps: 0}]\n")
+    with cluster_at("127.62.31.1", "-n", "5"):
+        words = "--on", "sim", "--attach", "local", "--sim-runs", "20"
+        assert "bytes sent by a node" in run("compare", tmp_path / "idle.yaml", *words)

@@ -1,10 +1,13 @@
 """Fitting scenario files to a running cluster, and recognizing its product."""
 
+from pathlib import Path
+
 import pytest
+from msgspec.structs import replace
 
 from swimnomad.errors import ConfigError
 from swimnomad.products.configuration.command_line import product_in, read_settings
-from swimnomad.products.program import Program
+from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.scenario.backends.attach.describe import timings_of
 from swimnomad.scenario.files.loader import load_attached, load_text
 from swimnomad.scenario.files.shipped import find_scenario
@@ -125,3 +128,34 @@ async def test_inline_hcl_settings_are_read_or_listed_as_unread():
         {},
         ["Could not read the settings in -hcl, so defaults were assumed."],
     )
+
+
+async def cluster_with(files):
+    """Return the settings of a server like those of docker-compose.yml, with these files."""
+
+    async def read(_):
+        return files
+
+    line = "swimnomad agent --config /etc/swimnomad --server --raft-protocol 3"
+    return timings_of(await read_settings(line, OWN_AGENT, read, {}, []), OWN_AGENT, [])
+
+
+async def test_predicted_traffic_matches_agents_with_the_compose_settings():
+    """Five such agents on one machine sent 591 bytes per second each."""
+    paths = sorted((Path(__file__).parents[2] / "containers").glob("*.hcl"))
+    cluster = await cluster_with({path.name: path.read_text() for path in paths})
+    cluster = replace(cluster, nodes=("s1", "s2", "s3", "s4", "s5"), start="converged")
+    scenario = replace(load_text("settle: 5s\nduration: 60s"), cluster=cluster)
+    assert run_scenario(scenario, options=NO_JOURNAL).load.bytes == pytest.approx(591, rel=0.05)
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "has_coordinates"),
+    [
+        ("a.hcl", "enable_debug = true", True),
+        ("a.hcl", "gossip { coordinates = false }", False),
+        ("a.json", '{"gossip": {"coordinates": false}}', False),
+    ],
+)
+async def test_attached_agents_have_coordinates_unless_turned_off(name, text, has_coordinates):
+    assert (await cluster_with({name: text})).overrides["coordinates"] is has_coordinates

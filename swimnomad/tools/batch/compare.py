@@ -153,9 +153,7 @@ def compare(
     """
     rows = [
         _row(name, unit, {one: list(map(read, its)) for one, its in results.items()})
-        for name, unit, read in _measures(
-            scenario, results[YARDSTICK][0], has_model="model" in results
-        )
+        for name, unit, read in _measures(scenario, results[YARDSTICK][0], set(results))
     ]
     said = [row for row in rows if any(cell.middle is not None for cell in row.cells.values())]
     runs = {backend: len(its) for backend, its in results.items()}
@@ -163,7 +161,7 @@ def compare(
 
 
 def _measures(
-    scenario: Scenario, example: Result, *, has_model: bool
+    scenario: Scenario, example: Result, backends: set[str]
 ) -> Iterator[tuple[str, Unit, Read]]:
     """Yield the name, unit and getter of each metric to compare."""
     for place in range(-len(scenario.expect), 0):  # failed steps precede the checks
@@ -180,7 +178,10 @@ def _measures(
     yield "longest time without a leader", Unit.SECONDS, attrgetter("leaderless_s")
     yield "longest write outage", Unit.SECONDS, attrgetter("write_outage_s")
     yield "messages sent by a node", Unit.RATE, lambda run: run.load.messages if run.load else None
-    yield "bytes sent by a node", Unit.RATE, partial(_bytes, has_model)
+    # Our real agents have Nomad's tags, even with the settings of a product that has others.
+    has_same_tags = scenario.cluster.definition.has_nomad_core or scenario.cluster.raft
+    if has_same_tags or backends <= {YARDSTICK, "model"}:
+        yield "bytes sent by a node", Unit.RATE, partial(_bytes, "model" in backends)
 
 
 def _bytes(has_model: bool, run: Result) -> float | None:

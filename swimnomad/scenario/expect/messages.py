@@ -96,11 +96,8 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
         return Judgement(bool(reached), since=max(times, default=None))
 
     def may_need_time(self) -> bool:
-        """Return whether a missing event can still arrive."""
-        losses = self._losses()
-        return not losses or any(
-            "not-arrived" in one or "unknown" in one for one in losses.values()
-        )
+        """Return whether all missing events can still arrive."""
+        return all(one.keys() <= {"not-arrived", "unknown"} for one in self._losses().values())
 
     def _losses(self) -> Losses:
         if self.name not in (deliveries := self.scene.facts.deliveries).by_name:

@@ -14,7 +14,12 @@ from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from swimnomad.base.prose import some_names
-from swimnomad.scenario.facts.messages import MessageArrived, MessageRefused, MessageSent
+from swimnomad.scenario.facts.messages import (
+    EventTooOld,
+    MessageArrived,
+    MessageRefused,
+    MessageSent,
+)
 from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import on
@@ -59,6 +64,12 @@ class NamedEvents:
     """The most seconds that one of the `arrivals` took."""
     is_identified: bool = True
     """Whether every delivery came with the event's identity."""
+    too_old: dict[str, set[int]] = field(default_factory=dict)
+    """The Lamport times that each node which reports only names has discarded as too old."""
+    complete_at: dict[str, float] = field(default_factory=dict)
+    """When each such node last had all events that had been sent."""
+    further_senders: int = 0
+    """Senders beyond the first of each step whose events are not yet known to be distinct."""
 
     def count(self, since: float = float("-inf")) -> int:
         """Return how many events were sent at this time or later, by steps or by applications."""
@@ -101,7 +112,8 @@ class Deliveries:
         if not (unexplained := self.missing(name, node)):
             return reasons
         if not events.is_identified and node not in events.received:
-            return Counter({"unknown": unexplained})
+            old = min(len(events.too_old.get(node, ())), unexplained)
+            return +Counter[LossReason]({"too-old": old, "unknown": unexplained - old})
         received, restart = events.received.get(node, set()), self._nodes.started[node]
         for identity, origin in events.origins.items():
             if identity in received or origin.time < self._first_starts[node]:
@@ -127,6 +139,12 @@ class Deliveries:
     def _on_sent(self, event: MessageSent) -> None:
         if event.kind == "event":
             self._append(self._events(event.name).sent, event.time)
+            self._events(event.name).further_senders += len(event.nodes[1:])
+
+    @on(EventTooOld)
+    def _on_too_old(self, event: EventTooOld) -> None:
+        if events := self.by_name.get(event.name):
+            events.too_old.setdefault(event.node, set()).add(event.ltime)
 
     @on(MessageRefused, "news")
     def _on_refused(self, event: MessageRefused) -> None:
@@ -141,7 +159,18 @@ class Deliveries:
         events = self._events(event.name)
         if event.ltime is None:
             events.is_identified = False
-            sent_at = events.sent[-1] if events.sent else now
+            if events.sent and not self.missing(event.name, node):
+                if not events.further_senders:
+                    return  # It is a replay, which must not make up for a later event that is lost.
+                events.further_senders -= 1
+                self._append(events.sent, events.sent[-1])
+            # It may be any event since the node last had all, so assume the oldest.
+            oldest = bisect_left(
+                events.sent, events.complete_at.get(node, self._first_starts[node])
+            )
+            sent_at = events.sent[min(oldest, len(events.sent) - 1)] if events.sent else now
+            if self.missing(event.name, node) == 1:
+                events.complete_at[node] = now
         else:
             identity = event.ltime, event.payload
             self._newest[node] = max(self._newest.get(node, 0), event.ltime)

@@ -117,6 +117,15 @@ class MessageArrived(RunEvent, frozen=True):
     payload: bytes = b""
 
 
+class EventTooOld(RunEvent, frozen=True):
+    """A real Serf agent has logged that it discarded a copy of a user event as too old."""
+
+    time: float
+    node: str
+    name: str
+    ltime: int
+
+
 class MessageDiscarded(RunEvent, frozen=True):
     """A simulated node has discarded an incoming message."""
 

@@ -60,6 +60,7 @@ class Player:
                 self._stream.emit(CheckDecided(self._backend.now, APP_PASSED))
             if not self._must_stop():
                 is_set_up = bool(run.log.executed or not self._is_strict or not run.log.failures)
+                await self._backend.take_samples()
                 await self._checker.finish(loop.calm_since, is_set_up=is_set_up)
             result = await final_result(run)
             # A run that stops there has had no time to recover.

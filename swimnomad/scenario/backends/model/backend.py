@@ -107,6 +107,9 @@ class ModelBackend:
         members = self.cluster.members
         return Usage(members.datagrams + members.streams, round(members.bytes))
 
+    async def take_samples(self) -> None:
+        """Do nothing: the model samples nothing."""
+
     async def collect_warnings(self) -> None:
         """Do nothing: warnings are not modelled."""
 

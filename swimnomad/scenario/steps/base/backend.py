@@ -155,6 +155,10 @@ class Backend(Protocol):
         """Return the traffic of all nodes, including dead ones; None if it is unknown."""
         return None
 
+    async def take_samples(self) -> None:
+        """Emit what the backend reads only at intervals. Called before the last checks."""
+        return
+
     async def collect_warnings(self) -> None:
         """Emit the nodes' new warnings. Called for each result."""
         return

@@ -87,7 +87,8 @@ def entry_of(member: Member) -> MemberEntry:
     """Convert a product's member. One that is leaving still counts as alive."""
     status: Listed = "alive" if member.status == "leaving" else member.status
     address = str(Address(member.host, member.port))
-    return MemberEntry(member.full_name or member.name, status, address, member.pool)
+    is_leaving = member.status == "leaving"
+    return MemberEntry(member.full_name or member.name, status, address, member.pool, is_leaving)
 
 
 def _json_members(members: object, source: MemberSource) -> Iterator[MemberEntry]:
@@ -106,9 +107,10 @@ def _json_members(members: object, source: MemberSource) -> Iterator[MemberEntry
         name = select(entry, source.name) if isinstance(entry, dict) else entry
         if not isinstance(name, str):
             raise MalformedMessage(f"expected a member's name, got {_excerpt(name)}")
-        status = _status(select(entry, source.status), source) if source.status else "alive"
+        word = select(entry, source.status) if source.status else None
+        status = _status(word, source) if source.status else "alive"
         fields = entry if isinstance(entry, dict) else {}
-        yield MemberEntry(name, status, _address_in(fields))
+        yield MemberEntry(name, status, _address_in(fields), is_leaving=word == "leaving")
 
 
 def _address_in(entry: Mapping[str, object]) -> str:

@@ -19,6 +19,8 @@ class MemberEntry(NamedTuple):
     status: Listed
     address: str = ""
     datacenter: str = ""
+    is_leaving: bool = False
+    """Whether Serf has the member's intent to leave. Its `status` is then alive."""
 
 
 class RaftInfo(Value, frozen=True):

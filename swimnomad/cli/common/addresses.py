@@ -38,7 +38,7 @@ def read_serf_address(value: str) -> Address:
         UsageError: If the address is invalid.
     """
     from swimnomad.base.names import Address
-    from swimnomad.clusters.observing.serf_source import PORT
+    from swimnomad.clusters.observing.serf_rpc import PORT
 
     try:
         parts = urlsplit(f"//{value}")

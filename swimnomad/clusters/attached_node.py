@@ -27,6 +27,7 @@ from swimnomad.products.listings import entry_of
 from swimnomad.products.product import version_in
 from swimnomad.products.program import Program
 from swimnomad.products.state.views import Contact, NodeView
+from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo
 from swimnomad.protocol.wire.keyring import Keyring
 
@@ -207,6 +208,9 @@ class AttachedNode(ProgramNode):
 
     async def version(self) -> str:
         return await super().version() if self.view is None else version_in(self.view.version)
+
+    async def queue_depths(self) -> dict[QueueName, int]:
+        return await super().queue_depths() if self.view is None and self.has_api else {}
 
     def note_line(self, line: str) -> None:
         self._tail.append(line)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Sequence
@@ -18,14 +17,14 @@ from swimnomad.base.names import OPERATION_TIMEOUT
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.clusters.api import Query, read_all, request_json
-from swimnomad.clusters.observing.log_events import user_event_in
+from swimnomad.clusters.observing.log_events import old_event_in, user_event_in
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.nomad.config.blocks import Ports
 from swimnomad.products import listings
 from swimnomad.products.dskit import DSKIT_STREAM
-from swimnomad.products.launch import MemberSource, NodeRequest, Placeholders, expand
+from swimnomad.products.launch import MemberSource, NodeRequest, Placeholders, depths_in, expand
 from swimnomad.products.logs.lines import parse_line, without_colours
 from swimnomad.products.logs.messages import LogMessage
 from swimnomad.products.product import version_in
@@ -71,6 +70,7 @@ class ProgramNode(ABC):
         logged: The member list according to the log of the current process.
         on_log: Called with each recognized log message, or None for a match of a user's pattern.
         on_event: Called with the name of each user event in the log.
+        on_old_event: Called with the name and Lamport time of each one that it discarded as old.
         failure: Set if the program exits although no step stopped it.
     """
 
@@ -90,6 +90,7 @@ class ProgramNode(ABC):
         self.logged: dict[str, MemberEntry] = {}
         self.on_log: Callable[[LogMessage | None], None] = lambda _: None
         self.on_event: Callable[[str], None] = lambda _: None
+        self.on_old_event: Callable[[str, int], None] = lambda *_: None
         self.failure: ProgramFailed | None = None
         self._values: Placeholders = {}
         self._unparsable_since: dict[str, float] = {}
@@ -158,6 +159,9 @@ class ProgramNode(ABC):
         # Check this first: an event's name is free text, and may look like any other line.
         if event := user_event_in(line):
             self.on_event(event)
+            return
+        if old := old_event_in(line):
+            self.on_old_event(*old)
             return
         message = _gossip_message(line)
         if patterns:
@@ -234,10 +238,8 @@ class ProgramNode(ABC):
                 suppress(NoAnswer, OperationError, MalformedMessage),
             ):
                 reply = await self._fetch(source, "GET", {})
-                for name, path in source.paths.items():
-                    depth = str(listings.value_at(reply, path))
-                    if re.fullmatch("[0-9]{1,12}", depth):
-                        depths[name] = int(depth)
+                paths = source.paths.items()
+                depths |= depths_in({name: listings.value_at(reply, path) for name, path in paths})
         return depths
 
     async def _parsed(self, what: str, read: Callable[[], Awaitable[Parsed]]) -> Parsed:
@@ -296,6 +298,13 @@ class ProgramNode(ABC):
         except (NoAnswer, MalformedMessage, trio.TooSlowError) as error:
             text = f"{self.name}: {step} failed: {str(error) or 'timed out'}"
             raise OperationError(printable(text), may_have_happened=True) from None
+
+    async def send_event(self, name: str, payload: bytes) -> None:
+        """Broadcast a user event from this node, or raise `OperationError`."""
+        if self.is_own:
+            await self.call_api("PUT", "/v1/swimnomad/event", {"name": [name]}, payload)
+        else:
+            await self.request("event", event=name, payload=payload.decode())
 
     async def call_api(
         self, method: str, path: str, query: Query | None = None, content: bytes | None = None

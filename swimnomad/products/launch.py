@@ -15,6 +15,8 @@ from swimnomad.base.names import Value
 from swimnomad.products.state.views import Member
 from swimnomad.protocol.cluster_events import QueueName
 
+SERF_QUEUE_STATS: Mapping[QueueName, str] = {"intents": "intent_queue", "events": "event_queue"}
+"""The key of each queue's depth in Serf's statistics."""
 BOLT_SYNCS = 2
 """The fsync calls in a BoltDB transaction: one for the data, and one for the meta page."""
 _PLACEHOLDER = re.compile(r"\{(\{[a-z][a-z_-]*\})\}|(?<!\$)\{([a-z][a-z_-]*)\}")
@@ -69,11 +71,14 @@ class QueueSource(NodeRequest, frozen=True, kw_only=True):
     @classmethod
     def of_serf(cls, request: NodeRequest, path: str) -> QueueSource:
         """Return the source for a reply that has Serf's statistics at this path."""
-        paths: dict[QueueName, str] = {
-            "intents": f"{path}.intent_queue",
-            "events": f"{path}.event_queue",
-        }
+        paths = {name: f"{path}.{key}" for name, key in SERF_QUEUE_STATS.items()}
         return cls(url=request.url, command=request.command, paths=paths)
+
+
+def depths_in(values: Mapping[QueueName, object]) -> dict[QueueName, int]:
+    """Return those of a reply's values that are a queue depth, as a number or as its text."""
+    texts = {name: str(value) for name, value in values.items()}
+    return {name: int(text) for name, text in texts.items() if re.fullmatch("[0-9]{1,12}", text)}
 
 
 class NodeSetup(Value, frozen=True, kw_only=True):

@@ -81,6 +81,8 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
         launcher = self.launcher
         leader = launcher.leader if launcher else self.leader
         found = {*launcher.requests, *launcher.features} if launcher else set()
+        if launcher and launcher.queues:
+            found.add("queues")
         if leader:
             found |= {"raft", "leader", *(["peers"] if leader.peers else [])}
         return frozenset(found)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.clusters.observing.discovery import longest_suspicion
-from swimnomad.clusters.observing.log_events import event_in_line
+from swimnomad.clusters.observing.log_events import event_in_line, old_event_in
 from swimnomad.clusters.observing.source import AgentEvent
 
 NOW = "2026/12/22 10:00:00"
@@ -59,3 +59,9 @@ def test_log_lines_are_parsed_into_events(line: str, event: AgentEvent | None) -
 @pytest.mark.parametrize(("members", "seconds"), [(3, 180), (10, 180), (100, 360)])
 def test_maximum_suspicion_timeout_follows_the_wan_profile(members, seconds):
     assert longest_suspicion(members) == seconds
+
+
+def test_old_event_has_its_name_and_lamport_time():
+    line = f"{NOW} [WARN] serf: received old event roll out from time 408 (current: 1001)"
+    assert old_event_in(line) == ("roll out", 408)
+    assert old_event_in(line.replace("event", "query")) is None

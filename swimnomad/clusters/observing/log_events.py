@@ -15,6 +15,7 @@ from swimnomad.clusters.observing.source import AgentEvent
 from swimnomad.products.logs.messages import MessageKind, parse_message
 
 _USER_EVENT = re.compile(r"agent: Received event: user-event: (.+)")
+_OLD_EVENT = re.compile(r"serf: received old event (.+) from time (\d{1,20}) \(current: \d+\)")
 _MEMBER_EVENTS: Final = {
     MessageKind.JOINED: "member-joined",
     MessageKind.LEFT: "member-left",
@@ -28,6 +29,12 @@ def user_event_in(line: str) -> str | None:
     """Return the name of the user event that a line of a Serf agent's log reports, if any."""
     match = _USER_EVENT.search(line)
     return match[1] if match else None
+
+
+def old_event_in(line: str) -> tuple[str, int] | None:
+    """Return the name and Lamport time of the user event that a line reports as too old, if any."""
+    match = _OLD_EVENT.search(line)
+    return (match[1], int(match[2])) if match else None
 
 
 def event_in_line(line: str, agent: str) -> AgentEvent | None:

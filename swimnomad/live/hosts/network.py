@@ -14,6 +14,7 @@ import socket
 import subprocess
 import threading
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
@@ -35,7 +36,7 @@ _QUEUE = 10_000
 """Length of the forwarder's packet queue, enough for a one-second stall of the machine."""
 _ROUTES = 100
 """Number of the routing table for packets that go to the forwarder."""
-_NEW_UTS = 0x04000000
+_NEW_UTS, _NEW_NETWORK = 0x04000000, 0x40000000
 _SYSTEM_HOSTS, _OWN_HOSTS = Path("/etc/hosts"), Path("/run/hosts")
 _SETTINGS = Path("/proc/sys/net/ipv4")
 
@@ -53,6 +54,19 @@ def namespace_of(number: int) -> str:
 def inside(number: int) -> tuple[str, ...]:
     """Return the command prefix that runs a program on a host."""
     return ("ip", "netns", "exec", namespace_of(number))
+
+
+def tcp_socket_on(number: int) -> socket.socket:
+    """Return a TCP socket that belongs to a host, and so reaches its loopback. Raises `OSError`."""
+
+    def create() -> socket.socket:
+        with Path("/run/netns", namespace_of(number)).open("rb") as namespace:
+            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), _NEW_NETWORK):
+                raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        return socket.socket()
+
+    with ThreadPoolExecutor(1) as thread:  # Only that thread moves to the host's namespace.
+        return thread.submit(create).result()
 
 
 def processes_on(number: int) -> list[int]:

@@ -44,7 +44,7 @@ Pair = tuple[str, str]
 class ConvergedCheck(CheckKind, tag="converged"):
     """Every running node lists exactly the running nodes as alive, at their current addresses.
 
-    On `sim`, a node that is listed as leaving does not count as alive.
+    A node that is listed as leaving does not count as alive. On real agents, that is sampled.
     """
 
     HAS_HISTORY: ClassVar[bool] = True

@@ -109,7 +109,7 @@ class MemberLists:
         self._timeline, self._nodes = timeline, nodes
         self.views: dict[str, MutableMapping[str, Seen]] = {}
         self.leaving: dict[str, dict[str, bool]] = {}
-        """The members that each simulated node lists as leaving. In `views` they are alive."""
+        """The members that each node lists as leaving. In `views` they are alive."""
         self.strangers: dict[str, dict[str, str]] = {}
         """The statuses of the members in each simulated node's list that are not nodes."""
         self.wrong_addresses: dict[str, dict[str, bool]] = {}

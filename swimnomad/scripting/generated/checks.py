@@ -19,7 +19,7 @@ class CheckBuilder:
     def converged(self) -> CheckSpec:
         """Every running node lists exactly the running nodes as alive, at their current addresses.
 
-        On `sim`, a node that is listed as leaving does not count as alive.
+        A node that is listed as leaving does not count as alive. On real agents, that is sampled.
         """
         return CheckSpec("converged", {})
 

@@ -209,6 +209,10 @@ class AgentsBackend(Backend):
                     usage[name] = Usage(int(messages), int(size))
         return usage
 
+    async def take_samples(self) -> None:
+        """Read the agents' queue depths, and the members that they list as leaving."""
+        await self._watch.take_samples()
+
     async def collect_warnings(self) -> None:
         """Ask the running agents how many probes succeeded only over TCP."""
 
@@ -283,6 +287,7 @@ class AgentsBackend(Backend):
 
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
         step = "prune" if prune else "force-leave"
+        self._watch.leaving.is_possible = True
         await self._node(by).request(step, member=self._node(name).member)
 
     async def kill(self, name: str) -> None:
@@ -302,11 +307,7 @@ class AgentsBackend(Backend):
             await self.fleet.faults.resume(name)
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        node = self._node(name)
-        if node.is_own:
-            await node.call_api("PUT", "/v1/swimnomad/event", {"name": [event]}, payload)
-        else:
-            await node.request("event", event=event, payload=payload.decode())
+        await self._node(name).send_event(event, payload)
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
         node = self._node(name)

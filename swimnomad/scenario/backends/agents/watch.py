@@ -32,16 +32,16 @@ from swimnomad.errors import OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.logs.messages import LogMessage, MessageKind, host_of
-from swimnomad.protocol.cluster_events import QueueName, ignore
+from swimnomad.protocol.cluster_events import ignore
 from swimnomad.protocol.cluster_views import MemberEntry, RaftInfo, Seen
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
+from swimnomad.scenario.backends.agents.sampling import LeavingSampler, QueueSampler
 from swimnomad.scenario.backends.agents.silences import Silences
 from swimnomad.scenario.facts.events import ApiListening
 from swimnomad.scenario.facts.leadership import LeadershipClaimed
 from swimnomad.scenario.facts.lists import AddressSeen, ListsDescribed
-from swimnomad.scenario.facts.messages import AgentWarned, MessageArrived
+from swimnomad.scenario.facts.messages import AgentWarned, EventTooOld, MessageArrived
 from swimnomad.scenario.facts.nomad_clients import ClientsListed
-from swimnomad.scenario.facts.queues import QueueDepthSeen
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
@@ -55,8 +55,6 @@ POLL_INTERVAL_MAX = 1.0
 PEERS_INTERVAL = 0.5
 """Seconds between two reads of the Raft peers of swimnomad's agent, which have no event."""
 TRAFFIC_INTERVAL = 2.0
-QUEUE_INTERVAL, QUEUE_BACKOFF = 1.0, 10.0
-"""The time between two samples of all queues: seconds, and a multiple of what a sample takes."""
 SILENCE_MAX = 30.0
 """Seconds for which a running node may fail to return its member list before the run ends."""
 
@@ -66,6 +64,7 @@ class AgentsWatch:
 
     Attributes:
         slowed: The nodes that are starved or have a CPU limit, and so may not respond for long.
+        leaving: The sampler of members that are listed as leaving, from `start` on.
     """
 
     def __init__(self, stream: EventStream, nursery: trio.Nursery) -> None:
@@ -101,6 +100,8 @@ class AgentsWatch:
         """Set the clock to zero, and follow the running nodes."""
         facts, self._roster, self._zero = self._facts, roster, time.time()
         nodes = [roster.members[name] for name in cluster.node_regions]
+        self._queues = QueueSampler(self._stream, roster, lambda: self.now)
+        self.leaving = LeavingSampler(self._stream, roster, lambda: self.now)
         self._suspicion_max = cluster.bound(len(nodes)).suspicion_max
         has_lists = any(node.has_member_list for node in nodes)
         self._emit(ListsDescribed(0.0, has_membership=has_lists, show_suspicions=True))
@@ -112,7 +113,7 @@ class AgentsWatch:
         self._tasks.append(self._start_task(self._poll_addresses))
         for name in facts.nodes.running:
             await self.follow(name)
-        self._tasks.append(self._start_task(self._poll_queues))
+        self._tasks += [self._start_task(self._queues.run), self._start_task(self.leaving.run)]
         if facts.clients.lives:
             self._tasks.append(self._start_task(self._poll_clients))
         while missing := sorted(facts.clients.lives.keys() - facts.clients.ready):
@@ -147,6 +148,7 @@ class AgentsWatch:
             return
         if not is_paused:
             self._silences.forget(name)
+            self._queues.forget(name)
             self._emit(LeadershipClaimed(self.now, name, is_leader=False))
             self._stop_polling(name)
         self._observer.stopped(self.now, name)
@@ -161,6 +163,11 @@ class AgentsWatch:
         self._silences.review(self.now)
         for name in self._roster.members:
             self._observer.expire_suspicions(self.now, name, self._suspicion_max)
+
+    async def take_samples(self) -> None:
+        """Read what is otherwise read only at intervals."""
+        await self._queues.sample()
+        await self.leaving.sample()
 
     async def finish(self) -> None:
         """Stop polling, and publish the final traffic sample. Call this while the agents run."""
@@ -244,19 +251,6 @@ class AgentsWatch:
                 and facts.lists.views[observer].get(subject) == "alive"
             }
             await run_for_each(self._read_addresses, observers)
-
-    async def _poll_queues(self) -> None:
-        """Emit the deepest queue of each kind at intervals. Slow replies make them longer."""
-        while True:
-            began, nodes = self.now, self._facts.nodes
-            names = [name for name in nodes.running if name not in (*self.slowed, *nodes.tests)]
-            deepest: dict[QueueName, tuple[int, str]] = {}
-            for name in names:  # One at a time, so that the nodes are not starved of CPU.
-                for queue, depth in (await self._roster.members[name].queue_depths()).items():
-                    deepest[queue] = max(deepest.get(queue, (0, "")), (depth, name))
-            for queue, (depth, name) in deepest.items():
-                self._emit(QueueDepthSeen(self.now, queue, depth, name))
-            await trio.sleep(max(QUEUE_INTERVAL, QUEUE_BACKOFF * (self.now - began)))
 
     async def _read_addresses(self, observer: str) -> None:
         facts = self._facts
@@ -379,6 +373,7 @@ class AgentsWatch:
         self._observer.started(node.name, {})
         node.on_log = partial(self._on_log, node)
         node.on_event = lambda name: self._emit(MessageArrived(self.now, "event", name, node.name))
+        node.on_old_event = lambda *old: self._emit(EventTooOld(self.now, node.name, *old))
         if node.logs_members:
             self._on_members(node.name, node.logged.values())
         with suppress(NoAnswer, OperationError):  # The poll below reports a lasting failure.

@@ -17,7 +17,9 @@ import trio  # noqa: TID251 - real programs run in real time
 
 from swimnomad.base.children import RESTART_HINT, STDIN_HINT, exit_text, module_command
 from swimnomad.base.redaction import KnownSecrets, redact
+from swimnomad.base.texts import printable
 from swimnomad.clusters.api import read_all
+from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.clusters.program_node import (
     TAIL_LINES,
     TAIL_WIDTH,
@@ -42,6 +44,9 @@ from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.products.launch import NodeSetup, expand
 from swimnomad.products.logs.lines import without_colours
 from swimnomad.products.program import Program, node_values
+from swimnomad.products.serf_agent import SERF_AGENT
+from swimnomad.protocol.cluster_events import QueueName
+from swimnomad.scenario.backends.hosts import serf_calls
 
 LEAVE_TIME = 30.0
 IDLE_TIME, SETTLE_TIME = 0.5, 2.0
@@ -326,6 +331,30 @@ class HostNode(ProgramNode):
             why = last_line(errors) or last_line(output)
             raise NoAnswer(f"{Path(command[0]).name} exited with status {status}: {why}")
         return output
+
+    @property
+    def _has_serf_rpc(self) -> bool:
+        """Whether it is a Serf agent with the default RPC address, and without an auth token."""
+        program = self.program
+        return program.definition is SERF_AGENT and not (program.args or program.env)
+
+    async def send_event(self, name: str, payload: bytes) -> None:
+        if not self._has_serf_rpc:
+            await super().send_event(name, payload)
+            return
+        try:
+            await serf_calls.send_event(self.number, name, payload)
+        except Unavailable as error:
+            text = printable(f"{self.name}: event failed: {error}")
+            raise OperationError(text, may_have_happened=True) from None
+
+    async def queue_depths(self) -> dict[QueueName, int]:
+        if not self._has_serf_rpc:
+            return await super().queue_depths()
+        try:
+            return await serf_calls.queue_depths(self.number)
+        except Unavailable:
+            return {}
 
     async def leave(self) -> None:
         """Make the program leave the cluster, and wait until it has exited.

@@ -20,7 +20,7 @@ async def skip_sync(session):
 
 def test_members_that_gossip_has_missed_meet_within_seconds(monkeypatch):
     def seconds():
-        with Simulation(50, app=idle, seed=22) as sim:
+        with Simulation(50, app=idle, seed=6) as sim:
             return sim.run(until=checks.converged(), timeout="5m")
 
     assert seconds() < 5

@@ -68,7 +68,8 @@ expect: [{transitions: {of: of crash, as: [alive, left]}, of: crash, at: 60s}]
 
 def test_leave_is_observed_while_in_progress() -> None:
     text = """
-steps: [{after: converged, leave: random, id: bye}]
+cluster: {profile: lan, start: converged}
+steps: [{leave: random, id: bye}]
 expect:
   - {transitions: {of: of bye, as: [alive, left]}, within: 20s, of: bye}
   - {status: {of: of bye, as: left}, within: 20s, of: bye}

@@ -45,7 +45,7 @@ def test_check_of_the_final_state_is_not_postponed():
 
 
 def test_run_does_not_wait_for_convergence_during_a_partition():
-    text = "steps: {after: converged, partition: node-1}\n"
+    text = "cluster: {start: converged}\nsteps: {partition: node-1}\n"
     result = run(text + "expect: {status: {of: node-1, as: failed, seen-by: node-2}, within: 60s}")
     assert result.cluster_seconds < result.checks[0].after_s + 2
 

@@ -92,8 +92,8 @@ def test_elapsed_time_is_measured_from_the_end_of_a_fault() -> None:
 
 
 CUT_OFF = """
-cluster: {nodes: 7, raft: true}
-steps: [{after: converged, heal: }, {after: leader, partition: {side: node-6}, id: cut}]
+cluster: {nodes: 7, raft: true, start: converged}
+steps: [{after: leader, partition: {side: node-6}, id: cut}]
 expect:
   - {leader: , at: 60s}
   - {converged: , at: 60s}

@@ -165,7 +165,7 @@ def test_restart_applies_and_keeps_a_setting(setting, is_reachable):
 cluster: {{nodes: 3, product: consul, encrypt: true, start: converged}}
 steps:
   - {{leave: node-3}}
-  - {{restart: {{target: node-3, overrides: {{{setting}}}}}}}
+  - {{restart: {{target: node-3, data: empty, overrides: {{{setting}}}}}}}
   - {{after: 1s, kill: node-3}}
   - {{restart: node-3}}
 expect: [{{status: {{of: node-3, as: alive, seen-by: node-1}}, at: 28s}}, {{flaps: 0, at: 28s}}]

@@ -14,6 +14,7 @@ from typing import Final
 from swimnomad.base.names import Address, address_at
 from swimnomad.protocol.serf.events import Lifecycle, Status
 from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.serf.plain import PlainNode
 from swimnomad.protocol.serf.timers import QueueCheckTick, ReapTick, ReconnectTick
 from swimnomad.protocol.swim.timers import ProbeTick, PushPullTick
 from swimnomad.protocol.wire.messages import NodeState
@@ -70,13 +71,16 @@ def is_settled(nodes: Mapping[Address, SerfNode]) -> bool:
         if len(pool) < len(live) or any(entry.state is NodeState.SUSPECT for entry in live):
             return False
         view = _view(first)
-        if not (
-            all(_view(node) == view for node in pool)
-            and _agree_on_departures(pool)
-            and _agree_on_events(pool)
-        ):
+        if any(_view(node) != view for node in pool):
+            return False
+        if _has_serf(first) and not (_agree_on_departures(pool) and _agree_on_events(pool)):
             return False
     return True
+
+
+def _has_serf(node: SerfNode) -> bool:
+    """Return whether a node exchanges Serf's state. Otherwise its Lamport times are private."""
+    return not isinstance(node, PlainNode)
 
 
 def _can_reconnect(node: SerfNode, nodes: Mapping[Address, SerfNode]) -> bool:
@@ -93,7 +97,8 @@ def _view(node: SerfNode) -> object:
             member = member_of(entry.name)
             if member is None or member.status is not Status.ALIVE:
                 return object()  # A leave or prune is still to be refuted. This equals no view.
-            live[entry.name] = entry.address, entry.incarnation, entry.state, member.status_ltime
+            ltime = member.status_ltime if _has_serf(node) else None
+            live[entry.name] = entry.address, entry.incarnation, entry.state, ltime
     keys = keyring and (keyring.primary, set(keyring.keys))
     return live, config.label, keys, config.verify_incoming, config.verify_outgoing
 

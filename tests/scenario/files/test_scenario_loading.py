@@ -349,7 +349,7 @@ expect:
         (
             "expect:\n  - status: {of: node-1, as: dead}\n",
             2,
-            "invalid value 'dead'; expected one of alive, failed, left, none",
+            "invalid value 'dead'; expected one of alive, leaving, failed, left, none",
         ),
         (
             "expect:\n  - converged:\n  - converged:\n    always: yes\n",

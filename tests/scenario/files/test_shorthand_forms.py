@@ -168,7 +168,7 @@ def test_unknown_backend_error_suggests_the_closest_match() -> None:
         ("expect: [{converged: yes}]", "expected no value, got 'yes'"),
         (
             "expect: [{status: node-1}]",
-            "expected a mapping with the keys of, as, seen-by, got 'node-1'",
+            "expected a mapping with the keys of, as, seen-by, tags, got 'node-1'",
         ),
     ],
 )

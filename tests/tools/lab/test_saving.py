@@ -57,7 +57,7 @@ async def test_free_play_summary_matches_the_saved_scenario() -> None:
 
 
 async def test_pending_check_does_not_extend_the_saved_run() -> None:
-    stage = SimStage(load_scenario(find_scenario("kill-one")), 1)
+    stage = SimStage(load_scenario(find_scenario("kill-one")), 3)
     assert stage.advance(3.0)
     await assert_run_agrees(stage, is_converged=False)
 

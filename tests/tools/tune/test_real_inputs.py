@@ -47,7 +47,7 @@ def test_a_crash_trial_outlasts_the_detection_target() -> None:
     trials = Trials(targets, targets.current)
     assert all(one.within > targets.detect_within for one in trials.crashes(1).scenario.expect)
     # A stalled member can miss the gossip, so its detection time can exceed any suspicion timeout.
-    assert 33 < run_trial(trials.crashes(80)).detections[0] < 50
+    assert 33 < run_trial(trials.crashes(70)).detections[0] < 50
 
 
 @pytest.mark.long

@@ -1,6 +1,7 @@
 number: 1
 title: A crash
 scenario: kill-one
+seed: 3
 steps:
   - text: >-
       Five nodes monitor each other. There is no central member list: each node keeps its own, and

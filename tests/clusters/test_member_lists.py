@@ -85,7 +85,9 @@ async def test_nomad_server_on_two_networks_has_both_addresses():
     entry = {"Name": "a.eu", "Addr": "192.0.2.1", "Port": 4648, "Status": "leaving", "Tags": tags}
     (observed,) = await nomad_members(source_of(NomadSource, {"Members": [entry]}))
     assert (observed.name, observed.servers) == ("a.eu", ("192.0.2.1:4647", "192.0.2.9:4647"))
-    assert launched("nomad", {"Members": [entry]}) == [("a.eu", "alive", "192.0.2.1:4648", "eu")]
+    assert launched("nomad", {"Members": [entry]}) == [
+        ("a.eu", "alive", "192.0.2.1:4648", "eu", True)
+    ]
 
 
 def test_staging_server_does_not_vote():

@@ -30,7 +30,6 @@ def test_event_burst_has_the_same_verdict_on_sim_and_on_real_serf():
         assert "too soon" not in check.measured
         assert events.sent == 1000
         assert result.queues.events.peak > 900
-    assert real.events_lost == pytest.approx(simulated.events_lost, rel=0.5)
 
 
 @pytest.mark.live

@@ -13,7 +13,7 @@ from typing import Final
 
 from swimnomad.base.names import address_at
 from swimnomad.protocol.serf.context import SerfContext
-from swimnomad.protocol.serf.events import Status
+from swimnomad.protocol.serf.events import Member, Status
 from swimnomad.protocol.serf.lamport import LTIME_MAX
 from swimnomad.protocol.serf.membership import IGNORE, IntentDecision
 from swimnomad.protocol.serf.timers import PruneDue
@@ -28,11 +28,13 @@ _STALE_JOIN_BYTES_MAX: Final = 256
 class IntentTraffic:
     """Handles the join and leave intents that a node sends and receives."""
 
-    __slots__ = ("_context", "_is_safe")
+    __slots__ = ("_context", "_is_safe", "verifies_implied_leaves")
 
     def __init__(self, context: SerfContext) -> None:
         self._context = context
         self._is_safe = context.config.swim.compat == "safe"
+        self.verifies_implied_leaves = self._is_safe
+        """Whether a member is notified if only a push/pull has made it `leaving`."""
 
     def on_join(self, intent: JoinIntent, payload: bytes, now: float) -> None:
         """Apply a gossiped join intent, and rebroadcast `payload` unchanged if it is new."""
@@ -56,7 +58,7 @@ class IntentTraffic:
     def on_implied(self, intent: JoinIntent | LeaveIntent, now: float) -> None:
         """Apply an intent inferred from a push/pull. It may be wrong, so do not rebroadcast it."""
         if isinstance(intent, LeaveIntent):
-            self._apply_leave(intent, now)
+            self._on_implied_leave(intent, now)
             return
         context = self._context
         decision = context.membership.on_join_intent(
@@ -72,22 +74,42 @@ class IntentTraffic:
             # peer now lists us as leaving, so refute it. Serf does not handle this case.
             self._contradict(now)
 
+    def _on_implied_leave(self, intent: LeaveIntent, now: float) -> None:
+        """Apply a leave from a push/pull, and let a member that is alive refute it.
+
+        A peer that has a restarted member's join intent, but not yet its alive message, lists it as
+        left at the time of that join. The implied leave is one tick later, and overrides the join.
+        It is not gossiped, so the member would hear of it only after several more push/pulls.
+        """
+        table = self._context.table
+        before = table.get(intent.node)
+        self._apply_leave(intent, now)
+        if self.verifies_implied_leaves and before is not None and before.status is Status.ALIVE:
+            member = table.get(intent.node)
+            if member is not None and member.status is Status.LEAVING:
+                self._send_leave_to(member)
+
     def _send_tied_leave(self, intent: JoinIntent) -> None:
         """Forward a leave intent to the member it names, in case a join has the same Lamport time.
 
         A push/pull lists status times but not their kind. If a member's last join ties with a leave
         that it never received, no exchange reveals the difference. Only the member can resolve
         this: it refutes the leave, or ignores it if it really is leaving.
+        """
+        member = self._context.membership.find_tied(intent.node, intent.ltime)
+        if member is not None:
+            self._send_leave_to(member)
+
+    def _send_leave_to(self, member: Member) -> None:
+        """Send a member that is listed as leaving a leave intent about itself.
 
         The leave is sent one tick newer. A real Serf agent may have adopted the time from a
         push/pull, and refutes only newer intents.
         """
-        member = self._context.membership.find_tied(intent.node, intent.ltime)
-        if member is not None:
-            to = address_at(member.ip, member.port)
-            ltime = min(member.status_ltime + 1, LTIME_MAX)
-            payload = encode_serf(LeaveIntent(ltime, member.name))
-            self._context.orders.append(SendUserMessage(to, payload, member.name))
+        to = address_at(member.ip, member.port)
+        ltime = min(member.status_ltime + 1, LTIME_MAX)
+        payload = encode_serf(LeaveIntent(ltime, member.name))
+        self._context.orders.append(SendUserMessage(to, payload, member.name))
 
     def broadcast_join(self, now: float) -> None:
         """Broadcast a join intent for the local node."""

@@ -151,7 +151,6 @@ class SerfNode:
         "_context",
         "_departures",
         "_events",
-        "_intents",
         "_keyring",
         "_keys",
         "_name_vote",
@@ -163,6 +162,7 @@ class SerfNode:
         "_rng",
         "_sent_queries",
         "_unborn",
+        "intents",
         "joins",
         "sets_tags_while_leaving",
         "swim",
@@ -186,9 +186,9 @@ class SerfNode:
         self._reap_timeout = reap_timeout
         self._unborn = Member(config.swim.name, b"", 0, config.tags, Status.NONE, b"")
         self._context = context = SerfContext(config, rng)
-        self._intents = IntentTraffic(context)
-        self._departures = Departures(context, self._intents)
-        self.joins = SerfJoins(context, self._intents, rng)
+        self.intents = IntentTraffic(context)
+        self._departures = Departures(context, self.intents)
+        self.joins = SerfJoins(context, self.intents, rng)
         self._events = UserEvents(context)
         writer = StateWriter(
             context.clocks, context.table, context.membership.ghosts, self._events.buffer
@@ -219,8 +219,8 @@ class SerfNode:
             PingCompleted: Positioning(context).on_ping_completed,
         }
         self._on_serf_message: dict[type, Callable[[Any, bytes, float], None]] = {
-            JoinIntent: self._intents.on_join,
-            LeaveIntent: self._intents.on_leave,
+            JoinIntent: self.intents.on_join,
+            LeaveIntent: self.intents.on_leave,
             UserEvent: self._events.on_event,
             Query: self._received_queries.on_query,
             QueryResponse: self._sent_queries.on_response,
@@ -577,7 +577,7 @@ class SerfNode:
             return
         witness_clocks(state, self._context.clocks)
         for intent in implied_intents(state, self._context.table):
-            self._intents.on_implied(intent, now)
+            self.intents.on_implied(intent, now)
         buffer = self._events.buffer
         if event.is_join and self.joins.ignores_old_events:
             buffer.ltime_min = max(buffer.ltime_min, state.event_ltime)

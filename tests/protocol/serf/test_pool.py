@@ -198,6 +198,23 @@ def test_leave_with_same_ltime_as_missed_join_is_refuted(prune: bool) -> None:
     assert not a.node._context.membership.ghosts
 
 
+@pytest.mark.parametrize(("compat", "status"), [("safe", "alive"), ("upstream", "leaving")])
+def test_leave_that_only_a_push_pull_implies_is_refuted_at_once(compat: str, status: str) -> None:
+    net = Net()
+    a, b, c = net.pool(3, "local", gossip={"compat": compat}, reconnect_interval=0.0)
+    net.partition([a, b], [c])
+    net.until(lambda: c.status("b") == "failed")
+    c.force_leave("b")
+    net.run(60.0)  # The intent has used up its transmissions.
+    joined = a.node.members["b"].status_ltime
+    net.partition([a, b, c])
+    c.join(a)
+    net.run(0.1)
+    assert a.node.members["b"].status_ltime > joined
+    net.run(0.9)
+    assert a.status("b") == status
+
+
 @pytest.mark.parametrize("prune", [False, True])
 def test_upstream_agent_rejoins_after_missing_its_force_leave(prune: bool) -> None:
     """Upstream Serf adopts a status ltime silently, then refutes only newer leaves."""

@@ -31,10 +31,15 @@ def test_late_check_says_how_late_it_was():
     assert re.match(r"all 4 peers marked \S+ failed after 39.7 s, 4.\d+ s late", check.measured)
 
 
-@pytest.mark.slow
 def test_brief_violation_names_the_observer_the_member_and_the_time():
-    result = simulate_built_in("rolling-restart", "cluster.nodes=30")
-    assert re.fullmatch(r"\S+ listed \S+ as failed at 47.2 s", result.checks[0].measured)
+    # A pruned member is listed as left, and removed at the same instant.
+    result = simulate("""
+cluster: {nodes: 3, profile: lan, start: converged}
+steps: [{at: 1s, kill: node-3}, {at: 10s, prune: {target: node-3, by: node-1}}]
+expect: [{status: {of: node-3, as: [alive, failed, none]}, always: true}]
+duration: 14s
+""")
+    assert result.checks[0].measured == "node-1 listed node-3 as left at 10 s"
     assert " 0 s" not in "\n".join(report_lines(result))
 
 

@@ -168,8 +168,8 @@ class StatusCheck(CheckKind, tag="status"):
     """All running observers (`seen-by`, default: all) list each node of `of` with a status in `as`.
 
     The statuses are `alive`, `failed`, `left` and `none` (not listed). On `sim`, there is also
-    `leaving`, which `alive` includes only for a node that is not running. There, `tags` also
-    requires each entry to have these tags.
+    `leaving`. `alive` includes it only together with `left`, or for a node that is not running. On
+    `sim`, `tags` also requires each entry to have these tags.
     """
 
     HAS_HISTORY: ClassVar[bool] = True
@@ -221,6 +221,8 @@ class StatusCheck(CheckKind, tag="status"):
         self._lives, lists = facts.nodes.lives, facts.lists
         # A node that really is leaving passes through that status on its way from alive to left.
         self._allowed_if_stopped = self._allowed | ({"leaving"} if "alive" in self.seen else set())
+        if "left" in self.seen:
+            self._allowed = self._allowed_if_stopped
         self._watch = PairWatch(
             self._lives, lists.views, lists.leaving, self, scene.start, follows_steps=follows_steps
         )

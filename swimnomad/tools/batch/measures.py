@@ -262,8 +262,8 @@ _RELEASED: Mapping[str, Measure] = {
 """The released columns, whose order is fixed. Measures that are not figures are defined here."""
 MEASURES: Mapping[str, Measure] = {
     **_RELEASED,
-    **{name: measure for name, measure in _every_figure() if name not in _RELEASED},
     **dict(_queue_measures()),
+    **{name: measure for name, measure in _every_figure() if name not in _RELEASED},
 }
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
 APPENDED = tuple(MEASURES)[tuple(MEASURES).index(CONVERGENCE) :]

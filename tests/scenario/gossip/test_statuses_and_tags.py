@@ -72,6 +72,19 @@ def test_running_node_that_is_listed_as_leaving_is_not_converged():
     assert "node-5 as leaving" in result.headline
 
 
+def test_leaving_passes_a_check_that_allows_both_alive_and_left():
+    result = run(
+        converged(5),
+        "at: 1s, force-leave: {target: node-5, by: node-1}",
+        seconds=10,
+        expect=[
+            f"status: {{of: node-5, as: [{seen}]}}, always: true"
+            for seen in ("alive, left", "alive")
+        ],
+    )
+    assert [check.passed for check in result.checks] == [True, False]
+
+
 @pytest.mark.slow
 def test_nodes_that_are_stuck_leaving_after_a_mass_restart_are_in_the_headline():
     """Real Serf can get stuck like this: hashicorp/serf#662."""

@@ -179,8 +179,9 @@ class Oracle:
 
     def status(self, state):
         observers = self.observers(state) - {self.subject}
-        statuses = (state.checked_status(one, self.subject) for one in observers)
-        return all(status in self.arguments["as"] for status in statuses)
+        wanted = self.arguments["as"]
+        status = state.status if "left" in wanted else state.checked_status
+        return all(status(one, self.subject) in wanted for one in observers)
 
     def health_score(self, state):
         return all(state.health[node] <= self.arguments["max"] for node in state.running)

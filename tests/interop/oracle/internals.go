@@ -36,6 +36,12 @@ func pushPull(m *memberlist.Memberlist)
 //go:linkname pushPullScale github.com/hashicorp/memberlist.pushPullScale
 func pushPullScale(interval time.Duration, members int) time.Duration
 
+// broadcastsOf returns memberlist's own queue, whose depth it does not publish.
+func broadcastsOf(m *memberlist.Memberlist) *memberlist.TransmitLimitedQueue {
+	field := reflect.ValueOf(m).Elem().FieldByName("broadcasts")
+	return *(**memberlist.TransmitLimitedQueue)(unsafe.Pointer(field.UnsafeAddr()))
+}
+
 // converge gives every member the complete member list, with no broadcasts pending.
 func converge(lists []*memberlist.Memberlist) {
 	var roster []*alive
@@ -45,13 +51,11 @@ func converge(lists []*memberlist.Memberlist) {
 		roster = append(roster, &alive{1, n.Name, n.Addr, n.Port, n.Meta, versions})
 	}
 	for i, m := range lists {
-		field := reflect.ValueOf(m).Elem().FieldByName("broadcasts")
-		broadcasts := *(**memberlist.TransmitLimitedQueue)(unsafe.Pointer(field.UnsafeAddr()))
 		for j, other := range roster {
 			if i != j {
 				aliveNode(m, other, nil, false)
 			}
 		}
-		broadcasts.Reset()
+		broadcastsOf(m).Reset()
 	}
 }

@@ -31,20 +31,46 @@ type experiment struct {
 	Members        int
 	Duration, Loss float64
 	Faults         []fault
+	EventBuffer    int  `json:"event_buffer"`
+	IsDetailed     bool `json:"is_detailed"`
 }
 
 type fault struct {
-	Kind       string // kill, pause or partition
+	Kind       string
 	At, Length float64
 	Nodes      []int // numbered from 1
+	To         []int
+	Count      int
 }
 
 // network delivers packets according to a fault schedule that is known in advance.
 type network struct {
 	experiment
 	traffic
-	hosts map[string]*host
+	hosts sync.Map // the latest *host at each address
 	start time.Time
+}
+
+// addHost connects a new process to the network, in place of any earlier one with its number.
+func (n *network) addHost(number int) *host {
+	h := &host{
+		net:     n,
+		number:  number,
+		addr:    addressOf(number),
+		packets: make(chan *memberlist.Packet, 512),
+		streams: make(chan net.Conn, 128),
+	}
+	n.hosts.Store(h.addr.String(), h)
+	return h
+}
+
+func (n *network) hostAt(addr string) *host {
+	h, _ := n.hosts.Load(addr)
+	return h.(*host)
+}
+
+func addressOf(number int) *net.UDPAddr {
+	return &net.UDPAddr{IP: net.IP{10, 0, byte(number >> 8), byte(number)}, Port: 4648}
 }
 
 func seconds(count float64) time.Duration { return time.Duration(count * float64(time.Second)) }
@@ -108,7 +134,7 @@ func (h *host) DialAddressTimeout(a memberlist.Address, t time.Duration) (net.Co
 }
 
 func (h *host) WriteTo(b []byte, addr string) (time.Time, error) {
-	now, to := time.Now(), h.net.hosts[addr]
+	now, to := time.Now(), h.net.hostAt(addr)
 	if h.isDead.Load() {
 		return now, nil
 	}
@@ -129,7 +155,7 @@ func (h *host) DialTimeout(addr string, timeout time.Duration) (net.Conn, error)
 	if h.isDead.Load() {
 		return nil, net.ErrClosed
 	}
-	n, to := h.net, h.net.hosts[addr]
+	n, to := h.net, h.net.hostAt(addr)
 	n.countDial()
 	syn := n.segment(h, to, time.Now(), handshakeTimeout)
 	handshake := time.Until(n.segment(to, h, syn, handshakeTimeout))

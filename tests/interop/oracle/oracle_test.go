@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"maps"
 	"math/rand/v2"
-	"net"
 	"os"
+	"path/filepath"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -27,20 +29,40 @@ var (
 const (
 	nameFormat       = "node-%d.global"
 	pushPullInterval = 30 * time.Second
-	warmUp           = 30 * time.Second // one reconnect interval, so that Serf's timer has the simulator's phase
+	warmUp           = 30 * time.Second // one reconnect interval
 )
 
 type result struct {
 	totals
+	details
 	Changes [][4]any `json:"changes"` // time, observer, subject, whether it is now failed
 }
 
 type cluster struct {
 	network
-	members []*serf.Serf
-	done    chan struct{}
-	lock    sync.Mutex
-	changes [][4]any
+	t         *testing.T
+	snapshots string // directory
+	done      chan struct{}
+	lock      sync.Mutex // guards the fields below
+	members   map[int]*serf.Serf
+	changes   [][4]any
+	details   details
+}
+
+// member returns the latest process of a node, or nil if it has never started.
+func (c *cluster) member(number int) *serf.Serf {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	return c.members[number]
+}
+
+// running returns the members that have not been shut down, by number.
+func (c *cluster) running() map[int]*serf.Serf {
+	c.lock.Lock()
+	members := maps.Clone(c.members)
+	c.lock.Unlock()
+	maps.DeleteFunc(members, func(_ int, m *serf.Serf) bool { return m.State() == serf.SerfShutdown })
+	return members
 }
 
 // tags returns the tags of a simulated node.
@@ -52,44 +74,65 @@ func tags() map[string]string {
 	}
 }
 
-func (c *cluster) boot(t *testing.T, h *host) *serf.Serf {
-	events := make(chan serf.Event, 64)
+func (c *cluster) boot(h *host, pushPullInterval time.Duration) *serf.Serf {
 	config := serf.DefaultConfig()
+	events := make(chan serf.Event, 64)
+	if c.isRestarted(h.number) {
+		config.SnapshotPath = filepath.Join(c.snapshots, strconv.Itoa(h.number))
+		// With a snapshot, Serf drops the events that do not fit in the channel.
+		events = make(chan serf.Event, 4096)
+	}
 	config.NodeName, config.Tags = fmt.Sprintf(nameFormat, h.number), tags()
-	config.EventCh, config.DisableCoordinates = events, true
+	config.EventCh, config.EventBuffer, config.DisableCoordinates = events, c.EventBuffer, true
 	config.LogOutput, config.Logger = nil, log.New(io.Discard, "", 0)
 	config.MemberlistConfig.Transport, config.MemberlistConfig.Logger = h, config.Logger
-	config.MemberlistConfig.PushPullInterval = 0 // see exchangeState
+	config.MemberlistConfig.PushPullInterval = pushPullInterval
 	go c.watch(h, events)
 	member, err := serf.Create(config)
 	if err != nil {
-		t.Fatal(err)
+		panic(err)
 	}
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	c.members[h.number] = member
 	return member
 }
 
-// watch records when a member marks another as failed, and when it sees it alive again.
+// watch records the events of one process until the run ends.
 func (c *cluster) watch(h *host, events chan serf.Event) {
 	failed := map[string]bool{}
 	for {
 		select {
 		case event := <-events:
-			isFailed := event.EventType() == serf.EventMemberFailed
-			for _, member := range event.(serf.MemberEvent).Members {
-				if isFailed != failed[member.Name] && !h.isDead.Load() {
-					failed[member.Name] = isFailed
-					var subject int
-					fmt.Sscanf(member.Name, nameFormat, &subject)
-					c.lock.Lock()
-					change := [4]any{time.Since(c.start).Seconds(), h.number, subject, isFailed}
-					c.changes = append(c.changes, change)
-					c.lock.Unlock()
-				}
+			if !h.isDead.Load() {
+				c.recordChanges(h, event, failed)
+				c.recordDelivery(h, event)
 			}
 		case <-c.done:
 			return
 		}
 	}
+}
+
+// recordChanges records when a member marks another as failed, and when it sees it alive again.
+func (c *cluster) recordChanges(h *host, event serf.Event, failed map[string]bool) {
+	memberEvent, _ := event.(serf.MemberEvent)
+	isFailed := event.EventType() == serf.EventMemberFailed
+	for _, member := range memberEvent.Members {
+		if isFailed != failed[member.Name] {
+			failed[member.Name] = isFailed
+			change := [4]any{time.Since(c.start).Seconds(), h.number, numberOf(member), isFailed}
+			c.lock.Lock()
+			c.changes = append(c.changes, change)
+			c.lock.Unlock()
+		}
+	}
+}
+
+func numberOf(member serf.Member) int {
+	var number int
+	fmt.Sscanf(member.Name, nameFormat, &number)
+	return number
 }
 
 // exchangeState runs push/pull at a random phase, as in a pool that has been up for a long time.
@@ -105,61 +148,43 @@ func (c *cluster) exchangeState(h *host, m *memberlist.Memberlist) {
 	}
 }
 
-// inject schedules what a fault does to the processes. The network applies the rest.
-func (c *cluster) inject(f fault) {
-	for _, number := range f.Nodes {
-		member := c.members[number-1]
-		switch f.Kind {
-		case "kill":
-			time.AfterFunc(seconds(f.At), func() { member.Shutdown() })
-		case "pause":
-			time.AfterFunc(seconds(f.At), func() { stopTickers(member.Memberlist()) })
-			time.AfterFunc(seconds(f.At+f.Length), func() { startTickers(member.Memberlist()) })
-		}
-	}
-}
-
 func run(t *testing.T, e experiment) result {
-	c := &cluster{done: make(chan struct{})}
-	c.experiment, c.hosts, c.totals.Kinds = e, map[string]*host{}, map[string]int{}
+	c := &cluster{t: t, snapshots: t.TempDir(), done: make(chan struct{})}
+	c.experiment, c.members, c.totals.Kinds = e, map[int]*serf.Serf{}, map[string]int{}
+	c.start = time.Now().Add(warmUp)
 	var hosts []*host
 	var lists []*memberlist.Memberlist
 	for number := 1; number <= e.Members; number++ {
-		h := &host{
-			net:     &c.network,
-			number:  number,
-			addr:    &net.UDPAddr{IP: net.IP{10, 0, byte(number >> 8), byte(number)}, Port: 4648},
-			packets: make(chan *memberlist.Packet, 512),
-			streams: make(chan net.Conn, 128),
-		}
-		member := c.boot(t, h)
+		h := c.addHost(number)
+		member := c.boot(h, 0) // see exchangeState
 		// Members whose tickers start in the same instant would probe and gossip in step for ever.
 		// The first probe follows one second later, so it falls in the first second of the run.
 		stopTickers(member.Memberlist())
 		phase := warmUp - rand.N(time.Second)
 		time.AfterFunc(phase, func() { startTickers(member.Memberlist()) })
-		c.hosts[h.addr.String()], c.members = h, append(c.members, member)
 		hosts, lists = append(hosts, h), append(lists, member.Memberlist())
 	}
 	time.Sleep(warmUp)
-	c.start = time.Now()
 	converge(lists)
-	for i, member := range c.members {
-		if member.NumNodes() != e.Members {
-			t.Fatalf("node-%d knows %d of %d members", i+1, member.NumNodes(), e.Members)
+	for i, list := range lists {
+		if known := c.member(i + 1).NumNodes(); known != e.Members {
+			t.Fatalf("node-%d knows %d of %d members", i+1, known, e.Members)
 		}
-		go c.exchangeState(hosts[i], lists[i])
+		go c.exchangeState(hosts[i], list)
 	}
 	for _, f := range e.Faults {
-		c.inject(f)
+		time.AfterFunc(seconds(f.At), func() { c.inject(f) })
 	}
-	time.Sleep(seconds(e.Duration))
-	for _, member := range c.members {
+	if e.IsDetailed {
+		c.sampleUntilEnd()
+	}
+	time.Sleep(time.Until(c.start.Add(seconds(e.Duration))))
+	for _, member := range c.running() {
 		member.Shutdown()
 	}
 	time.Sleep(time.Hour) // Let every timer expire, so that all goroutines exit.
 	close(c.done)
-	return result{c.totals, c.changes}
+	return result{c.totals, c.details, c.changes}
 }
 
 // TestOracle is the entry point, because synctest is only available to tests.

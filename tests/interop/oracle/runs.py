@@ -12,14 +12,20 @@ import msgspec
 from swimnomad.protocol.cluster_events import TrafficSampled, ViewChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
+from tests.interop.oracle.details import Recorder
 
 
 class Fault(msgspec.Struct, frozen=True):
     kind: str
-    """`kill`, `pause` or `partition`."""
+    """A scenario step: `kill`, `pause`, `partition`, `leave`, `start`, `restart`, `join`, `tags` or
+    `event`. `wipe` is a restart without data and without a join address."""
     nodes: tuple[int, ...]
     at: float
     length: float = 0.0
+    count: int = 0
+    """Number of user events, which are sent at even intervals during `length`."""
+    to: tuple[int, ...] = ()
+    """The nodes to join."""
 
 
 class Experiment(msgspec.Struct, frozen=True):
@@ -27,6 +33,9 @@ class Experiment(msgspec.Struct, frozen=True):
     duration: float
     faults: tuple[Fault, ...]
     loss: float = 0.0
+    event_buffer: int = 512
+    is_detailed: bool = False
+    """Whether to record the deliveries, the queue depths and the wrong entries."""
 
 
 class Run(msgspec.Struct):
@@ -38,6 +47,14 @@ class Run(msgspec.Struct):
     """Number of messages of each kind; a packet can carry several."""
     changes: list[tuple[float, int, int, bool]] | None
     """Status changes: time, observer, subject, and whether it failed or recovered."""
+    deliveries: list[tuple[float, int, str, int]] = []
+    """Serf's events: time, observer, Serf's name of the kind, and the member or event number."""
+    depths: list[tuple[int, int, int]] = []
+    """The greatest depth of each of `details.QUEUES` on any node, once per sample interval."""
+    returns: list[float] = []
+    """The times at which the calls to leave or to change tags returned."""
+    wrong_entries: int = 0
+    """Entries in all member lists that are missing, or have a wrong status or tags, at the end."""
 
 
 def build_oracle(directory):
@@ -64,26 +81,55 @@ def run_memberlist(program, experiment, count):
 
 
 def run_simulator(experiment, count):
+    scenario = scenario_of(experiment)
+    return [simulate(experiment, scenario, seed)[0] for seed in range(1, count + 1)]
+
+
+def scenario_of(experiment):
     cluster = {"nodes": experiment.members, "profile": "lan", "compat": "upstream"}
+    # Serf's defaults apply to the Go program, and swimnomad's own agent rejoins after a leave.
+    overrides = {"event_buffer": experiment.event_buffer, "rejoin_after_leave": False}
+    faults = sorted(experiment.faults, key=lambda one: one.at)
     document = {
-        "cluster": {**cluster, "start": "converged"},
+        "cluster": {**cluster, "start": "converged", "overrides": overrides},
         "network": {"loss": experiment.loss},
         "duration": f"{experiment.duration}s",
-        "steps": [_step(fault) for fault in sorted(experiment.faults, key=lambda one: one.at)],
+        "steps": [step for fault in faults for step in _steps(fault)],
     }
-    scenario = load_text(json.dumps(document))
-    return [_simulate(scenario, seed) for seed in range(1, count + 1)]
+    return load_text(json.dumps(document))
 
 
-def _step(fault):
-    names = [f"node-{number}" for number in fault.nodes]
+def _names(numbers):
+    return [f"node-{number}" for number in numbers]
+
+
+def _steps(fault):
+    names, at = _names(fault.nodes), f"{fault.at}s"
+    if fault.kind == "wipe":
+        return [{"at": at, "restart": {"target": names, "data": "empty", "join": False}}]
+    if fault.kind == "join":
+        return [{"at": at, "join": {"target": names, "to": _names(fault.to)}}]
+    if fault.kind == "event":
+        return [
+            {
+                "at": f"{fault.at + fault.length * number / fault.count:.6f}s",
+                "event": {"name": "deploy", "payload": str(number), "target": names},
+            }
+            for number in range(fault.count)
+        ]
+    if fault.kind == "tags":  # A single step would change one node after another.
+        return [
+            {"at": at, "tags": {"target": name, "set": {"color": "green"}}, "background": True}
+            for name in names
+        ]
     arguments = {"side" if fault.kind == "partition" else "target": names}
     if fault.length:
         arguments["for"] = f"{fault.length}s"
-    return {"at": f"{fault.at}s", fault.kind: arguments}
+    return [{"at": at, fault.kind: arguments}]
 
 
-def _simulate(scenario, seed):
+def simulate(experiment, scenario, seed):
+    """Run the experiment's scenario once. Return the `Run`, and the result that a user gets."""
     changes, failed, kinds, sizes = [], set(), Counter(), Counter()
 
     def observe(event):
@@ -99,5 +145,10 @@ def _simulate(scenario, seed):
                 failed.symmetric_difference_update({pair})
                 changes.append((event.time, *pair, pair in failed))
 
-    result = run_scenario(scenario, seed, RunOptions(has_journal=False, watched_by=observe))
-    return Run(result.messages, result.bytes, sizes["push-pull"], kinds, changes)
+    recorder = Recorder(experiment.duration)
+    attach = recorder.attach if experiment.is_detailed else None
+    options = RunOptions(has_journal=False, watched_by=observe, observe=attach)
+    result = run_scenario(scenario, seed, options)
+    assert result.passed, result.headline
+    details = recorder.deliveries, recorder.depths, recorder.returns, recorder.wrong_entries
+    return Run(result.messages, result.bytes, sizes["push-pull"], kinds, changes, *details), result

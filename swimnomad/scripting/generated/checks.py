@@ -38,8 +38,8 @@ class CheckBuilder:
         `as_`.
 
         The statuses are `alive`, `failed`, `left` and `none` (not listed). On `sim`, there is also
-        `leaving`, which `alive` includes only for a node that is not running. There, `tags` also
-        requires each entry to have these tags.
+        `leaving`. `alive` includes it only together with `left`, or for a node that is not running.
+        On `sim`, `tags` also requires each entry to have these tags.
         """
         return CheckSpec("status", {"of": of, "as": as_, "seen-by": seen_by, "tags": tags})
 

@@ -52,7 +52,7 @@ WARNING_TEXTS: Mapping[str, WarningText] = {
     "queue": WarningText("Queue depth exceeds limit", "broadcast queue overflow", "at"),
     "queue-depth": WarningText("Intent, Query or Event queue depth: N", "deep queue", "at"),
     "stored-keyring": WarningText(
-        "Keyring exists but -encrypt given, using keyring",
+        "Keyring lacks the key given with -encrypt, using keyring",
         "stored keyring",
         "at",
         ", which took precedence over the configured key",

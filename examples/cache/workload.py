@@ -7,7 +7,8 @@ from collections import defaultdict
 from cache import Cache, open_cache
 
 KEYS = ("price", "stock", "title")
-STALE_SECONDS_MAX = 15
+STALE_SECONDS_MAX = 6
+"""Just above the cache's TTL."""
 
 
 class Workload:

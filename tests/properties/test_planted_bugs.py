@@ -20,7 +20,7 @@ from tests.properties.test_convergence import DEEP_NODES_MAX, check_convergence,
 
 def never_reconnects(monkeypatch):
     """This bug needs a partition longer than the gossip-to-the-dead time."""
-    monkeypatch.setattr(SerfJoins, "reconnect", lambda self: None)
+    monkeypatch.setattr(SerfJoins, "reconnect", lambda self, now: None)
 
 
 def truncates_push_pull(monkeypatch):

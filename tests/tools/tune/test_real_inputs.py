@@ -93,7 +93,7 @@ def test_alertmanager_trade_off_does_not_use_suspicion_multiplier() -> None:
     options = {"members": "12", "latency": "1ms", "loss": "0.1%", "stalls": "5s/10m"}
     options |= {"detect-within": "30s", "false-verdicts": "1/month", "product": "alertmanager"}
     advice = advised(
-        None, options, msgspec.structs.replace(SMALL, candidates=4, trials=12, survival_trials=1)
+        None, options, msgspec.structs.replace(SMALL, candidates=4, trials=40, survival_trials=1)
     )
     # There are too few trials to confirm the target of one false positive a month while also
     # meeting the detection target.

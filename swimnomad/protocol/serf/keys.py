@@ -135,27 +135,28 @@ class KeyManager:
         self._context = context
         self._swim = swim
         self._sent_queries = sent_queries
-        self._waiting: deque[ChangeKeys] = deque()
+        self.waiting: deque[ChangeKeys] = deque()
+        """The commands that have not been sent yet."""
         self._running: list[ChangeKeys] = []
 
     def change(self, command: ChangeKeys, now: float) -> None:
         """Queue a key query. Emits `KeysFinished` when all members respond or it times out."""
-        if len(self._waiting) >= WAITING_MAX:
+        if len(self.waiting) >= WAITING_MAX:
             self._refuse(command, "too many key operations are waiting")
         else:
-            self._waiting.append(command)
+            self.waiting.append(command)
             self.advance(now)
 
     def advance(self, now: float) -> None:
         """Send the waiting commands whose turn has come, or fail them after a shutdown.
 
-        The node calls this after every input, since any input may have finished a query.
+        While any wait, the node calls this after every input, which may have finished a query.
         """
-        while self._waiting:
+        while self.waiting:
             if self._context.lifecycle is Lifecycle.SHUTDOWN:
-                self._refuse(self._waiting.popleft(), "this node is shut down")
-            elif self._may_start(self._waiting[0]):
-                self._send(self._waiting.popleft(), now)
+                self._refuse(self.waiting.popleft(), "this node is shut down")
+            elif self._may_start(self.waiting[0]):
+                self._send(self.waiting.popleft(), now)
             else:
                 break
 

@@ -346,7 +346,8 @@ class SerfNode:
             self._feed(cast("SwimInput", incoming), now)
         else:
             self._on_other(incoming, now)
-        self._keys.advance(now)
+        if self._keys.waiting:
+            self._keys.advance(now)
         if context.orders or context.queues.intents.finished:
             self._settle(now)
         if context.queues.is_waiting() and self.swim.is_resting:

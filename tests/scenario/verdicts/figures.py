@@ -163,12 +163,15 @@ class Figures:
     def lasts_a_probe(self, fault, now):
         return min(fault.end, now) - fault.start + self.margin >= self.timing.probe_timeout
 
+    def is_announced(self, fault):
+        return fault.word == "left" and fault.start <= self.now + self.margin
+
     def possible_causes(self, accusation):
         return [
             fault
             for fault in self.faults
             if fault.end + self.margin >= accusation.probe_start
-            and (fault.word == "left" or self.lasts_a_probe(fault, self.now))
+            and (self.lasts_a_probe(fault, self.now) or self.is_announced(fault))
         ]
 
     def blame(self, observer, subject, accusation):

@@ -25,10 +25,11 @@ function extent(scale, from, to) {
 
 // --- steps ---------------------------------------------------------------------------------------
 
-/** Assign each step label to a row so that no labels overlap. */
+/** Assign each step label to a row so that no labels overlap. A burst shares one label. */
 export function placeSteps(steps, scale) {
   const ends = []; // right edge of the last label in each row
   const labels = [];
+  const latest = new Map(); // the last label that is shown with each text
   for (const step of steps) {
     const to = step.end ?? step.at;
     if (!isInside(scale, step.at, to)) continue;
@@ -36,9 +37,18 @@ export function placeSteps(steps, scale) {
     const width = textWidth(words, 11) + 14;
     const [begin, length] = extent(scale, step.at, to);
     const x = Math.max(Math.min(begin, scale.right - width), scale.left);
+    const same = latest.get(words);
+    if (same && x < same.x + width) {
+      ends[same.row] = Math.max(ends[same.row], begin + length);
+      labels.push({ step, row: same.row, x, words: "", begin, length });
+      continue;
+    }
     let row = ends.findIndex((end) => end <= x);
     if (row < 0) row = Math.min(ends.length, STEP_ROWS_MAX);
-    if (row < STEP_ROWS_MAX) ends[row] = Math.max(x + width, begin + length);
+    if (row < STEP_ROWS_MAX) {
+      ends[row] = Math.max(x + width, begin + length);
+      latest.set(words, { row, x });
+    }
     labels.push({ step, row, x, words, begin, length });
   }
   return { labels, height: Math.max(ends.length, 1) * STEP_ROW + 8 };
@@ -50,12 +60,14 @@ export function drawSteps({ labels, height }, bottom) {
     const top = isLabelled ? 4 + row * STEP_ROW : height - 4;
     // Other faults are drawn on the lanes of their targets; this one also hits collapsed nodes.
     const bandHeight = step.isClusterWide || step.word === "silence" ? bottom - top : STEP_ROW - 1;
+    const lineTop = words === "" ? top + STEP_ROW - 2 : top; // It must not cross the shared label.
+    const lineEnd = labels.length > STEP_LINES_MAX ? top + STEP_ROW : bottom;
     return svg(
       "g",
       { class: "step" },
       step.end !== null && rect(begin, top, length, bandHeight, "band"),
-      line(begin, top, begin, labels.length > STEP_LINES_MAX ? top + STEP_ROW : bottom, "since"),
-      isLabelled && text(x + 4, top + 11, "", words),
+      line(begin, lineTop, begin, lineEnd, "since"),
+      isLabelled && words !== "" && text(x + 4, top + 11, "", words),
     );
   });
 }

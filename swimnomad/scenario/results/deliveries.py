@@ -57,7 +57,8 @@ def user_events(run: ObservedRun) -> Clauses:
             is_final = delivery.lost_reasons.keys() - {"not-arrived"}
             if is_final or is_shown:
                 topic = Topic.UNDELIVERED if is_final else Topic.DELIVERY
-                yield topic, loss_text(name, delivery.sent, losses, buffer)
+                so_far = "" if is_final or run.is_over else " so far"
+                yield topic, loss_text(name, delivery.sent, losses, buffer) + so_far
         elif is_shown and events.sent and events.arrivals:
             what = f"event {name}" if delivery.sent == 1 else f"all {delivery.sent:,} {name} events"
             count = len(events.arrivals)

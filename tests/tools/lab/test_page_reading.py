@@ -9,6 +9,8 @@ from typing import Any
 import pytest
 import trio
 
+from swimnomad.scenario.files.loader import load_text
+from tests.scenario.gossip.runs import burst, converged, scenario_text
 from tests.tools.lab.page_support import LabTab, open_lab, select
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("chromium"), pytest.mark.real_clock]
@@ -117,3 +119,14 @@ async def test_ring_is_a_few_tabs_away(tmp_path: Path) -> None:
                         "Input.dispatchKeyEvent", type=kind, key="Tab", windowsVirtualKeyCode=9
                     )
             assert await lab.tab.evaluate("document.activeElement.dataset.node") == "0"
+
+
+async def test_timeline_charts_a_backlog_while_it_grows(tmp_path: Path) -> None:
+    scenario = load_text(scenario_text(converged(4), burst(200)))
+    with trio.fail_after(LIMIT):
+        async with open_lab(4, tmp_path, scenario=scenario) as lab:
+            await lab.advance(4)
+            await lab.reads("#timeline .queues", "events200")
+            await lab.reads("#sentences", "200 events were queued on node-1")
+            await lab.reads("#sentences", "of 200 deploy events so far")
+            assert await lab.overflowing() == []

@@ -61,6 +61,16 @@ class Oracle:
         self.start = self.step.start if self.step else self.origin
 
     def opinion(self):
+        if self.word != "dissemination":
+            return self.exact_opinion()
+        # The record's times are rounded, so a spread next to the limit decides nothing.
+        opinions = []
+        for margin in (-RESOLUTION, RESOLUTION):
+            self.spread_max = self.arguments["max"] + margin
+            opinions.append(self.exact_opinion())
+        return opinions[0] if opinions[0] == opinions[1] else Opinion(None)
+
+    def exact_opinion(self):
         history, check = self.history, self.check
         time = self.origin + check["at"] if "at" in check else history.end
         if self.word in ("flaps", "false-positives", "leader-changes"):
@@ -227,7 +237,7 @@ class Oracle:
     def dissemination(self, state):
         events = self.dissemination_events(state.time)
         is_complete = state.running - {self.subject} <= {event.observer for event in events}
-        return is_complete and events[-1].time - events[0].time <= self.arguments["max"]
+        return is_complete and events[-1].time - events[0].time <= self.spread_max
 
     def detected_pairs(self, time):
         """Return each peer that must have detected a node by a time, with that node."""

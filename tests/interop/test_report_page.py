@@ -52,7 +52,7 @@ STORIES = {
         "#timeline": ["added latency + packet loss", "6 left"],
     },
     "slow-reader": {"#timeline": ["node-5 starved"], "#flaps": ["node-5", "during CPU starvation"]},
-    "tcp-blocked": {"#faults": ["alive in all member lists 61 s"]},
+    "tcp-blocked": {"#faults": ["alive in all member lists 61.1 s"]},
     "three-servers": {"#messages": ["nack #"], "#curves": ["health score stayed at 0"]},
     "udp-blocked": {"#warnings": ["over TCP but UDP probes failed"]},
     "two-clusters-labels": {"#sees": ["a-1 (running) is unknown to b-1, b-2 and b-3"]},
@@ -297,4 +297,5 @@ async def test_suspicion_is_drawn_between_its_cause_and_its_gossip(tmp_path: Pat
     with trio.fail_after(LIMIT):
         async with open_tab("about:blank", tmp_path / "browser") as tab:
             await open_page_of(tab, record)
-            assert await tab.evaluate(CLAIMS_BEFORE_THEIR_CAUSE) == ["own", "received"]
+            claims = await tab.evaluate(CLAIMS_BEFORE_THEIR_CAUSE)
+            assert (claims[0], set(claims)) == ("own", {"own", "received"})

@@ -64,4 +64,4 @@ expect:
 duration: 6s
 """)
     assert result.passed, result.checks
-    assert "event news reached 3 nodes but not node-3" in " ".join(result.summary).lower()
+    assert "event news did not reach node-3." in " ".join(result.summary).lower()

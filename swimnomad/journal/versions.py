@@ -6,10 +6,10 @@ format 3                   the header names the version
 format 4                   with `compat: upstream`, the reconnect interval starts after each attempt
 format 5                   with the safe rules, a node that is leaving sends no join intent
 format 7                   a packet's messages are handled in memberlist's order; with the safe
-                           rules, a pruned server is removed from the server tables, and a leave
-                           from a push/pull is sent to its member; with `compat: upstream`, a
-                           refutation replaces no alive message, and a node that is leaving can
-                           change its tags
+                           rules, a pruned server is removed from the server tables, a leave from a
+                           push/pull is sent to its member, and a node that is leaving ignores such
+                           a leave; with `compat: upstream`, a refutation replaces no alive message,
+                           and a node that is leaving can change its tags
 """
 
 from __future__ import annotations
@@ -59,7 +59,8 @@ def restore_rules(core: Core, journal_format: int) -> None:
         core.servers.removes_reaped = False
         core = core.serf
     if isinstance(core, SerfNode):
-        core.sets_tags_while_leaving = core.intents.verifies_implied_leaves = False
+        core.sets_tags_while_leaving = False
+        core.intents.verifies_implied_leaves = core.intents.keeps_own_leave_time = False
         core.joins.waits_for_reconnect &= journal_format > LAST_WITH_FIXED_RECONNECTS
         core.joins.announces_while_leaving |= journal_format <= LAST_WITH_LATE_JOIN_INTENTS
         core = core.swim

@@ -28,11 +28,13 @@ _STALE_JOIN_BYTES_MAX: Final = 256
 class IntentTraffic:
     """Handles the join and leave intents that a node sends and receives."""
 
-    __slots__ = ("_context", "_is_safe", "verifies_implied_leaves")
+    __slots__ = ("_context", "_is_safe", "keeps_own_leave_time", "verifies_implied_leaves")
 
     def __init__(self, context: SerfContext) -> None:
         self._context = context
         self._is_safe = context.config.swim.compat == "safe"
+        self.keeps_own_leave_time = self._is_safe
+        """Whether a node that is leaving ignores further leave intents about itself."""
         self.verifies_implied_leaves = self._is_safe
         """Whether a member is notified if only a push/pull has made it `leaving`."""
 
@@ -52,8 +54,13 @@ class IntentTraffic:
 
     def on_leave(self, intent: LeaveIntent, payload: bytes, now: float) -> None:
         """Apply a gossiped leave intent, and rebroadcast `payload` unchanged if it is new."""
-        if self._apply_leave(intent, now).rebroadcast:
-            self._context.queues.intents.queue(payload)
+        context = self._context
+        is_own = intent.node == context.name and not context.is_alive
+        if is_own and self.keeps_own_leave_time and not intent.prune:
+            # A push/pull would present the newer time as a join to the peers that have the old one.
+            context.clocks.member.witness(intent.ltime)
+        elif self._apply_leave(intent, now).rebroadcast:
+            context.queues.intents.queue(payload)
 
     def on_implied(self, intent: JoinIntent | LeaveIntent, now: float) -> None:
         """Apply an intent inferred from a push/pull. It may be wrong, so do not rebroadcast it."""

@@ -215,6 +215,18 @@ def test_leave_that_only_a_push_pull_implies_is_refuted_at_once(compat: str, sta
     assert a.status("b") == status
 
 
+def test_push_pull_between_peers_does_not_raise_the_time_of_a_leave() -> None:
+    """A peer that still had the old time would take the new one for a join."""
+    net = Net()
+    a, b, c = net.pool(3, "lan")
+    c.leave()
+    net.until(lambda: a.status("c") == b.status("c") == "leaving")
+    ltime = c.node.local_member.status_ltime
+    a.join(b)
+    net.run(0.1)
+    assert [host.node.members["c"].status_ltime for host in (a, b, c)] == [ltime] * 3
+
+
 @pytest.mark.parametrize("prune", [False, True])
 def test_upstream_agent_rejoins_after_missing_its_force_leave(prune: bool) -> None:
     """Upstream Serf adopts a status ltime silently, then refutes only newer leaves."""

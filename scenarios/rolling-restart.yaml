@@ -4,7 +4,7 @@
 # until membership has converged. A server that leaves is `left`, never `failed`, so no alert fires.
 # mass-restart.yaml shows what can go wrong otherwise.
 #
-# Normally no server is marked `failed`. In one run in 20 (seed 12 is one), a node misses a leave
+# Normally no server is marked `failed`. In one run in 30 (seed 12 is one), a node misses a leave
 # message, which also happens with real Serf agents. See leave-gracefully.yaml.
 #
 # Try `kill` instead of `leave`: most restarts are too quick to be noticed, but not all. Also try it

@@ -9,9 +9,21 @@ from __future__ import annotations
 import errno
 import os
 from functools import partial
+from typing import Literal
 
 DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 """Error numbers for a full disk, an exceeded quota and a file size limit."""
+DropReason = Literal[
+    "wrong-key",
+    "wrong-label",
+    "too-old",
+    "rejected-tags",
+    "limit",
+    "wrong-node",
+    "timeout",
+    "invalid",
+]
+"""The reasons for which a node discards a message from a peer."""
 
 
 class SwimnomadError(Exception):
@@ -20,6 +32,10 @@ class SwimnomadError(Exception):
 
 class MalformedMessage(SwimnomadError):
     """Bytes from a peer that do not follow the protocol or exceed a limit."""
+
+    def __init__(self, text: str, category: DropReason = "invalid") -> None:
+        super().__init__(text)
+        self.category = category
 
 
 class UsageError(SwimnomadError):

@@ -17,11 +17,15 @@ from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import MEMBERS_CACHED, Address, Stream
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.protocol.raft.config import RaftConfig
+from swimnomad.protocol.serf.events import MessageDropped
 from swimnomad.protocol.swim.effects import SendDatagram
+from swimnomad.protocol.swim.events import InputDropped
 from swimnomad.protocol.swim.inputs import DatagramReceived
 
 LINE_KEYS: Final = ("time", "node", "clock")
 """Reserved keys of a line; a field with the same name gets a trailing underscore."""
+UNRECORDED_FIELDS: Final = frozenset(((InputDropped, "category"), (MessageDropped, "category")))
+"""Fields that follow from the others. They are left out, so that earlier journals still replay."""
 _KEPT_CHARS_MAX: Final = 128
 
 _astuple: Final = msgspec.structs.astuple
@@ -57,8 +61,11 @@ def rest_of_line(value: Any) -> str:  # noqa: ANN401 - dispatched on its class
 
 
 def _template(value: msgspec.Struct, taken: tuple[str, ...] = ()) -> str:
-    keys = [f"{field}_" if field in taken else field for field in value.__struct_fields__]
-    fields = "".join([f',"{key}":%s' for key in keys])
+    fields = ""
+    for field in value.__struct_fields__:
+        key = f"{field}_" if field in taken else field
+        # A precision of 0 consumes the value and writes nothing.
+        fields += "%.0s" if (type(value), field) in UNRECORDED_FIELDS else f',"{key}":%s'
     return f'"{type(value).__name__}"{fields}}}'
 
 

@@ -16,6 +16,7 @@ import msgspec
 
 from swimnomad.base.names import Address, Stream
 from swimnomad.errors import UsageError
+from swimnomad.journal.rendering import UNRECORDED_FIELDS
 from swimnomad.nomad.gossip import peers as _nomad_events
 from swimnomad.protocol.raft import events as _raft_events
 from swimnomad.protocol.raft import timers as _raft_timers
@@ -189,7 +190,11 @@ def fields_schema(kind: type) -> Json:
     """Return the schemas of a struct's fields; a roster is stored as its number."""
     if kind is Converge:
         return {"roster": {"type": "integer", "minimum": 1}, "randomizes_phases": _PLAIN[bool]}
-    return {field: schema_of(hint) for field, hint in hints(kind).items()}
+    return {
+        field: schema_of(hint)
+        for field, hint in hints(kind).items()
+        if (kind, field) not in UNRECORDED_FIELDS
+    }
 
 
 def summary_of(kind: type) -> str:

@@ -7,9 +7,10 @@ format 4                   with `compat: upstream`, the reconnect interval start
 format 5                   with the safe rules, a node that is leaving sends no join intent
 format 7                   a packet's messages are handled in memberlist's order; with the safe
                            rules, a pruned server is removed from the server tables, a leave from a
-                           push/pull is sent to its member, and a node that is leaving ignores such
-                           a leave; with `compat: upstream`, a refutation replaces no alive message,
-                           and a node that is leaving can change its tags
+                           push/pull is sent to its member, a node that is leaving ignores such a
+                           leave, and a leave wins a tie with a join from a push/pull; with
+                           `compat: upstream`, a refutation replaces no alive message, and a node
+                           that is leaving can change its tags
 """
 
 from __future__ import annotations
@@ -60,12 +61,13 @@ def restore_rules(core: Core, journal_format: int) -> None:
         core = core.serf
     if isinstance(core, SerfNode):
         core.sets_tags_while_leaving = False
+        core.membership.leave_overrides_implied_join = False
         core.intents.verifies_implied_leaves = core.intents.keeps_own_leave_time = False
         core.joins.waits_for_reconnect &= journal_format > LAST_WITH_FIXED_RECONNECTS
         core.joins.announces_while_leaving |= journal_format <= LAST_WITH_LATE_JOIN_INTENTS
         core = core.swim
     if isinstance(core, SwimNode):
-        core.reorders_messages = False
+        core.inbox.reorders_messages = False
         core.membership.refutation_replaces_alive = True
 
 

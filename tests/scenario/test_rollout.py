@@ -56,10 +56,16 @@ def test_server_is_killed_if_its_grace_period_is_too_short_to_leave(grace, actio
 @pytest.mark.parametrize("surge", ["true", "false"])
 def test_nodes_are_replaced_under_new_names(surge):
     checks = "converged, status: {of: node-4-r1, as: alive}, flaps: 0"
-    # With one seed in seven, a new node's push/pull overtakes a leave intent, and causes a flap.
-    result = run(GOSSIP, f"name: new, how: leave, surge: {surge}, pause: 5s", checks, seed=2)
+    result = run(GOSSIP, f"name: new, how: leave, surge: {surge}, pause: 5s", checks)
     assert result.passed
     assert result.write_outage_s is None
+
+
+def test_push_pull_of_a_replacement_does_not_hide_a_leave_intent():
+    # As in Serf, a dead message can overtake the intent, which corrects the status on arrival.
+    for seed in range(1, 16):
+        result = run(GOSSIP, "name: new, how: leave, surge: true, pause: 5s", seed=seed)
+        assert all(flap.end_s - flap.start_s < 1 for flap in result.flap_episodes), seed
 
 
 def test_headline_gives_the_outage_and_its_reason():

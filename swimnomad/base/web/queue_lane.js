@@ -4,7 +4,6 @@ import { line, niceEnd, svg, text, textWidth } from "./draw.js";
 import { lastAt } from "./record.js";
 
 const QUEUES = ["broadcasts", "intents", "events"];
-const SHOWN_FROM = 16; // messages; fewer fit into a packet or two
 const TITLE = 18; // px
 const PLOT = 48;
 
@@ -15,7 +14,7 @@ export class QueueLane {
 
   /** Return whether a run's queues were deep enough to be worth a chart. */
   static isNeeded(run) {
-    return run.queues?.some((sample) => deepest(sample) >= SHOWN_FROM) ?? false;
+    return run.queues?.some((sample) => sample.isNotable) ?? false;
   }
 
   constructor(run, scale, top) {

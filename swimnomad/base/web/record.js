@@ -179,8 +179,8 @@ const KINDS = {
   sent(run, at, [kinds]) {
     run.sent.push({ at, kinds });
   },
-  queues(run, _at, [depths, since]) {
-    run.queues.push({ at: since, depths });
+  queues(run, _at, [depths, since, isNotable]) {
+    run.queues.push({ at: since, depths, isNotable });
   },
   message(run, at, [from, to, transport, arrived, contents, appBytes = null]) {
     run.messages.push({
@@ -254,7 +254,7 @@ export const newRun = (head) => ({
   operations: [],
   writeOutages: [], // { from, to, length }
   sent: [],
-  queues: [], // { at, depths }
+  queues: [], // { at, depths, isNotable }
   messages: [],
   omitted: [], // the application's messages that were not recorded
   log: [],

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 import msgspec
 
 from swimnomad.base.names import Operation, Value
+from swimnomad.errors import DropReason
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.inputs import JoinTarget
 
@@ -225,9 +226,13 @@ class KeysFinished(Outcome, frozen=True):
 
 
 class MessageDropped(Event, frozen=True):
-    """A Serf message was dropped; `reason` says why."""
+    """A Serf message was dropped; `reason` says why.
+
+    `category` is the reason under which a result counts the message.
+    """
 
     reason: str
+    category: DropReason = "invalid"
 
 
 class QueueTooLong(Event, frozen=True):

@@ -90,7 +90,7 @@ class IntentTraffic:
         """
         table = self._context.table
         before = table.get(intent.node)
-        self._apply_leave(intent, now)
+        self._apply_leave(intent, now, is_implied=True)
         if self.verifies_implied_leaves and before is not None and before.status is Status.ALIVE:
             member = table.get(intent.node)
             if member is not None and member.status is Status.LEAVING:
@@ -145,10 +145,17 @@ class IntentTraffic:
         clock.increment()
         return encode_serf(intent), self._apply_leave(intent, now)
 
-    def _apply_leave(self, intent: LeaveIntent, now: float) -> IntentDecision:
+    def _apply_leave(
+        self, intent: LeaveIntent, now: float, *, is_implied: bool = False
+    ) -> IntentDecision:
         context = self._context
         decision = context.membership.on_leave_intent(
-            intent.node, intent.ltime, now, prune=intent.prune, is_alive=context.is_alive
+            intent.node,
+            intent.ltime,
+            now,
+            prune=intent.prune,
+            is_alive=context.is_alive,
+            is_implied=is_implied,
         )
         if decision.refute:
             self._contradict(now)

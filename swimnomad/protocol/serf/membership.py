@@ -90,12 +90,14 @@ class SerfMembership:
     __slots__ = (
         "_clock",
         "_config",
+        "_implied",
         "_is_safe",
         "_name",
         "departed",
         "flaps",
         "ghosts",
         "intents",
+        "leave_overrides_implied_join",
         "table",
     )
 
@@ -104,6 +106,10 @@ class SerfMembership:
         self._name = config.swim.name
         self._is_safe = config.swim.compat == "safe"
         self._clock = clock
+        self.leave_overrides_implied_join = self._is_safe
+        """Whether a gossiped leave wins a tie with a join that only a push/pull has implied."""
+        self._implied: set[str] = set()
+        """The members whose Lamport time is known only from a push/pull, without its intent."""
         self.table = SerfMemberTable()
         self.intents = IntentBuffer(config.intents_max)
         self.flaps = 0
@@ -186,6 +192,10 @@ class SerfMembership:
                 return self._revive(ghost, ltime)
             is_news = self.intents.upsert(name, _JOIN, ltime, now)
             return PASS_ON if is_news else IGNORE
+        if not is_implied and ltime >= known.status_ltime:
+            self._implied.discard(name)
+        elif ltime > known.status_ltime and self.leave_overrides_implied_join:
+            self._implied.add(name)
         if ltime <= known.status_ltime and not (
             known.status is _LEAVING and self._ends_leaving(known, ltime, is_implied=is_implied)
         ):
@@ -195,9 +205,20 @@ class SerfMembership:
         return PASS_ON
 
     def on_leave_intent(
-        self, name: str, ltime: int, now: float, *, prune: bool = False, is_alive: bool = False
+        self,
+        name: str,
+        ltime: int,
+        now: float,
+        *,
+        prune: bool = False,
+        is_alive: bool = False,
+        is_implied: bool = False,
     ) -> IntentDecision:
-        """Apply a leave intent for `name`. `is_alive` means the local node is not leaving."""
+        """Apply a leave intent for `name`.
+
+        `is_alive` means that the local node is not leaving. `is_implied` means that the intent was
+        inferred from a push/pull.
+        """
         self._clock.witness(ltime)
         known = self.table.get(name)
         if known is None:
@@ -208,8 +229,11 @@ class SerfMembership:
             # received the leave first list this node as leaving forever.
             is_tie = self._is_safe and ltime == known.status_ltime
             return CONTRADICT if ltime > known.status_ltime or is_tie else IGNORE
-        if ltime <= known.status_ltime:
+        # A push/pull presents the time of a leaving member as a join, and may overtake its leave.
+        was_overtaken = ltime == known.status_ltime and name in self._implied and not is_implied
+        if ltime <= known.status_ltime and not was_overtaken:
             return IGNORE
+        self._implied.discard(name)
         # Store the Lamport time even if the status is unchanged. Otherwise two leaves for one node
         # would both keep looking new and be rebroadcast forever.
         event: MemberEvent | None = None
@@ -277,6 +301,7 @@ class SerfMembership:
 
     def _erase(self, member: Member) -> MemberEvent:
         self.table.erase(member.name)
+        self._implied.discard(member.name)
         if member.name == self._name:
             self.departed = member
         return MemberReaped(member)

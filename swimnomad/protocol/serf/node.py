@@ -7,7 +7,7 @@ The node dispatches each input to a component and returns the effects. Gossip-la
 replaced in place, so Serf's events keep the order of their causes. `membership` implements status
 transitions, `intent_traffic` handles intents, and `departures` and `joins` run those commands.
 `user_events`, `sent_queries`, `received_queries` and `query_replies` carry application messages.
-`keys` and `name_vote` are built on queries.
+`keys` and `name_vote` are built on queries. `inbox` decodes the messages for these components.
 """
 
 from __future__ import annotations
@@ -41,6 +41,7 @@ from swimnomad.protocol.serf.events import (
     UserEventFinished,
 )
 from swimnomad.protocol.serf.filter import AdmissionControl, MemberFilter
+from swimnomad.protocol.serf.inbox import SerfInbox
 from swimnomad.protocol.serf.inputs import (
     AnswerQuery,
     ChangeKeys,
@@ -105,7 +106,6 @@ from swimnomad.protocol.swim.inputs import (
     Join,
     Leave,
     LetTicksRest,
-    SendUserMessage,
     Shutdown,
     Start,
     StreamEnded,
@@ -123,10 +123,8 @@ from swimnomad.protocol.wire.serf_bodies import (
     LeaveIntent,
     Query,
     QueryResponse,
-    Relay,
     UserEvent,
 )
-from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted
 
 _SHUTDOWN: Final = Lifecycle.SHUTDOWN  # The alias avoids a slow enum lookup per input.
 _NETWORK_INPUTS: Final = frozenset((DatagramReceived, StreamOpened, StreamReceived, StreamEnded))
@@ -154,7 +152,6 @@ class SerfNode:
         "_keyring",
         "_keys",
         "_name_vote",
-        "_on_serf_message",
         "_on_swim_event",
         "_reap_timeout",
         "_received_queries",
@@ -164,6 +161,7 @@ class SerfNode:
         "_unborn",
         "intents",
         "joins",
+        "membership",
         "sets_tags_while_leaving",
         "swim",
     )
@@ -186,6 +184,7 @@ class SerfNode:
         self._reap_timeout = reap_timeout
         self._unborn = Member(config.swim.name, b"", 0, config.tags, Status.NONE, b"")
         self._context = context = SerfContext(config, rng)
+        self.membership = context.membership
         self.intents = IntentTraffic(context)
         self._departures = Departures(context, self.intents)
         self.joins = SerfJoins(context, self.intents, rng)
@@ -206,25 +205,27 @@ class SerfNode:
         key_holder = KeyHolder(context, self._replier, keyring, keep_keys)
         self._received_queries = ReceivedQueries(context, self._replier, key_holder)
         self._keys = KeyManager(context, self.swim, self._sent_queries)
+        inbox = SerfInbox(
+            context,
+            {
+                JoinIntent: self.intents.on_join,
+                LeaveIntent: self.intents.on_leave,
+                UserEvent: self._events.on_event,
+                Query: self._received_queries.on_query,
+                QueryResponse: self._sent_queries.on_response,
+            },
+        )
         self._on_swim_event: dict[type[Event], Callable[[Any, float], None]] = {
             NodeJoined: self._on_node_joined,
             NodeLeft: lambda node, now: context.emit(context.membership.on_node_left(node, now)),
             NodeUpdated: lambda node, _: context.emit(context.membership.on_node_updated(node)),
-            UserMessageReceived: self._on_user_message,
+            UserMessageReceived: inbox.on_message,
             UserStateReceived: self._on_user_state,
             NameConflictSeen: self._on_name_conflict,
             JoinFinished: self.joins.on_finished,
             LeaveFinished: self._departures.on_gossip_leave_finished,
             UpdateFinished: self._on_update_finished,
             PingCompleted: Positioning(context).on_ping_completed,
-        }
-        self._on_serf_message: dict[type, Callable[[Any, bytes, float], None]] = {
-            JoinIntent: self.intents.on_join,
-            LeaveIntent: self.intents.on_leave,
-            UserEvent: self._events.on_event,
-            Query: self._received_queries.on_query,
-            QueryResponse: self._sent_queries.on_response,
-            Relay: self._on_relay,
         }
 
     def _make_swim(
@@ -545,36 +546,11 @@ class SerfNode:
         if is_ours:
             self._name_vote.call(now)
 
-    def _on_user_message(self, event: UserMessageReceived, now: float) -> None:
-        if self._context.note_sample is not None:
-            self._context.note_sample("serf.msgs.received", len(event.payload))
-        try:
-            message = decode_serf_untrusted(event.payload)
-        except MalformedMessage as error:
-            self._context.emit(MessageDropped(str(error)))
-            return
-        handler = self._on_serf_message.get(type(message))
-        if handler is None:
-            reason = f"nobody waits for a {type(message).__name__}"
-            self._context.emit(MessageDropped(reason))
-            return
-        handler(message, event.payload, now)
-
-    def _on_relay(self, relay: Relay, payload: bytes, now: float) -> None:
-        """Forward a relayed message, undecoded, to its destination, which may be this node."""
-        ip = relay.ip or b""
-        if len(ip) not in (4, 16) or not relay.port or not relay.inner:
-            reason = "a relay without a destination or without a message"
-            self._context.emit(MessageDropped(reason))
-            return
-        to = address_at(ip, relay.port)
-        self._context.orders.append(SendUserMessage(to, relay.inner, relay.node))
-
     def _on_user_state(self, event: UserStateReceived, now: float) -> None:
         try:
             state = read_state_untrusted(event.state)
         except MalformedMessage as error:
-            self._context.emit(MessageDropped(str(error)))
+            self._context.emit(MessageDropped(str(error), error.category))
             return
         witness_clocks(state, self._context.clocks)
         for intent in implied_intents(state, self._context.table):

@@ -99,7 +99,9 @@ class ReceivedQueries:
         reception = self.buffer.receive(query.ltime, query.id, clock.time)
         if reception is not QueryReception.NEW:
             if reception not in (QueryReception.DUPLICATE, QueryReception.BEFORE_MINIMUM):
-                context.emit(MessageDropped(f"query {query.name!r}: {reception.value}"))
+                reason = f"query {query.name!r}: {reception.value}"
+                is_old = reception is QueryReception.TOO_OLD
+                context.emit(MessageDropped(reason, "too-old" if is_old else "limit"))
             return False
         context.count_named("queries", query.name)
         own = context.table.get(context.name)

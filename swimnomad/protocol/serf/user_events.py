@@ -167,5 +167,7 @@ class UserEvents:
             context.emit(UserEventReceived(event.ltime, event.name, payload, event.coalesce))
             return True
         if reception not in (Reception.DUPLICATE, Reception.BEFORE_MINIMUM):
-            context.emit(MessageDropped(f"user event {event.name!r}: {reception.value}"))
+            reason = f"user event {event.name!r}: {reception.value}"
+            is_old = reception is Reception.TOO_OLD
+            context.emit(MessageDropped(reason, "too-old" if is_old else "limit"))
         return False

@@ -13,6 +13,7 @@ from typing import Final
 
 from swimnomad.base.names import Address
 from swimnomad.base.timers import CancelTimer, SetTimer
+from swimnomad.errors import DropReason
 from swimnomad.protocol.swim.addresses import AllowedNetworks
 from swimnomad.protocol.swim.awareness import Awareness
 from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue
@@ -155,16 +156,19 @@ class SwimContext:
         if self.note_remark is not None:
             self.note_remark(remark)
 
-    def drop(self, source: Address, kind: str, reason: str) -> None:
+    def drop(
+        self, source: Address, kind: str, reason: str, category: DropReason = "invalid"
+    ) -> None:
         """Count a dropped peer input and emit `InputDropped`.
 
         Args:
             source: The sender's address.
-            kind: A short category name. Each has its own counter.
+            kind: The name of the counter.
             reason: A human-readable description of the problem.
+            category: The reason under which a result counts the message.
         """
         self.count(f"dropped.{kind}")
-        self.emit(InputDropped(source, reason[:REASON_CHARS_MAX], kind))
+        self.emit(InputDropped(source, reason[:REASON_CHARS_MAX], kind, category))
 
     def apply_health(self, delta: int) -> None:
         """Adjust the health score and emit `HealthChanged` if it changed."""

@@ -7,6 +7,7 @@ Purely informational output is therefore a diagnostic instead; see `remarks`.
 from __future__ import annotations
 
 from swimnomad.base.names import Address, Operation
+from swimnomad.errors import DropReason
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.inputs import JoinTarget
 
@@ -120,12 +121,14 @@ class ExchangeFailed(Event, frozen=True):
 class InputDropped(Event, frozen=True):
     """Input from a peer was discarded for the given `reason`.
 
-    `kind` is a short category name, counted as `dropped.<kind>`.
+    `kind` names the counter `dropped.<kind>`. `category` is the reason under which a result counts
+    the message.
     """
 
     source: Address
     reason: str
     kind: str = ""
+    category: DropReason = "invalid"
 
 
 class HealthChanged(Event, frozen=True):

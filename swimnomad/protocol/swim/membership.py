@@ -13,6 +13,7 @@ from typing import Final, Literal, TypeVar
 from msgspec.structs import replace
 
 from swimnomad.base.names import Address, address_at
+from swimnomad.errors import DropReason
 from swimnomad.protocol.swim.config import META_BYTES_MAX
 from swimnomad.protocol.swim.context import SwimContext
 from swimnomad.protocol.swim.datagrams import Sender
@@ -134,15 +135,18 @@ class Membership:
         """Return whether an otherwise valid claim must be rejected, and if so, report the drop."""
         context = self._context
         kind = "alive"
+        category: DropReason = "invalid"
         problem = _validate_alive(claim, context.config.name_bytes_max)
         if not problem and not context.allowed.allow_ip(claim.ip or b""):
             kind, problem = "network", "an address in no allowed network"
         if not problem and entry is None and len(context.table.order) >= context.config.nodes_max:
             kind, problem = "full", f"a table full with {context.config.nodes_max} nodes"
+            category = "limit"
         if not problem:
             kind, problem = "refused", context.delegate.refuse_alive(_view_of_claim(claim))
+            category = "rejected-tags"
         if problem:
-            context.drop(source, kind, f"{problem} (alive of {claim.node!r})")
+            context.drop(source, kind, f"{problem} (alive of {claim.node!r})", category)
         return bool(problem)
 
     def _add(
@@ -321,7 +325,7 @@ class Membership:
             if context.rules.is_safe:
                 # Wrapping around to 0 would make peers ignore this node forever.
                 reason = f"{claim} of ourselves by {accuser!r} with the highest incarnation"
-                context.drop(source, "incarnation", reason)
+                context.drop(source, "incarnation", reason, "limit")
                 return
             incarnation &= INCARNATION_MAX
         context.table.edit(own).incarnation = incarnation

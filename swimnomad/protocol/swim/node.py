@@ -8,7 +8,7 @@ concurrently and complement each other (LAN timings):
     push/pull  every 30 s      syncs the full state of two nodes, repairing what gossip missed
 
 `members` judges claims and `membership` applies them. `probe`, `relays`, `gossip` and `pushpull`
-implement the cycles. `streams` and `datagrams` send the messages.
+implement the cycles. `streams` and `datagrams` send the messages, and `inbox` unpacks the packets.
 
 Source: Das, Gupta, Motivala: SWIM (DSN 2002); Dadgar, Phillips, Currey: Lifeguard (arXiv
 1707.00788).
@@ -33,9 +33,10 @@ from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.context import NoteSample, SwimContext
 from swimnomad.protocol.swim.datagrams import USER_PREFIX, Sender
 from swimnomad.protocol.swim.delegate import Delegate, NoDelegate
-from swimnomad.protocol.swim.effects import Effect, Emit
+from swimnomad.protocol.swim.effects import Effect
 from swimnomad.protocol.swim.events import NodeJoined, NodeView, UserMessageReceived
 from swimnomad.protocol.swim.gossip import Gossiper
+from swimnomad.protocol.swim.inbox import Inbox
 from swimnomad.protocol.swim.inputs import (
     Converge,
     DatagramReceived,
@@ -76,10 +77,8 @@ from swimnomad.protocol.swim.timers import (
     SuspicionTimeout,
 )
 from swimnomad.protocol.wire.codec import (
-    decode_untrusted,
     encode_ack,
     encode_ping,
-    known_claims,
     known_probes,
 )
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
@@ -101,11 +100,7 @@ from swimnomad.protocol.wire.messages import (
 
 _StreamInput = StreamOpened | StreamReceived | StreamEnded | StreamFailed
 _Command = Start | Converge | LetTicksRest | Join | Leave | UpdateMeta | SendUserMessage | Shutdown
-_ALIVE: Final = NodeState.ALIVE
-_SUSPECT: Final = NodeState.SUSPECT
-_LOW_PRIORITY: Final = frozenset((Suspect, Dead, UserMessage))
 _find_probe: Final = known_probes.get
-_find_claim: Final = known_claims.get
 
 
 class SwimNode:
@@ -134,13 +129,12 @@ class SwimNode:
         "_prober",
         "_relays",
         "_sender",
-        "_skips_stale_alive",
         "_streams",
         "_takes_bare",
         "exchanger",
+        "inbox",
         "membership",
         "pings_answered",
-        "reorders_messages",
     )
 
     def __init__(
@@ -154,8 +148,6 @@ class SwimNode:
         config.validate()
         self.pings_answered = 0
         """Number of acks sent for UDP pings. Only these acks can carry a payload."""
-        self.reorders_messages = True
-        """Whether a packet's messages are handled in memberlist's order, not in the sender's."""
         keyring = Keyring() if keyring is None else keyring
         nonces = keyring.nonces or partial(rng.randbytes, NONCE_BYTES)
         self._keyring = keyring
@@ -164,10 +156,6 @@ class SwimNode:
             config, keyring, nonces, compression=config.compression
         )
         self._takes_bare = not self._packets.must_check_label
-        # Otherwise even a duplicate may be reported as dropped, or as a name conflict.
-        self._skips_stale_alive = (
-            not self._context.allowed.is_restricted and config.versions[2] >= 2
-        )
         plain_packets, plain_stream_codec = codecs(config, keyring, nonces, compression=False)
         self._sender = Sender(self._context, self._packets, plain_packets)
         self.membership = Membership(self._context, self._sender)
@@ -195,6 +183,7 @@ class SwimNode:
             Dead: self.membership.apply_dead,
             UserMessage: self._on_user_message,
         }
+        self.inbox = Inbox(self._context, self._packets, self._on_message)
         self._on_timer: dict[type[Timer], Callable[[Any], None]] = {
             GossipTick: lambda _: self._gossiper.on_tick(),
             ProbeTick: self._prober.on_tick,
@@ -340,7 +329,7 @@ class SwimNode:
             if probe is not None and self._keyring.primary is None:
                 self._on_message[type(probe)](probe, incoming.source)
             else:
-                self._on_datagram(data, incoming.source)
+                self.inbox.on_datagram(data, incoming.source)
         elif type(incoming) is TimerFired:
             timer = incoming.timer
             context.timers.pop(timer, False)
@@ -477,89 +466,7 @@ class SwimNode:
             raise UsageError("a user message must not be empty")
         self._sender.send(to, USER_PREFIX + payload, self._context.table.get(node))
 
-    # --- datagrams --------------------------------------------------------------------------------
-
-    def _on_datagram(self, data: bytes, source: Address) -> None:
-        context = self._context
-        try:
-            packet = self._packets.unpack_untrusted(data)
-        except MalformedMessage as error:
-            context.drop(source, "datagram", str(error))
-            return
-        context.can_remind = True
-        if self.reorders_messages:
-            self._on_messages(packet.messages, source)
-        else:
-            for raw in packet.messages:
-                self._on_messages((raw,), source)
-        context.can_remind = False
-        for problem in packet.problems:
-            context.drop(source, "message", problem)
-
-    def _on_messages(self, messages: tuple[bytes, ...], source: Address) -> None:
-        """Handle the probes in a packet, then its alive messages, then the others.
-
-        The last two groups are each handled in reverse order. A sender puts Serf's messages last,
-        so a leave intent takes effect before the dead message in the same packet, and the leave is
-        not reported as a failure.
-
-        Source: memberlist v0.7.0, net.go, handleCommand, getNextMessage.
-        """
-        context = self._context
-        find = context.table.get
-        alives: list[Alive] = []
-        others: list[PacketMessage] = []
-        for raw in messages:
-            message = _find_claim(raw)
-            # Fast path: most messages in a storm are duplicates, which `members.judge` finds stale.
-            if type(message) is Alive:
-                entry = find(message.node)
-                if not (
-                    entry is not None
-                    and message.incarnation <= entry.incarnation
-                    and entry.state is _ALIVE
-                    and message.ip == entry.ip
-                    and message.port == entry.port
-                    and entry is not context.own
-                    and self._skips_stale_alive
-                ):
-                    alives.append(message)
-            elif message is not None:
-                others.append(message)
-            else:
-                try:
-                    message = decode_untrusted(raw)
-                except MalformedMessage as error:  # The rest of the packet is still processed.
-                    context.drop(source, "message", str(error))
-                    continue
-                if type(message) is Alive:
-                    alives.append(message)
-                elif type(message) in _LOW_PRIORITY:
-                    others.append(message)
-                else:
-                    self._on_message[type(message)](message, source)
-        while alives:
-            self._on_message[Alive](alives.pop(), source)
-        while others:
-            message = others.pop()
-            if type(message) is UserMessage:
-                if message.payload:
-                    context.effects.append(
-                        Emit(UserMessageReceived(message.payload, source, False))
-                    )
-                    continue
-            elif type(message) is Suspect or type(message) is Dead:
-                entry = find(message.node)
-                if (
-                    entry is None
-                    or entry.state > _SUSPECT
-                    or message.incarnation < entry.incarnation
-                ):
-                    continue
-                known = entry.suspicion if type(message) is Suspect else None
-                if known and (known.is_settled or message.accuser in known.counted):
-                    continue
-            self._on_message[type(message)](message, source)
+    # --- messages ---------------------------------------------------------------------------------
 
     def _on_restricted_alive(self, alive: Alive, source: Address) -> None:
         if self._context.allowed.allow_host(source.host):
@@ -585,7 +492,7 @@ class SwimNode:
         if not ping.node or ping.node == self._context.config.name:
             return True
         # The ping is for a previous owner of this address. Our ack would keep that node alive.
-        self._context.drop(source, "ping", f"ping for {ping.node!r}")
+        self._context.drop(source, "ping", f"ping for {ping.node!r}", "wrong-node")
         return False
 
     def _on_user_message(

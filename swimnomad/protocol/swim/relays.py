@@ -57,7 +57,7 @@ class Relays:
             context.drop(source, "indirect-ping", "indirect ping with too long a name")
             return
         if len(self._relays) >= config.relays_max:
-            context.drop(source, "full", f"more than {config.relays_max} indirect pings")
+            context.drop(source, "full", f"more than {config.relays_max} indirect pings", "limit")
             return
         requester = reply_address(request.source_ip, request.source_port, source)
         # Use our own sequence number, because the requester's could collide with one of ours.

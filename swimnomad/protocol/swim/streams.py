@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from swimnomad.base.names import Address, Stream
-from swimnomad.errors import MalformedMessage
+from swimnomad.errors import DropReason, MalformedMessage
 from swimnomad.protocol.swim.context import SwimContext
 from swimnomad.protocol.swim.effects import CloseStream, OpenStream, WriteStream
 from swimnomad.protocol.swim.remarks import StreamTimedOut
@@ -161,7 +161,7 @@ class Streams:
         context.count("tcp.accept")
         if self._inbound >= context.config.streams_max:
             context.effects.append(CloseStream(stream))
-            context.drop(peer, "full", f"more than {context.config.streams_max} streams")
+            context.drop(peer, "full", f"more than {context.config.streams_max} streams", "limit")
             return
         self._inbound += 1
         self._open[stream] = _Connection(peer, self._codec.reader(False))
@@ -181,7 +181,7 @@ class Streams:
                 self.answer(stream, ErrorReply(str(error)))
             else:
                 self._close(stream)
-            self._report(connection, "stream", str(error))
+            self._report(connection, "stream", str(error), error.category)
             return
         if isinstance(message, PushPull):
             self._context.sample("memberlist.size.remote", connection.received)
@@ -219,7 +219,7 @@ class Streams:
         connection = self._open.get(timer.stream)
         if connection is not None:
             self._context.remark(StreamTimedOut(timer.stream))
-            self._fail(timer.stream, connection, "timeout", "i/o timeout")
+            self._fail(timer.stream, connection, "timeout", "i/o timeout", "timeout")
 
     # --- helpers ----------------------------------------------------------------------------------
 
@@ -245,17 +245,28 @@ class Streams:
             self._partial += 1
             limit = context.config.inflight_push_pulls_max
             if self._partial > limit:
-                self._fail(stream, connection, "full", f"more than {limit} exchanges at a time")
+                self._fail(
+                    stream, connection, "full", f"more than {limit} exchanges at a time", "limit"
+                )
 
-    def _fail(self, stream: Stream, connection: _Connection, kind: str, reason: str) -> None:
+    def _fail(
+        self,
+        stream: Stream,
+        connection: _Connection,
+        kind: str,
+        reason: str,
+        category: DropReason = "invalid",
+    ) -> None:
         self._close(stream)
-        self._report(connection, kind, reason)
+        self._report(connection, kind, reason, category)
 
-    def _report(self, connection: _Connection, kind: str, reason: str) -> None:
+    def _report(
+        self, connection: _Connection, kind: str, reason: str, category: DropReason = "invalid"
+    ) -> None:
         if connection.on_failure is not None:
             connection.on_failure(reason)
         else:
-            self._context.drop(connection.peer, kind, reason)
+            self._context.drop(connection.peer, kind, reason, category)
 
     def _close(self, stream: Stream) -> None:
         self._forget(stream, self._open[stream])

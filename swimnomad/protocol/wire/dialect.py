@@ -118,7 +118,7 @@ def scan_untrusted(
                 children = length if follows == "list" else 2 * length
         position += size
         pending += children - 1
-    raise MalformedMessage(f"more than {objects_max} objects in one")
+    raise MalformedMessage(f"more than {objects_max} objects in one", "limit")
 
 
 # --- the lenient parser ---------------------------------------------------------------------------

@@ -66,12 +66,12 @@ def open_untrusted(keys: Iterable[bytes], envelope: bytes, aad: bytes = b"") -> 
             The messages are memberlist's, because they are sent to peers as TCP error replies.
     """
     if not envelope:
-        raise MalformedMessage("Cannot decrypt empty payload")
+        raise MalformedMessage("Cannot decrypt empty payload", "wrong-key")
     version = envelope[0]
     if version not in OVERHEAD_BYTES:
-        raise MalformedMessage(f"Unsupported encryption version {version}")
+        raise MalformedMessage(f"Unsupported encryption version {version}", "wrong-key")
     if len(envelope) < OVERHEAD_BYTES[version]:
-        raise MalformedMessage(f"Payload is too small to decrypt: {len(envelope)}")
+        raise MalformedMessage(f"Payload is too small to decrypt: {len(envelope)}", "wrong-key")
     nonce, sealed = envelope[1 : 1 + NONCE_BYTES], envelope[1 + NONCE_BYTES :]
     for key in keys:
         try:
@@ -79,7 +79,7 @@ def open_untrusted(keys: Iterable[bytes], envelope: bytes, aad: bytes = b"") -> 
         except _invalid_tag():
             continue
         return plaintext if version else _unpad_untrusted(plaintext)
-    raise MalformedMessage("No installed keys could decrypt the message")
+    raise MalformedMessage("No installed keys could decrypt the message", "wrong-key")
 
 
 def _unpad_untrusted(plaintext: bytes) -> bytes:

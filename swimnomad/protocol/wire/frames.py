@@ -249,7 +249,9 @@ class StreamReader:
     def _need(self, end: int) -> Generator[None, None, None]:
         """Yield until the buffer holds at least `end` bytes."""
         if end > self._settings.total_bytes_max:
-            raise MalformedMessage(f"more than {self._settings.total_bytes_max} bytes on a stream")
+            raise MalformedMessage(
+                f"more than {self._settings.total_bytes_max} bytes on a stream", "limit"
+            )
         while len(self._buffer) < end:
             if self._is_unwrapped:
                 raise MalformedMessage("unexpected EOF")
@@ -280,7 +282,9 @@ class StreamReader:
         if first == MessageType.ENCRYPT:
             first = yield from self._decrypt()
         elif self._keyring.enabled and self._settings.verify_incoming:
-            raise UnwrapFailed("Encryption is configured but remote state is not encrypted")
+            raise UnwrapFailed(
+                "Encryption is configured but remote state is not encrypted", "wrong-key"
+            )
         if first == MessageType.COMPRESS:
             first = yield from self._decompress()
         body = (_ANSWERS if self._dialer else _REQUESTS).get(first)
@@ -304,17 +308,19 @@ class StreamReader:
     def _decrypt(self) -> Generator[None, None, int]:
         """Replace the buffer with its plaintext and return the first byte."""
         if not self._keyring.enabled:
-            raise UnwrapFailed("Remote state is encrypted and encryption is not configured")
+            raise UnwrapFailed(
+                "Remote state is encrypted and encryption is not configured", "wrong-key"
+            )
         length_bytes = yield from self._take(4)
         length = int.from_bytes(length_bytes, "big")
         if length > self._settings.encrypted_bytes_max:
-            raise UnwrapFailed(f"Remote node state is larger than limit ({length})")
+            raise UnwrapFailed(f"Remote node state is larger than limit ({length})", "limit")
         envelope = yield from self._take(length)
         aad = bytes((MessageType.ENCRYPT,)) + length_bytes + self._label
         try:
             plain = encryption.open_untrusted(self._keyring.keys, envelope, aad)
         except MalformedMessage as error:
-            raise UnwrapFailed(str(error)) from None
+            raise UnwrapFailed(str(error), error.category) from None
         return self._continue_in(plain)
 
     def _decompress(self) -> Generator[None, None, int]:
@@ -323,7 +329,7 @@ class StreamReader:
             body = yield from self._take_object()
             message = unwrap_untrusted(body, self._settings.decompressed_bytes_max)
         except MalformedMessage as error:
-            raise UnwrapFailed(str(error)) from None
+            raise UnwrapFailed(str(error), error.category) from None
         return self._continue_in(message)
 
     def _continue_in(self, message: bytes) -> int:
@@ -341,9 +347,11 @@ class StreamReader:
             return written
         header = _PUSH_PULL_HEADER.decode_untrusted((yield from self._take_object()))
         if not 0 <= header.nodes <= self._settings.nodes_max:
-            raise MalformedMessage(f"{header.nodes} nodes are over the limit")
+            raise MalformedMessage(f"{header.nodes} nodes are over the limit", "limit")
         if not 0 <= header.user_state_bytes <= self._settings.user_state_bytes_max:
-            raise MalformedMessage(f"{header.user_state_bytes} bytes of state are over the limit")
+            raise MalformedMessage(
+                f"{header.user_state_bytes} bytes of state are over the limit", "limit"
+            )
         records: list[NodeRecord] = []
         for _ in range(header.nodes):
             record = yield from self._take_object()
@@ -362,7 +370,9 @@ class StreamReader:
     def _read_user_message(self) -> Steps:
         header = _USER_MESSAGE_HEADER.decode_untrusted((yield from self._take_object()))
         if not 0 <= header.payload_bytes <= self._settings.user_message_bytes_max:
-            raise MalformedMessage(f"{header.payload_bytes} bytes of message are over the limit")
+            raise MalformedMessage(
+                f"{header.payload_bytes} bytes of message are over the limit", "limit"
+            )
         return UserMessage((yield from self._take(header.payload_bytes)))
 
 

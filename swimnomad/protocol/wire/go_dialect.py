@@ -188,7 +188,7 @@ def _read_any(value: object, depth: int = 0) -> object:
     if type(value) is bytes:
         return value.decode("utf-8", "surrogateescape")
     if depth > ANY_DEPTH_MAX:
-        raise MalformedMessage(f"more than {ANY_DEPTH_MAX} levels in a value")
+        raise MalformedMessage(f"more than {ANY_DEPTH_MAX} levels in a value", "limit")
     if type(value) is list:
         return [_read_any(item, depth + 1) for item in value]
     if type(value) is dict:

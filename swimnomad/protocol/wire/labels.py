@@ -59,6 +59,8 @@ def check_label_untrusted(found: bytes, configured: bytes, skip_check: bool) -> 
     """
     if skip_check:
         if found:
-            raise MalformedMessage("unexpected label header: inbound label check is skipped")
+            raise MalformedMessage(
+                "unexpected label header: inbound label check is skipped", "wrong-label"
+            )
     elif found != configured:
-        raise MalformedMessage(f"label {found!r} is not ours")
+        raise MalformedMessage(f"label {found!r} is not ours", "wrong-label")

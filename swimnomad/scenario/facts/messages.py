@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Literal, NamedTuple
 
+from swimnomad.errors import DropReason
 from swimnomad.protocol.cluster_events import ClaimRefuted, ErrorOccurred, RunEvent
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import on
@@ -60,16 +61,6 @@ WARNING_TEXTS: Mapping[str, WarningText] = {
 }
 
 
-DropReason = Literal[
-    "wrong-key",
-    "wrong-label",
-    "too-old",
-    "rejected-tags",
-    "limit",
-    "wrong-node",
-    "timeout",
-    "invalid",
-]
 DROP_TEXTS: Mapping[str, str] = {
     "wrong-key": "wrong gossip key",
     "wrong-label": "wrong label",

@@ -15,6 +15,8 @@ from swimnomad.scenario.facts.faults import FaultLog
 from swimnomad.scenario.facts.topic import on
 
 QUEUE_NAMES: tuple[QueueName, ...] = get_args(QueueName)
+NOTABLE_DEPTH = 16
+"""The depth from which summaries and pages show a queue. Fewer messages fit into two packets."""
 
 
 class QueueDepthSeen(RunEvent, frozen=True):

@@ -19,6 +19,7 @@ from swimnomad.scenario.facts.events import CheckResult, Unobserved
 from swimnomad.scenario.facts.failures import CloseCall
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.facts.nomad_clients import ClientDown
+from swimnomad.scenario.facts.queues import NOTABLE_DEPTH
 
 SHORTENED_FAULT = "timing"
 """The name of the failure for a fault that a late start has cut to less than half."""
@@ -476,7 +477,7 @@ class Result(Value, frozen=True):
             "deepest queue",
             Quantity.PEAK,
             "the most messages in any gossip queue of a node",
-            shown_from=16,
+            shown_from=NOTABLE_DEPTH,
         ),
     ] = None
     dropped_messages: dict[str, int] | None = None

@@ -224,6 +224,7 @@ class QueuesLine(RecordLine, frozen=True, array_like=True):
     kind = "queues"
     depths: dict[str, int]
     since: float
+    is_notable: bool
 
 
 class MessageLine(RecordLine, frozen=True, array_like=True):

@@ -47,7 +47,7 @@ from swimnomad.scenario.facts.events import (
     StartedConverged,
 )
 from swimnomad.scenario.facts.history import AccessOutcome, KeyAccess, OperationEnded
-from swimnomad.scenario.facts.queues import QueueDepthSeen
+from swimnomad.scenario.facts.queues import NOTABLE_DEPTH, QueueDepthSeen
 from swimnomad.scenario.results.result import RunEnded
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.record import (
@@ -282,7 +282,8 @@ class LineMaker:
     def _write_queues(self, now: float) -> None:
         depths = {queue: depth for queue, depth in self._deepest.items() if depth}
         if depths != self._written_depths:
-            self._write(QueuesLine(_time(now), depths, _time(self._sampled_at)))
+            is_notable = max(depths.values(), default=0) >= NOTABLE_DEPTH
+            self._write(QueuesLine(_time(now), depths, _time(self._sampled_at), is_notable))
         self._sampled_at = now
         self._written_depths, self._deepest = depths, dict(self._depths)
 

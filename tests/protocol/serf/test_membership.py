@@ -330,6 +330,25 @@ def test_only_explicit_join_wins_tie_with_leave() -> None:
     assert (bench.status("b"), bench.ltime("b")) == (Status.ALIVE, 5)
 
 
+def test_leave_wins_tie_with_implied_join() -> None:
+    bench = Bench()
+    bench.bring("b", Status.ALIVE)
+    bench.m.on_join_intent("b", 9, 1.0, is_implied=True)
+    assert bench.m.on_leave_intent("b", 9, 1.0, is_implied=True) == IGNORE
+    assert bench.m.on_leave_intent("b", 9, 1.0) == PASS_ON
+    assert bench.m.on_leave_intent("b", 9, 1.0) == IGNORE
+    assert bench.status("b") is Status.LEAVING
+
+
+def test_leave_loses_tie_once_the_implied_join_is_confirmed() -> None:
+    bench = Bench()
+    bench.bring("b", Status.ALIVE)
+    bench.m.on_join_intent("b", 9, 1.0, is_implied=True)
+    bench.m.on_join_intent("b", 9, 1.0)
+    assert bench.m.on_leave_intent("b", 9, 1.0) == IGNORE
+    assert bench.status("b") is Status.ALIVE
+
+
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_leaving_members_are_selected_by_leave_time(is_pruned: bool) -> None:
     bench = Bench()

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from swimnomad.protocol.swim import node
+from swimnomad.protocol.swim import inbox
 from swimnomad.protocol.wire.messages import Dead, Suspect
 from tests.protocol.swim.swim_support import alive, host, rig_with
 
@@ -33,5 +33,5 @@ def effects_of_random_claims(seed, settings):
 )
 def test_fast_path_does_not_change_effects(seed, settings, monkeypatch):
     fast = effects_of_random_claims(seed, settings)
-    monkeypatch.setattr(node, "_find_claim", lambda _: None)
+    monkeypatch.setattr(inbox, "_find_claim", lambda _: None)
     assert effects_of_random_claims(seed, settings) == fast

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -38,7 +37,6 @@ from swimnomad.scenario.facts.events import LeavingChanged
 from swimnomad.scenario.facts.lists import AddressSeen, MemberReplaced, StrangerListed
 from swimnomad.scenario.facts.messages import (
     AgentWarned,
-    DropReason,
     MessageArrived,
     MessageDiscarded,
 )
@@ -54,32 +52,6 @@ SEEN: Mapping[type[Event], Seen] = {
     serf.MemberFailed: "failed",
     serf.MemberReaped: "none",
 }
-_REASON_OF_KIND: Mapping[str, DropReason] = {
-    "refused": "rejected-tags",
-    "full": "limit",
-    "incarnation": "limit",
-    "ping": "wrong-node",
-    "timeout": "timeout",
-}
-_REASON_OF_TEXT: tuple[tuple[re.Pattern[str], DropReason], ...] = (
-    (re.compile(r"^label .* is not ours$|^unexpected label header"), "wrong-label"),
-    (re.compile(r"^(?!user event |query ).*(?:[Ee]ncrypt|decrypt)"), "wrong-key"),
-    (re.compile(r"buffer reaches back$"), "too-old"),
-    (
-        re.compile(r"buffer is full$|: too many |: larger than any|over the limit$|^more than "),
-        "limit",
-    ),
-)
-"""Journals fix the fields of a core's events, so these reasons are recognized by their texts."""
-
-
-def drop_reason(event: InputDropped | serf.MessageDropped) -> DropReason:
-    """Return why a node has discarded a message."""
-    if isinstance(event, InputDropped) and event.kind in _REASON_OF_KIND:
-        return _REASON_OF_KIND[event.kind]
-    return next(
-        (reason for text, reason in _REASON_OF_TEXT if text.search(event.reason)), "invalid"
-    )
 
 
 class SimEvents:
@@ -207,7 +179,7 @@ class SimEvents:
             self._emit(MessageArrived(now, "query", event.name, replier))
 
     def _on_dropped(self, now: float, node: str, event: InputDropped | serf.MessageDropped) -> None:
-        self._emit(MessageDiscarded(now, node, drop_reason(event)))
+        self._emit(MessageDiscarded(now, node, event.category))
         self._emit(ErrorOccurred(now, node, event.reason))
 
     def _on_conflict(self, now: float, node: str, event: serf.NameConflict) -> None:

@@ -20,10 +20,10 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 COMPILED = {
     "protocol/wire": "cache codec compound compression crc keyring packets",
-    "protocol/swim": "addresses awareness broadcasts context datagrams gossip members membership "
-    "node probe pushpull relays selection shuffle suspicion ticker",
-    "protocol/serf": "context delegate filter intent_traffic intents lamport members membership "
-    "node positioning queues",
+    "protocol/swim": "addresses awareness broadcasts context datagrams gossip inbox members "
+    "membership node probe pushpull relays selection shuffle suspicion ticker",
+    "protocol/serf": "context delegate filter inbox intent_traffic intents lamport members "
+    "membership node plain positioning queues",
     "sim": "host network traffic",
     "journal": "rendering writer",
 }

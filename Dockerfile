@@ -7,8 +7,9 @@ ARG PYTHON_IMAGE=python:3.13-slim-bookworm
 ARG BUILD_IMAGE=${PYTHON_IMAGE}
 
 FROM ${BUILD_IMAGE} AS build
-# The lock file in requirements/. `cluster` adds Dask, for deploy/dask.
-ARG LOCK=runtime
+# The lock file in requirements/. `runtime` adds Numba, which compiles the model and takes 200 MB.
+# `cluster` also adds Dask, for deploy/dask.
+ARG LOCK=agent
 WORKDIR /src
 # The C extensions need Python's headers, which Debian packages separately.
 RUN apt-get update \

@@ -38,6 +38,7 @@ nav:
       - how-to/probe.md
       - how-to/kubernetes.md
       - how-to/rolling-restart.md
+      - how-to/replace-nodes.md
       - how-to/sweeps.md
       - how-to/tuning.md
       - how-to/measure.md

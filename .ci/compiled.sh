@@ -1,8 +1,8 @@
 # Read by `run`: the program with its core compiled, installed as users do it, gives the same journals.
 
-# Hashes of the journals of all shipped scenarios, by the package in the folder $1.
+# Hashes of the journals of the shipped scenarios for `sim`, by the package in the folder $1.
 journal_hashes() {
-  PYTHONPATH=$1 .venv/bin/python -P -m swimnomad run scenarios/*.yaml --json - | grep -oE '"journal_sha256": ?"[0-9a-f]{64}"'
+  PYTHONPATH=$1 .venv/bin/python -P -m swimnomad run $(grep -L 'Backends: model' scenarios/*.yaml) --json - | grep -oE '"journal_sha256": ?"[0-9a-f]{64}"'
 }
 
 check_compiled_core() {

@@ -33,6 +33,7 @@ BY_NAME_ONLY = (
     "outside",
     "protocols",
     "scrapes",
+    "storms",
 )
 """These take too long to run with the others."""
 

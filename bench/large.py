@@ -15,6 +15,7 @@ import time
 from pathlib import Path
 
 from swimnomad.protocol.gossip_settings import gossip_settings
+from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.sim.model.cluster import ModelCluster
@@ -66,7 +67,8 @@ def main() -> int:
     nodes, wanted = (given.nodes, "") if given.nodes else CASES[given.case]
     start = time.process_time()
     if given.case == "model":
-        seconds = crash_one(ModelCluster(nodes, gossip_settings("lan", 1.0, {}), 1)).last
+        config = SerfConfig(swim=gossip_settings("lan"))
+        seconds = crash_one(ModelCluster(nodes, config, 1)).last
         has_passed = math.isfinite(seconds)
     else:
         text = CRASH if given.case == "crash" else JOIN

@@ -156,7 +156,7 @@ def add_row(table: Table, name: str, cost: Cost) -> None:
 
 def main() -> None:
     """Print the table."""
-    shipped = [one.name for one in shipped_scenarios() if one.backends != "hosts"]
+    shipped = [one.name for one in shipped_scenarios() if one.backends in ("all", "sim")]
     parser = argparse.ArgumentParser(prog="python -m bench records")
     parser.add_argument("scenario", nargs="*", default=[*LARGE, *shipped])
     parser.add_argument("-s", "--seconds", type=float, default=4.0, help="for each scenario")

@@ -276,14 +276,65 @@ def _tuning() -> list[Expectation]:
             "never",
             EXACT,
         ),
-        Expectation(
-            "rapid-loss",
-            "80 % loss at 1 % of 1,000: faulty ones conclusively removed",
-            f"{rapid}, fig. 10",
-            "none",
-            EXACT,
+        *(
+            row
+            for direction, way in (("in", "inbound"), ("out", "outbound"))
+            for row in (
+                Expectation(
+                    f"rapid-loss-{direction}",
+                    f"80 % {way} loss at 1 % of 1,000: whether all were removed for good (1 or 0)",
+                    f"{rapid}, fig. 10",
+                    "never",
+                    EXACT,
+                ),
+                Expectation(
+                    f"rapid-loss-{direction}-views",
+                    "the same: periods of 40 s with changed views",
+                    f"{rapid}, fig. 10",
+                    "views stay inconsistent",
+                    Band(0.5, 1),
+                ),
+            )
         ),
     ]
+
+
+def _storms() -> list[Expectation]:
+    rows = []
+    for size, seconds, sizes in ((1000, 45, 901), (1500, 70, 1383), (2000, 95, 1858)):
+        rows += [
+            Expectation(
+                f"rapid-bootstrap-{size}",
+                f"{size:,} processes join one seed: time until all agree, mean",
+                "Rapid, 2018, fig. 5",
+                f"about {seconds} s",
+                Band(seconds / 2, seconds * 2),
+            ),
+            Expectation(
+                f"rapid-sizes-{size}",
+                "the same: distinct cluster sizes seen",
+                "Rapid, 2018, table 1",
+                f"{sizes:,}",
+                around(sizes, 0.15),
+            ),
+        ]
+    for name, quantity, rate in (
+        ("mean", "ten of 1,000 crash: bytes that a process sends in a second, mean", 0.64),
+        ("p99", "the same, 99th percentile", 6.40),
+        ("max", "the same, maximum", 8.04),
+    ):
+        key, expected = f"rapid-traffic-{name}", f"{rate:.2f} kB/s"
+        band = Band(rate / 2, rate * 2)
+        rows.append(Expectation(key, quantity, "Rapid, 2018, table 2", expected, band))
+    segments = Expectation(
+        "consul-segments",
+        "intent queue in one of 20 segments, as a fraction of that in one pool of 66,000",
+        "HashiCorp, Consul Scale Test Report",
+        "falls by over 90%",
+        Band(0, 0.99),
+        "only the direction is judged, because the report's churn rate is not known to us",
+    )
+    return [*rows, segments]
 
 
 def _ablation(key: str, quantity: str, expected: str, band: Band) -> Expectation:
@@ -354,6 +405,7 @@ EXPECTATIONS: dict[str, Expectation] = {
         _dissemination,
         _kills,
         _tuning,
+        _storms,
         _lifeguard,
     )
     for row in group()

@@ -57,8 +57,23 @@ uncompressed.
 """,
     "rapid": """
 1,000 members, LAN profile with TCP pings. 1% of them lose either all inbound traffic for 20 s out
-of every 40 s, or 80% of inbound UDP packets, in which case TCP keeps them alive. *For good* means
-that no healthy member listed it as alive in the last third of the run.
+of every 40 s, or 80% of their packets on both UDP and TCP. The paper's text says that the lost
+packets are outbound, and its caption says inbound, so both are run. *For good* means that no
+healthy member listed it as alive in the last third of the run.
+""",
+    "rapid-bootstrap": """
+On the model, with memberlist's LAN defaults. A process starts every 10 ms and joins the first one.
+Each process reports its cluster size once per second. The paper's times are read from its figure,
+and its processes shared 200 cores, whereas the model's CPU is unlimited.
+""",
+    "rapid-traffic": """
+1,000 members, LAN profile with compression. Ten crash after 30 s of a run of 120 s; the paper does
+not give its period. The bytes exclude packet headers, and include push/pulls.
+""",
+    "consul-segments": """
+On the model, with Consul's defaults. For one minute, 0.5, 1, 2 or 4 of 66,000 clients per second
+leave and restart 5 s later. One segment has 3,300 clients and a twentieth of that churn. The runs
+are stored in `reproduce/scale/segments.json`, and [Large clusters](scale.md#segments) charts them.
 """,
 }
 """Setup by experiment name. Line breaks are ignored."""

@@ -73,6 +73,8 @@ REPORTS: Mapping[str, Report] = {
         {"timeline": "#timeline", "faults": "#faults", "sees": "#sees .frame"}, moment=60.0
     ),
     "gc-pause": Report({"timeline": "#timeline"}),
+    "scale-in": Report({"charts": "#charts .charts"}, options=("--on", "model")),
+    "replace-fleet": Report({"charts": "#charts .charts"}, options=("--on", "model")),
     "kill-one": Report({"overview": "main"}, "index.html", ("--seeds", "1..100")),
     "crash-during-loss": Report(MEASURES, "index.html", SWEEP, command="sweep"),
     "size": _experiment("kill-one", "detection", "#detection_p99_s", "cluster.nodes=10,30,100,300"),
@@ -126,7 +128,7 @@ async def _draw(name: str, report: Report, directory: Path) -> None:
     page = (directory / report.page).as_uri()
     with trio.fail_after(LIMIT):
         async with open_tab(page, directory / "browser", *FLAGS) as tab:
-            if report.page == "report.html":
+            if report.page == "report.html" and "model" not in report.options:
                 await tab.until("document.body.dataset.state === 'drawn'")
             if report.moment is not None:
                 await tab.evaluate(MOVE % report.moment)

@@ -44,7 +44,7 @@ def main() -> None:
     parser.add_argument("--with", dest="variants", nargs="+", default=VARIANTS)
     parser.add_argument("--cpu-limit", type=float, default=0, help="CPU seconds for each run")
     arguments = parser.parse_args()
-    scenarios = [shipped for shipped in shipped_scenarios() if shipped.backends != "hosts"]
+    scenarios = [shipped for shipped in shipped_scenarios() if shipped.backends in ("all", "sim")]
     if arguments.names:
         scenarios = [shipped for shipped in scenarios if shipped.name in arguments.names]
     signal.signal(signal.SIGVTALRM, _stop)

@@ -13,7 +13,13 @@ import pytest
 from tests.loopback import stay_on_loopback
 from tests.steady_clock import run_steadily
 
-pytest_plugins = ["tests.needs", "tests.seeds", "tests.signals", "tests.stages"]
+pytest_plugins = [
+    "tests.needs",
+    "tests.seeds",
+    "tests.signals",
+    "tests.stages",
+    "tests.model_loops",
+]
 
 stay_on_loopback()
 

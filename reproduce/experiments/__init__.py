@@ -13,6 +13,7 @@ from reproduce.experiments.kills import memberlist_kill, memberlist_kill_sizes
 from reproduce.experiments.lifeguard import lifeguard_ablation
 from reproduce.experiments.probing import swim_probing
 from reproduce.experiments.rapid import rapid_views
+from reproduce.experiments.storms import consul_segments, rapid_bootstrap, rapid_traffic
 from reproduce.experiments.tuning import (
     lifeguard_alpha,
     loss_alone,
@@ -38,5 +39,8 @@ EXPERIMENTS: dict[str, Run] = {
     "lifeguard-alpha": lifeguard_alpha,
     "lifeguard": lifeguard_ablation,
     "rapid": rapid_views,
+    "rapid-bootstrap": rapid_bootstrap,
+    "rapid-traffic": rapid_traffic,
+    "consul-segments": consul_segments,
 }
 """Every experiment by its name, in the order in which they run."""

@@ -1,15 +1,18 @@
 """The two pictures of Rapid's paper in which memberlist does not settle: links that fail one way.
 
-1 % of the members are faulty: they lose what comes in, all of it for 20 s and then nothing for
-20 s, or 80 % of it all the time. A stable view would be one without them.
+1 % of the members are faulty: they lose all that comes in for 20 s and then nothing for 20 s, or
+80 % of their packets all the time. The paper's text says outgoing packets and its caption says
+ingress, so both are run. A stable view would be one without the faulty members.
 """
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from reproduce.effort import Effort
 from reproduce.pool import Pool, settings_of
 from reproduce.rows import Measurement
-from swimnomad.base.faults import LinkFault
+from swimnomad.base.faults import Direction, LinkFault
 from swimnomad.base.names import Value
 from swimnomad.protocol.swim.events import NodeJoined, NodeLeft
 
@@ -19,13 +22,14 @@ QUIET = 2.0
 
 
 class Course(Value, frozen=True):
-    """A run: `loss` at what comes in to 1 % of the members; flapping, or for all of `run`."""
+    """A run: `loss` in one `direction` at 1 % of the members; flapping, or for all of `run`."""
 
     size: int
     loss: float
     is_flapping: bool
     run: float
     seed: str
+    direction: Direction = "in"
 
 
 class Views(Value, frozen=True):
@@ -70,15 +74,18 @@ def watch_views(course: Course) -> Views:
     pool.watch(NodeJoined, note_joined)
     world.run_for(QUIET)
     started = world.now
-    fault = LinkFault(direction="in", loss=course.loss, transport="udp")
-    blocked = LinkFault(direction="in", blocked=True)
+    faults = [LinkFault(direction=course.direction, blocked=True)]
+    if course.loss < 1:
+        udp = LinkFault(direction=course.direction, loss=course.loss, transport="udp")
+        faults = [udp, replace(udp, transport="tcp")]
     while world.now < started + course.run:
         for name in faulty:
-            world.set_fault(name, "rapid", blocked if course.loss >= 1 else fault)
+            for fault in faults:
+                world.set_fault(name, f"rapid-{fault.transport}", fault)
         world.run_for(PHASE)
         if course.is_flapping:
             for name in faulty:
-                world.clear_faults(name, "rapid")
+                world.clear_faults(name)
         world.run_for(PHASE)
     cycles = round((world.now - started) / (2 * PHASE))
     changed = {int((at - started) // (2 * PHASE)) for at, _ in (*removed, *returned)}
@@ -111,20 +118,21 @@ def rapid_views(effort: Effort) -> list[Measurement]:
     run = float(effort.pick(240, 80))
     flapping = Course(size, 1.0, is_flapping=True, run=run, seed=f"{effort.seed}/flap")
     lossy = Course(size, 0.8, is_flapping=False, run=run, seed=f"{effort.seed}/lossy")
-    flap, loss = effort.spread(watch_views, [flapping, lossy])
+    courses = [flapping, lossy, replace(lossy, direction="out")]
+    flap, inbound, outbound = effort.spread(watch_views, courses)
     trials = f"{size:,} members, {run:g} s, one run"
-    shown = f"{flap.cycles_changed} of {flap.cycles} cycles"
-    seen = f"{flap.removals:,} removals, {flap.returns:,} returns, {flap.false} false"
-    seen_loss = f"{loss.removals:,} removals, {loss.returns:,} returns, {loss.false} false"
     return [
-        Measurement("rapid-flapping", flap.cycles_changed / flap.cycles, shown, trials, seen),
-        Measurement(
-            "rapid-flapping-removed",
-            float(flap.all_removed),
-            f"{flap.final_removals} for good",
-            trials,
-        ),
-        Measurement(
-            "rapid-loss", loss.final_removals, f"{loss.final_removals} for good", trials, seen_loss
-        ),
+        *_rows(flap, "rapid-flapping", "rapid-flapping-removed", trials),
+        *reversed(_rows(inbound, "rapid-loss-in-views", "rapid-loss-in", trials)),
+        *reversed(_rows(outbound, "rapid-loss-out-views", "rapid-loss-out", trials)),
+    ]
+
+
+def _rows(views: Views, changed: str, removed: str, trials: str) -> list[Measurement]:
+    """Return the rows with these keys: on changed views, and on the removal of the faulty."""
+    shown = f"{views.cycles_changed} of {views.cycles} cycles"
+    seen = f"{views.removals:,} removals, {views.returns:,} returns, {views.false:,} false"
+    return [
+        Measurement(changed, views.cycles_changed / views.cycles, shown, trials, seen),
+        Measurement(removed, float(views.all_removed), f"{views.final_removals} for good", trials),
     ]

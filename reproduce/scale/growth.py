@@ -7,12 +7,14 @@ from collections.abc import Iterator, Sequence
 from statistics import median
 from time import process_time  # noqa: TID251 - how long the model takes on this machine
 
+from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.broadcasts import retransmit_limit
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.pushpull import push_pull_interval
-from swimnomad.scenario.backends.model.backend import message_sizes
+from swimnomad.scenario.backends.model.sizes import message_sizes
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.crash import crash_one
+from swimnomad.sim.model.loops.layout import ALIVE_MESSAGE
 
 SIZES = ((10, 50), (100, 50), (1_000, 50), (5_000, 20), (10_000, 20), (66_000, 10), (10**6, 5))
 """Members and seeds."""
@@ -37,16 +39,16 @@ def _cells(members: int, seeds: int) -> Iterator[str]:
     for seed in range(seeds):
         gc.collect()
         start = process_time()
-        crashes.append(crash_one(ModelCluster(members, LAN, seed, sizes=sizes)))
+        crashes.append(crash_one(ModelCluster(members, SerfConfig(swim=LAN), seed, sizes=sizes)))
         seconds.append(process_time() - start)
     yield f"{median(one.first for one in crashes):.1f} s"
     yield f"{median(one.last for one in crashes):.1f} s"
     # In one interval every member begins exactly one push/pull.
-    quiet = ModelCluster(members, LAN, 0, sizes=sizes)
+    quiet = ModelCluster(members, SerfConfig(swim=LAN), 0, sizes=sizes)
     quiet.run_until(push_pull_interval(LAN.push_pull_interval, members))
-    yield f"{quiet.members.bytes / members / quiet.now / 1000:,.2f} kB/s"
+    yield f"{quiet.state.bytes / members / quiet.now / 1000:,.2f} kB/s"
     yield f"{members * sizes.record / 1000:,.0f} kB"
     datagrams = LAN.gossip_nodes / LAN.gossip_interval + 2 / LAN.probe_interval
-    room = datagrams * (LAN.packet_bytes_max // sizes.alive)
+    room = datagrams * (LAN.packet_bytes_max // sizes.gossip[ALIVE_MESSAGE])
     yield f"{room / retransmit_limit(LAN.retransmit_mult, members):.1f}"
     yield f"{median(seconds):.2f} s"

@@ -16,13 +16,23 @@ from reproduce.scale.trials import (
     Trial,
     figures_of,
 )
+from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import SwimConfig
-from swimnomad.scenario.backends.model.network import model_link
-from swimnomad.sim.model.arrays import select
-from swimnomad.sim.model.claims import ViewChanges
+from swimnomad.sim.model.arrays import Records, where
 from swimnomad.sim.model.cluster import ModelCluster
-from swimnomad.sim.model.network import ModelFault, Topology
-from swimnomad.sim.model.views import DEAD
+from swimnomad.sim.model.loops.layout import (
+    LISTED_FAILED,
+    NO_SLOT,
+    STATE,
+    STATE_BITS,
+    STATUS_CHANGED,
+    SUSPECT,
+)
+from swimnomad.sim.model.loops.views import rank_of
+from swimnomad.sim.model.network import ModelFault, ModelLink, Topology
+
+LOOKS_PER_INTERVAL = 2
+"""How often in each probe interval the suspicions are read. They have their exact start times."""
 
 
 def run_modelled(trial: Trial, seed: int) -> Figures:
@@ -30,40 +40,49 @@ def run_modelled(trial: Trial, seed: int) -> Figures:
     cluster = _cluster_of(trial, seed)
     heard, verdicts = np.full((2, trial.members), trial.limit)
     false_verdicts = np.zeros(trial.members, np.intp)
-    healthy = slice(len(FAULTY), None)
+    healthy, step = slice(len(FAULTY), None), trial.settings["probe_interval"] / LOOKS_PER_INTERVAL
 
-    def listen(changes: ViewChanges) -> None:
-        is_crashed, is_dead = changes.subjects == CRASHED, changes.after == DEAD
-        for first, is_selected in ((heard, is_crashed), (verdicts, is_crashed & is_dead)):
-            observers, times = select(is_selected, changes.observers, changes.times)
-            np.minimum.at(first, observers, times)
-        counts = (changes.observers >= len(FAULTY)) & (changes.times <= trial.end)
-        np.add.at(false_verdicts, changes.subjects[is_dead & ~is_crashed & counts], 1)
+    def listen(rows: Records) -> None:
+        rows = rows[(rows["kind"] == STATUS_CHANGED) & (rows["after"] == LISTED_FAILED)]
+        is_crashed = rows["subject"] == CRASHED
+        for first in (heard, verdicts):
+            np.minimum.at(first, rows["observer"][is_crashed], rows["time"][is_crashed])
+        counts = (rows["observer"] >= len(FAULTY)) & (rows["time"] <= trial.end)
+        np.add.at(false_verdicts, rows["subject"][~is_crashed & counts], 1)
 
-    cluster.claims.listeners.append(listen)
+    def run_until(time: float) -> None:
+        while cluster.now < time:
+            cluster.run_until(min(cluster.now + step, time))
+            if (slot := cluster.peers["slot"][CRASHED]) != NO_SLOT:
+                cells = cluster.tables.cells[:, slot]
+                suspicious = where(cells["rank"] & STATE == SUSPECT)
+                heard[suspicious] = np.minimum(heard[suspicious], cells["since"][suspicious])
+
+    cluster.listeners.append(listen)
     cluster.run_until(trial.faults_at)
     cluster.kill([CRASHED])
     cluster.pause([PAUSED])
     is_cut_off = np.arange(trial.members) == CUT_OFF
-    cut = ModelFault(is_cut_off, ~is_cut_off, until=trial.reconnect_at, is_blocked=True)
-    cluster.network.faults.append(cut)
-    cluster.run_until(trial.resume_at)
+    cluster.network.add(
+        ModelFault(is_cut_off, ~is_cut_off, until=trial.reconnect_at, is_blocked=True)
+    )
+    run_until(trial.resume_at)
     cluster.resume([PAUSED])
-    cluster.run_until(trial.end)
-    members = cluster.members
-    counts = int((members.incarnation - 1).sum()), members.datagrams
+    run_until(trial.end)
+    ranks = (rank_of(cluster.tables.pool, one, one) for one in range(1, trial.members))
+    counts = sum((rank >> STATE_BITS) - 1 for rank in ranks), cluster.state.datagrams
     while cluster.now < trial.limit == verdicts[healthy].max():
-        cluster.run_until(cluster.now + cluster.tick)
+        run_until(cluster.now + step)
     times = heard[healthy].tolist(), verdicts[healthy].tolist()
     return figures_of(trial, *times, false_verdicts.tolist(), *counts)
 
 
 def _cluster_of(trial: Trial, seed: int) -> ModelCluster:
-    links = [model_link(latency, trial.loss) for latency in (NEAR, trial.far)]
+    links = [ModelLink(latency, trial.loss) for latency in (NEAR, trial.far)]
     table = 1 - np.eye(trial.regions, dtype=np.intp)
     regions = Topology(links, np.arange(trial.members) % trial.regions, table, table)
     # Rows that share their seeds would also share their luck.
     own_seed = random.Random(f"{trial.faults_at}/{seed}").getrandbits(64)
-    config = SwimConfig(name="any", **trial.settings)
+    config = SerfConfig(swim=SwimConfig(name="any", **trial.settings), reconnect_interval=0.0)
     paths = regions if trial.regions > 1 else links[0]
-    return ModelCluster(trial.members, config, own_seed, paths=paths)
+    return ModelCluster(trial.members, config, own_seed, has_serf=False, paths=paths)

@@ -61,6 +61,8 @@ class RunOptions(Value, frozen=True, kw_only=True):
     """`LateChecker` if the caller adds checks. Keeping the past for them costs memory."""
     watched_by: RunObserver = ignore
     on_progress: OnProgress = ignore
+    on_clock: Callable[[Callable[[], float]], None] = ignore
+    """Is given a function that returns the run's time. Another thread may call that function."""
 
     # On real agents:
     keep_in: Path | None = None
@@ -164,7 +166,7 @@ def run_scenario(scenario: Scenario, seed: int = 1, options: RunOptions = DEFAUL
             run = _run_twice if options.checks_repeatable else _run_simulated
             result = run(configured, seed, options)
         elif options.on == "model":
-            result = _run_modelled(configured, seed)
+            result = _run_modelled(configured, seed, options)
         else:
             result = _run_real(configured, seed, options)
         result = with_context(result, scenario, options)
@@ -273,6 +275,7 @@ def _run_twice(scenario: Scenario, seed: int, options: RunOptions) -> Result:
 def _run_simulated(scenario: Scenario, seed: int, options: RunOptions) -> Result:
     try:
         run = simulated_run(scenario, seed, options)
+        options.on_clock(lambda: run.backend.now)
         player = Player(run, stops_without_quorum=options.stops_without_quorum)
         return run.backend.complete(player.play())
     except OSError as error:  # A simulation touches no other file.
@@ -285,11 +288,16 @@ def _journal_error(options: RunOptions, error: OSError) -> str:
     return f"the journal {options.journal_path} cannot be written: {error_text(error)}"
 
 
-def _run_modelled(scenario: Scenario, seed: int) -> Result:
+def _run_modelled(scenario: Scenario, seed: int, options: RunOptions) -> Result:
     from swimnomad.scenario.backends.model.runner import ModelRun
 
-    result = ModelRun(scenario, seed, EventStream(probe_timing(scenario))).complete()
+    stream = EventStream(probe_timing(scenario), options.watched_by, options.on_progress)
+    run = ModelRun(scenario, seed, stream)
+    state = run.backend.cluster.state
+    options.on_clock(lambda: state.now)
+    result = run.complete()
     if result.nodes > LARGE:
+        del run, stream
         gc.collect()  # The collector counts objects, not bytes, so large arrays would pile up.
     return result
 

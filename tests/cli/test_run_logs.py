@@ -73,7 +73,7 @@ def test_logs_require_a_single_simulated_run(run, words):
 @pytest.mark.parametrize(
     "option",
     [
-        *("--journal j", "--report r", "--open", "--logs d", "--narrate", "--skip-idle"),
+        *("--journal j", "--logs d", "--narrate", "--skip-idle"),
         *("--program consul", "--binary incident.yaml"),
     ],
 )

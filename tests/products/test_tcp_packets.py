@@ -13,10 +13,12 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
-from swimnomad.sim.model.network import ModelLink, ModelNetwork
+from swimnomad.sim.model.loops.network import packet_arrival
+from swimnomad.sim.model.network import ModelLink
 from swimnomad.sim.network import Link, Network
 from swimnomad.sim.schedule import new_schedule
 from swimnomad.sim.tcp_packets import TcpPackets, TcpSettings
+from tests.sim.model.clusters import cluster_of
 
 ONE_WAY = 0.001
 PACKETS = 4000
@@ -52,10 +54,10 @@ def simulated_arrivals(loss):
 
 
 def modelled_arrivals(loss):
-    link = ModelLink(lambda _, count: np.full(count, ONE_WAY), loss)
-    nodes = np.zeros(PACKETS, int)
-    network = ModelNetwork(link, np.random.default_rng(1), TcpSettings())
-    return [at for at in network.datagrams(np.zeros(PACKETS), nodes, nodes + 1) if at < np.inf]
+    link = ModelLink(Latency(a=ONE_WAY), loss)
+    pool = cluster_of(2, paths=link, tcp=TcpSettings()).tables.pool
+    arrivals = (packet_arrival(pool, 0.0, 0, 1) for _ in range(PACKETS))
+    return [at for at in arrivals if at < np.inf]
 
 
 @pytest.mark.parametrize("arrivals", [simulated_arrivals, modelled_arrivals])

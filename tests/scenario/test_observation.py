@@ -150,11 +150,12 @@ steps:
 
 
 def model_changes(text, seed):
-    """Return the time, observer, subject and state of each change of a view in a model run."""
+    """Return the rows in the log of a model run."""
     run = ModelRun(load_text(text, on="model"), seed, EventStream())
     changes = []
-    run.backend.cluster.claims.listeners.append(
-        lambda new: changes.extend(zip(*(column.tolist() for column in new[:5]), strict=True))
+    fields = "time", "kind", "observer", "subject", "value"
+    run.backend.cluster.listeners.append(
+        lambda rows: changes.extend(zip(*(rows[name].tolist() for name in fields), strict=True))
     )
     run.complete()
     return changes

@@ -9,7 +9,7 @@ import io
 import os
 import stat
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
 from typing import TYPE_CHECKING, TextIO, cast
 
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 ONE_WIDTH, MANY_WIDTH = 12, 64
 """Width of the fixed part of the display, for a single run and for multiple runs."""
+CLOCK_WIDTH = 22
 
 
 class RunProgress:
@@ -44,11 +45,27 @@ class RunProgress:
             fits = len(text) <= self._text_width
             self._bar.update(self._task, at=text if fits else f"{text[: self._text_width - 1]}…")
 
+    def set_clock(self, read: Callable[[], float]) -> None:
+        """Show the simulated time of a single run. The bar reads it whenever it is drawn."""
+        if self._bar is not None and self._task is not None:
+            self._bar.update(self._task, clock=_SimulatedTime(read))
+            self._text_width = max(self._text_width - CLOCK_WIDTH, 1)
+
     def finish(self, passed: bool) -> None:
         """Count a finished run."""
         self._failed += not passed
         if self._bar is not None and self._task is not None:
             self._bar.update(self._task, advance=1, failed=f"{self._failed} failed", at="")
+
+
+class _SimulatedTime:
+    """A field of a bar whose text is computed when it is drawn."""
+
+    def __init__(self, read: Callable[[], float]) -> None:
+        self._read = read
+
+    def __str__(self) -> str:
+        return f"{self._read():,.1f} s simulated"
 
 
 class _AboveBar(io.TextIOBase):
@@ -136,8 +153,14 @@ def run_progress(total: int, *, prints_results: bool = False) -> Iterator[RunPro
         TextColumn("left"),
         TimeRemainingColumn(),
     )
-    one: tuple[ProgressColumn, ...] = (SpinnerColumn("line"), TimeElapsedColumn())
+    one: tuple[ProgressColumn, ...] = (
+        SpinnerColumn("line"),
+        TimeElapsedColumn(),
+        TextColumn("{task.fields[clock]}", markup=False),
+    )
     at = TextColumn("{task.fields[at]}", markup=False)
     with progress_bar(*(many if total > 1 else one), at) as bar:
         text_width = max(bar.console.width - (MANY_WIDTH if total > 1 else ONE_WIDTH), 1)
-        yield RunProgress(bar, bar.add_task("", total=total, failed="0 failed", at=""), text_width)
+        yield RunProgress(
+            bar, bar.add_task("", total=total, failed="0 failed", at="", clock=""), text_width
+        )

@@ -193,10 +193,10 @@ def command(
             raise click.UsageError(f"--set {setting.key}: {text}")
     if seed is not None and seeds is not None:
         raise click.UsageError("--seed and --seeds cannot be combined")
-    for flag, value in (("--journal", journal), ("--report", report), ("--narrate", narrate)):
+    for flag, value in (("--journal", journal), ("--narrate", narrate)):
         if value and not capabilities(backend).runs_protocol:
             raise click.UsageError(
-                f"{flag} is not supported by the model backend, which records no events"
+                f"{flag} is not supported by the model backend, which does not record single events"
             )
     for flag, value in (("--skip-idle", skip_idle), ("--check-repeatable", check_repeatable)):
         if value and backend != "sim":

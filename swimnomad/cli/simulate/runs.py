@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -89,20 +89,24 @@ class Runs:
         """Run one scenario with one seed and return the exit status."""
         from swimnomad.cli.common.output import console
         from swimnomad.cli.common.progress import run_progress
-        from swimnomad.scenario.results.skipping import skipping_hint
         from swimnomad.scenario.results.terminal import print_report
+        from swimnomad.tools.batch.forecast import advice_before_run, is_quick_on_sim
 
         ((file, scenario),) = self.scenarios.items()
-        if self.backend == "sim" and (hint := skipping_hint(scenario)):
-            click.echo(hint, err=True)
+        is_quick = self.backend == "sim" and is_quick_on_sim(scenario)
+        if self.backend == "sim":
+            for advice in advice_before_run(scenario):
+                click.echo(advice, err=True)
         directory = self.outputs.start_one(self._inputs)
         if self.cluster is not None:
             result = self._run_on_cluster(scenario, seed, directory)
-        elif self.backend == "sim" or self.narrate:  # A sim run is too short for a progress bar.
+        elif is_quick or self.narrate:
             result = self._run(file, scenario, seed, directory)
         else:
             with run_progress(1) as progress:
-                result = self._run(file, scenario, seed, directory, progress.set_status)
+                result = self._run(
+                    file, scenario, seed, directory, progress.set_status, progress.set_clock
+                )
         if not self.outputs.is_quiet:
             if self.narrate:
                 click.echo()
@@ -241,6 +245,7 @@ class Runs:
         seed: int,
         directory: Path | None,
         on_progress: OnProgress | None = None,
+        on_clock: Callable[[Callable[[], float]], None] | None = None,
     ) -> Result:
         """Execute one run in this process."""
         from msgspec.structs import replace
@@ -270,6 +275,7 @@ class Runs:
                     self._options(directory),
                     watched_by=fan_out(observers),
                     on_progress=on_progress or ignore,
+                    on_clock=on_clock or ignore,
                     on_unwritten=self.outputs.unwritten.add,
                     logs=logs,
                 )

@@ -17,7 +17,12 @@ from swimnomad.errors import UsageError
 if TYPE_CHECKING:
     from swimnomad.scenario.files.shipped import ShippedScenario
 
-_BACKENDS = {"all": "", "sim": " (meant for sim)", "hosts": " (meant for --on hosts)"}
+_BACKENDS = {
+    "all": "",
+    "sim": " (meant for sim)",
+    "model": " (meant for --on model)",
+    "hosts": " (meant for --on hosts)",
+}
 PIPE_WIDTH = 10_000
 """Line width used to disable wrapping in pipes."""
 

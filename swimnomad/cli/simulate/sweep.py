@@ -177,13 +177,11 @@ def _report(
 ) -> None:
     from swimnomad.cli.simulate.report import open_page
     from swimnomad.cli.simulate.sweep_output import write_report
-    from swimnomad.scenario.spec.capabilities import capabilities
 
     for setting in sweep.grid.settings:
         words += ["--set", f"{setting.key}={','.join(setting.values)}"]
-    # Run reports need extra runs: skip them after Ctrl-C, and on the model, which has no records.
-    has_pages = is_complete and capabilities(sweep.grid.on).runs_protocol
-    index = write_report(directory, sweep, jobs, shlex.join(words), has_pages=has_pages)
+    # Run reports need extra runs, so skip them after Ctrl-C.
+    index = write_report(directory, sweep, jobs, shlex.join(words), has_pages=is_complete)
     if index is not None:
         click.echo(f"report: {index}", err=True)
         if open_browser:

@@ -243,7 +243,7 @@ def write_report(
     pages: Mapping[int, str] = {}
     try:
         if has_pages:
-            slowest = SlowestRuns(directory)
+            slowest = SlowestRuns(directory, grid.on)
             pages = slowest.pages
             _write_pages(slowest, table, grid, jobs)
     finally:
@@ -259,6 +259,7 @@ def _write_pages(slowest: SlowestRuns, table: SweepTable, grid: Grid, jobs: int 
     for number, one in enumerate(table.combinations[:PAGES_MAX]):
         values = tuple(one.settings.values())
         about = f"{grid.describe(values)}\nslowest of {one.runs} runs: --seed {one.slowest_seed}"
+        about += "" if grid.on == "sim" else f" --on {grid.on}"
         runs[number] = grid.scenario(values), one.slowest_seed, about
     with (
         open_engine(jobs) as engine,

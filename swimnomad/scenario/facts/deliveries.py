@@ -20,7 +20,7 @@ from swimnomad.scenario.facts.messages import (
     MessageRefused,
     MessageSent,
 )
-from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
+from swimnomad.scenario.facts.nodes import ModelStarted, NodeTable, ProcessChanged
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import on
 
@@ -114,7 +114,7 @@ class Deliveries:
         if not events.is_identified and node not in events.received:
             old = min(len(events.too_old.get(node, ())), unexplained)
             return +Counter[LossReason]({"too-old": old, "unknown": unexplained - old})
-        received, restart = events.received.get(node, set()), self._nodes.started[node]
+        received, restart = events.received.get(node, set()), self._nodes.started.get(node, 0.0)
         for identity, origin in events.origins.items():
             if identity in received or origin.time < self._first_starts[node]:
                 continue
@@ -134,6 +134,10 @@ class Deliveries:
     @on(ProcessChanged)
     def _on_process(self, change: ProcessChanged) -> None:
         self._first_starts.setdefault(change.node, change.time)
+
+    @on(ModelStarted)
+    def _on_model(self, event: ModelStarted) -> None:
+        self._first_starts = dict.fromkeys(self._nodes.regions, event.time)
 
     @on(MessageSent, "news")
     def _on_sent(self, event: MessageSent) -> None:

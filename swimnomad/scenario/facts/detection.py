@@ -16,7 +16,7 @@ from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.protocol.cluster_views import Seen
 from swimnomad.scenario.facts.faults import FaultLog, FaultRemoved
 from swimnomad.scenario.facts.lists import MemberLists
-from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
+from swimnomad.scenario.facts.nodes import ModelObserved, NodeTable, ProcessChanged
 from swimnomad.scenario.facts.pair_watch import Report
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Change, on
@@ -69,8 +69,14 @@ class Detections:
     ) -> None:
         self._timeline, self._nodes, self._lists, self._faults = timeline, nodes, lists, faults
         self.kills: list[Outage] = []
-        """The outages of all kills so far."""
+        """The outages of all kills so far. The model keeps its own."""
         self._open: dict[str, list[Outage]] = {}
+        self._detected_on_model = 0
+
+    @property
+    def detected_kills(self) -> int:
+        """The number of kills that any peer has detected."""
+        return self._detected_on_model + sum(bool(kill.reported) for kill in self.kills)
 
     @property
     def times(self) -> list[float]:
@@ -109,13 +115,17 @@ class Detections:
     def _on_process(self, change: ProcessChanged) -> Change | None:
         if change.life == "running":
             self._end(change.node, "kill", "pause")
-        if change.life not in ("killed", "paused"):
+        if change.life not in ("killed", "paused") or self._lists.modelled is not None:
             return None
         cause: Cause = "kill" if change.life == "killed" else "pause"
         outage = self._start(change.node, cause, change.place, change.time, None)
         if cause == "kill":
             self.kills.append(outage)
         return OutagesStarted([outage])
+
+    @on(ModelObserved)
+    def _on_model(self, event: ModelObserved) -> None:
+        self._detected_on_model = event.detected_kills
 
     @on(PartitionStarted, "nodes")
     def _on_partition(self, event: PartitionStarted) -> Change:

@@ -166,6 +166,25 @@ class StartedConverged(RunEvent, frozen=True):
     nodes: Sequence[str]
 
 
+class PoolSampled(RunEvent, frozen=True):
+    """The state of a modelled pool, and its traffic since the previous sample.
+
+    Attributes:
+        statuses: The number of members with each status in the list of an average running node.
+        stale: The fraction of the entries in the lists of running nodes that are not correct.
+        depths: The most messages in any node's queues, by kind.
+        messages: The packets and connections per running node and second.
+        bytes: Their bytes.
+    """
+
+    time: float
+    statuses: dict[str, float]
+    stale: float
+    depths: dict[str, int]
+    messages: float
+    bytes: int
+
+
 class PacketsCaptured(RunEvent, frozen=True):
     """Packets that explain a suspicion or refutation, reported some time after they were sent."""
 

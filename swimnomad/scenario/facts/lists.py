@@ -6,7 +6,7 @@ failed.
 
 from __future__ import annotations
 
-from collections.abc import Container, Hashable, Mapping, MutableMapping
+from collections.abc import Collection, Container, Hashable, Mapping, MutableMapping
 from typing import TypeVar
 
 from swimnomad.base.overlay import Overlay
@@ -14,7 +14,9 @@ from swimnomad.protocol.cluster_events import HealthScoreChanged, RunEvent, View
 from swimnomad.protocol.cluster_views import Seen
 from swimnomad.scenario.facts.events import LeavingChanged, StartedConverged, Unobserved
 from swimnomad.scenario.facts.nodes import (
+    ModelledLists,
     ModelObserved,
+    ModelStarted,
     NodeMoving,
     NodeTable,
     ProcessChanged,
@@ -57,7 +59,7 @@ class ConvergenceTracked(RunEvent, frozen=True):
 
 
 class ModelAdvancing(RunEvent, frozen=True):
-    """The model is about to change its member lists in one batch, up to `time`."""
+    """The model is about to report a batch of changes, up to `time`."""
 
     time: float
 
@@ -129,6 +131,8 @@ class MemberLists:
         self.converged = PairWatch(nodes.lives, self.views, self.leaving, self, 0.0)
         self.converged_since: float | None = 0.0
         """The time since which every list has been correct; None while one is not."""
+        self.modelled: ModelledLists | None = None
+        """The lists of the model, on which `views` stays empty."""
         self._is_tracked = False
         self._unobserved: dict[tuple[str, str, float], Unobserved] = {}
 
@@ -139,6 +143,8 @@ class MemberLists:
 
     def status(self, observer: str, subject: str) -> Seen:
         """Return the status of a member in a node's list."""
+        if self.modelled is not None:
+            return self.modelled.status(observer, subject)
         return self.views.get(observer, _NO_VIEWS).get(subject, "none")
 
     def peer_views(self, name: str) -> list[Seen]:
@@ -146,8 +152,24 @@ class MemberLists:
         peers = (one for one in self._nodes.running_with(name) if one != name)
         return [self.views[peer].get(name, "none") for peer in peers]
 
+    def peers_by_status(self, name: str) -> Mapping[Seen, Collection[str]]:
+        """Return the running peers that list a node with each status."""
+        if self.modelled is not None:
+            return self.modelled.peers_by_status(name)
+        peers: dict[Seen, list[str]] = {}
+        for peer in self._nodes.running_with(name):
+            if peer != name:
+                peers.setdefault(self.status(peer, name), []).append(peer)
+        return peers
+
+    def has_peers(self, name: str) -> bool:
+        """Return whether a node lists any other."""
+        return bool(self.views[name]) if self.modelled is None else self.modelled.has_peers(name)
+
     def failed_members(self) -> list[str]:
         """Return the members that at least one running node lists as failed."""
+        if self.modelled is not None:
+            return self.modelled.failed_members()
         lists = [self.views[name] for name in self._nodes.running]
         return [
             name
@@ -237,6 +259,10 @@ class MemberLists:
     @on(ModelAdvancing, "nodes")
     def _before_batch(self, event: ModelAdvancing) -> None:
         """Change nothing: the model's checks read its arrays."""
+
+    @on(ModelStarted)
+    def _on_model_started(self, event: ModelStarted) -> None:
+        self.modelled = event.lists
 
     @on(ModelObserved)
     def _on_model(self, event: ModelObserved) -> None:

@@ -6,11 +6,12 @@ Nodes with different labels are in different clusters.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from itertools import count
-from typing import NamedTuple
+from itertools import count, islice
+from typing import NamedTuple, Protocol
 
 from swimnomad.base.names import OUTSIDE
 from swimnomad.protocol.cluster_events import Life, LifeChanged, RunEvent
+from swimnomad.protocol.cluster_views import Seen
 from swimnomad.scenario.facts.nomad_clients import NomadClients
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Change, on
@@ -89,12 +90,38 @@ class NodesChosen(RunEvent, frozen=True):
     nodes: tuple[str, ...]
 
 
-class ModelObserved(RunEvent, frozen=True):
-    """The state of the model, which has too many nodes and member lists to report each."""
+class ModelledLists(Protocol):
+    """The member lists of the model, which has too many entries to report each.
+
+    The methods are those of `MemberLists`.
+    """
+
+    def status(self, observer: str, subject: str) -> Seen: ...
+
+    def peers_by_status(self, name: str) -> Mapping[Seen, Collection[str]]: ...
+
+    def has_peers(self, name: str) -> bool: ...
+
+    def failed_members(self) -> list[str]: ...
+
+    def wrong_views(self) -> str:
+        """Describe some of the entries that are not correct; empty if all are."""
+        ...
+
+
+class ModelStarted(RunEvent, frozen=True):
+    """All the declared nodes are running, on the model."""
 
     time: float
-    nodes: int
+    lists: ModelledLists
+
+
+class ModelObserved(RunEvent, frozen=True):
+    """The model's lists have been correct since this time, and have shown this many kills."""
+
+    time: float
     converged_since: float | None
+    detected_kills: int
 
 
 class ProcessChanging(Change, frozen=True):
@@ -149,7 +176,7 @@ class NodeTable:
         """The number of each node's latest start, among the starts of all nodes."""
         self.boot_count = 0
         self.started: dict[str, float] = {}
-        """When the latest process of each node started."""
+        """When the latest process of each node started, except for the model's first ones."""
         self.ended: dict[str, float] = {}
         """When the process of each node last exited, even if it is running again."""
         self.leaving: set[str] = set()
@@ -179,13 +206,12 @@ class NodeTable:
         self.peak_count = 0
         """The largest `count` so far, plus the replaced nodes that were still running then."""
         self._overlapping: set[str] = set()
-        self._modelled = 0
         self._was_one_pool = False
 
     @property
     def count(self) -> int:
         """The number of nodes that have not been replaced, whether they run or not."""
-        return self._modelled or len(self.lives) - len(self.successors)
+        return len(self.lives) - len(self.successors)
 
     @property
     def processes(self) -> Mapping[str, Life]:
@@ -233,16 +259,23 @@ class NodeTable:
         labels = self.labels
         return bool(labels) and labels.get(one, "") != labels.get(other, "")
 
-    def running_with(self, name: str) -> list[str]:
-        """Return the running nodes in the same cluster as a node, including the node itself."""
-        return [one for one in self.running if not self.is_apart(one, name)]
+    def count_labels(self, names: Collection[str]) -> int:
+        """Return the number of clusters that some nodes are in."""
+        labels = self.labels
+        return len({labels.get(name, "") for name in names}) if labels else min(len(names), 1)
+
+    def running_with(self, name: str, limit: int | None = None) -> list[str]:
+        """Return the first running nodes in the same cluster as a node, which may be among them."""
+        running = (one for one, life in self.lives.items() if life == "running")
+        return list(islice((one for one in running if not self.is_apart(one, name)), limit))
 
     def hit_by(self, step: OfStep) -> list[str]:
         """Return the nodes that `of STEP` or `not of STEP` selects; none before the step."""
         hit = self.hits.get(step.step)
         if hit is None:
             return []
-        return [name for name in self.processes if (name in hit) != step.others]
+        chosen = set(hit)
+        return [name for name in self.processes if (name in chosen) != step.others]
 
     def pool_of(self, name: str) -> str:
         """Return the name of a node's Raft cluster, derived from its region and label."""
@@ -261,7 +294,7 @@ class NodeTable:
         self.regions.update(event.regions)
         self.places = NodePlaces(event.places, event.places.servers)
         self.labels.update(event.labels)
-        self._was_one_pool = len({event.labels.get(name, "") for name in event.regions}) == 1
+        self._was_one_pool = self.count_labels(event.regions) == 1
         self.tests, self.has_outside = event.tests, event.has_outside
 
     @on(NodeAdded, "nodes")
@@ -340,6 +373,7 @@ class NodeTable:
         self._timeline.put(self.hits, event.step, event.nodes)
         return RulesChanged(event.time, is_step=True)
 
-    @on(ModelObserved)
-    def _on_model(self, event: ModelObserved) -> None:
-        self._modelled = self.peak_count = event.nodes
+    @on(ModelStarted)
+    def _on_model(self, event: ModelStarted) -> None:
+        self.lives.update(dict.fromkeys(self.regions, "running"))
+        self.peak_count = self.count

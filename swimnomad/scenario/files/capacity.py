@@ -19,8 +19,10 @@ import psutil
 
 from swimnomad.errors import OperationError
 from swimnomad.scenario.expect.nodes import InvariantsCheck
+from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.sim.model.limits import CELL_BYTES, MEMBER_BYTES, MEMBERS_MAX, SLOTS_MAX
 from swimnomad.sim.world import World
 
 SMALL = 200
@@ -76,6 +78,45 @@ def capacity_problems(scenario: Scenario) -> Problems:
         f"{max(cost.seconds / 60, 1):,.0f} min of CPU time per simulated minute; only "
         f"{free / 1e9:.1f} GB are free. Try {hint}fewer nodes or `run --on model`",
     )
+
+
+def model_capacity_problems(scenario: Scenario) -> Problems:
+    """Yield an error if a scenario changes more nodes than the model can follow on this machine."""
+    storm = storm_of(scenario)
+    if storm.nodes > MEMBERS_MAX:
+        yield Problem(
+            "steps", f"expected at most {MEMBERS_MAX:,} nodes in all, got {storm.nodes:,}"
+        )
+        return
+    needed = storm.nodes * (MEMBER_BYTES + storm.in_flux * CELL_BYTES)
+    free = max(free_bytes() - RESERVE_BYTES, 0) if needed > RESERVE_BYTES else needed
+    if needed > free or storm.in_flux >= SLOTS_MAX:
+        limit = f"only {free / 1e9:.1f} GB are free"
+        if needed <= free:
+            limit = f"the model's limit is {SLOTS_MAX - 1:,} at once"
+        is_empty = scenario.cluster.start == "empty" and not skips_joins(scenario)
+        yield Problem(
+            "cluster.start" if is_empty else "steps",
+            f"starting or stopping {storm.in_flux:,} of {storm.nodes:,} nodes at once needs about"
+            f" {needed / 1e9:,.1f} GB of memory on the model; {limit}."
+            f" Try {'`start: converged`' if is_empty else 'smaller batches'} or fewer nodes",
+        )
+
+
+def check_model_memory(members: int, slots: int) -> None:
+    """Check that the model can follow this many members or events at once, before it tries.
+
+    Raises:
+        OperationError: If too little memory is free.
+    """
+    needed = members * slots * CELL_BYTES
+    if needed > RESERVE_BYTES and needed > (free := max(free_bytes() - RESERVE_BYTES, 0)):
+        text = (
+            f"the model was stopped, because it needs about {needed / 1e9:,.1f} GB of memory for"
+            f" {slots:,} of {members:,} members whose status is changing; only {free / 1e9:.1f} GB"
+            " are free. Try fewer nodes, milder faults or fewer `--jobs`"
+        )
+        raise OperationError(text, may_have_happened=False)
 
 
 def guard_memory(world: World, nodes: int) -> None:

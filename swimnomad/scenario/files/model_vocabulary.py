@@ -10,24 +10,25 @@ from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.products.agent_settings import RAFT_TYPES
 from swimnomad.protocol.gossip_settings import gossip_settings
-from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.steps.base.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.steps.boots import BootStep
 from swimnomad.scenario.steps.links import LatencyStep, LossStep
 from swimnomad.scenario.steps.loops import LoopStep, RollingStep
-from swimnomad.scenario.steps.nodes import KillStep
 from swimnomad.sim.model.limits import check_settings
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 STEP_WORDS = (
-    *("kill", "pause", "resume", "partition", "block", "stall", "loss", "latency"),
-    *("heal", "repeat", "rolling"),
+    *("start", "kill", "leave", "restart", "replace", "churn", "pause", "resume", "event"),
+    *("partition", "block", "stall", "loss", "latency", "heal", "repeat", "rolling"),
 )
 CHECK_WORDS = (
     *("converged", "agree", "status", "detected", "dissemination", "false-positives"),
-    *("flaps", "health-score"),
+    *("flaps", "health-score", "queues", "event-delivered"),
 )
+BOOT_KEYS = ("target", "region", "data", "how", "overlap")
+"""The arguments of `start`, `restart` and `replace`. Nodes keep their addresses and settings."""
 SETTINGS = (
     *("probe_interval", "probe_timeout", "indirect_checks", "stream_pings", "round_robin"),
     *("suspicion_mult", "suspicion_max_timeout_mult", "suspicion_confirmations"),
@@ -35,14 +36,15 @@ SETTINGS = (
     *("lifeguard", "lha_probe", "lha_probe_timeout", "lha_suspicion", "buddy"),
     *("gossip_interval", "gossip_nodes", "gossip_to_the_dead_time", "retransmit_mult"),
     *("packet_bytes_max", "compression", "push_pull_interval", "tcp_timeout", "reconnect_interval"),
+    *("broadcast_timeout", "leave_propagate_delay", "rejoin_after_leave", "event_buffer"),
+    *("reap_interval", "reconnect_timeout", "tombstone_timeout", "broadcasts_max"),
+    *("queue_check_interval", "queue_depth_max", "queue_depth_min"),
 )
-WITHOUT_EFFECT = (
-    *("dead_node_reclaim_time", "reconnect_timeout"),
-    *("encrypt", "verify_incoming", "verify_outgoing"),
+WITHOUT_EFFECT = ("dead_node_reclaim_time", "encrypt", "verify_incoming", "verify_outgoing")
+"""Settings of products that the model ignores: no member changes its address or its key."""
+CLUSTER_KEYS = (
+    *("nodes", "regions", "zones", "product", "profile", "scale", "overrides", "start", "compat"),
 )
-"""Settings of products that the model ignores: it neither restarts nor reaps members, and all of
-them have the same key."""
-CLUSTER_KEYS = ("nodes", "regions", "zones", "product", "profile", "scale", "overrides", "start")
 NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls", "observed")
 LINK_KEYS = ("between", "from", "to", "transport", "latency", "loss")
 NOT_POSSIBLE = "not supported on model"
@@ -66,12 +68,6 @@ def model_problems(scenario: Scenario) -> Problems:
     yield from _steps(scenario.steps, "steps")
     for place, expectation in enumerate(scenario.expect):
         yield from _word(expectation.word, f"expect[{place}]", CHECK_WORDS)
-    # Joins are not modelled, which makes no difference to a file that first waits for them.
-    first = scenario.steps[0].after if scenario.steps else None
-    waits = isinstance(first, Condition) and isinstance(first.args, ConvergedCheck | AgreeCheck)
-    if cluster.start == "empty" and not waits:
-        allowed = "write `start: converged`, or `after: converged` in the first step"
-        yield Problem("cluster.start", f"joins are {NOT_POSSIBLE}; {allowed}")
 
 
 def model_network_problems(network: NetworkSpec, regions: Container[str]) -> Problems:
@@ -95,18 +91,20 @@ def _steps(steps: Sequence[TimedStep], above: str) -> Problems:
         if isinstance(step.after, Condition):
             yield from _word(step.after.word, f"{key}.after", CHECK_WORDS)
         yield from _word(step.word, key, STEP_WORDS)
-        if step.background:
-            yield Problem(f"{key}.background", NOT_POSSIBLE)
         if isinstance(step.args, RollingStep) and isinstance(step.args.wait, Condition):
             yield from _word(step.args.wait.word, f"{key}.rolling.wait", CHECK_WORDS)
         if isinstance(step.args, LoopStep):
             yield from _steps(step.args.steps, f"{key}.{step.word}.steps")
-        elif isinstance(step.args, KillStep) and step.args.lasting:
-            yield Problem(f"{key}.kill.for", f"{NOT_POSSIBLE}, which cannot restart nodes")
+        elif isinstance(step.args, BootStep):
+            yield from _boot(step.args, f"{key}.{step.word}")
         elif isinstance(step.args, LatencyStep):
             yield from _latency(step.args.latency, f"{key}.latency.delay")
         elif isinstance(step.args, LossStep) and step.args.burst:
             yield Problem(f"{key}.loss.burst", f"{NOT_POSSIBLE}, where losses are independent")
+
+
+def _boot(args: BootStep, key: str) -> Problems:
+    yield from _other_keys(args, type(args)(args.target), key, BOOT_KEYS)
 
 
 def _word(word: str, above: str, known: Sequence[str]) -> Problems:

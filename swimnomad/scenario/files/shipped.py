@@ -23,6 +23,7 @@ TOPICS = (
     "crashes and restarts",
     "leaving and pruning",
     "rollouts",
+    "storms in large pools",
     "slow nodes and wrong clocks",
     "bad networks",
     "leaders and writes",
@@ -42,7 +43,7 @@ class ShippedScenario:
     Attributes:
         name: Its path below the scenario directory, without the extension.
         topic: One of `TOPICS`.
-        backends: The backends it is meant for: `all`, `sim` or `hosts`.
+        backends: The backends it is meant for: `all`, `sim`, `model` or `hosts`.
         lesson: The question that it answers.
         path: The file.
     """

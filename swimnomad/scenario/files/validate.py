@@ -22,7 +22,7 @@ from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.attaching import network_refusals, refusals
-from swimnomad.scenario.files.capacity import capacity_problems
+from swimnomad.scenario.files.capacity import capacity_problems, model_capacity_problems
 from swimnomad.scenario.files.model_vocabulary import model_problems
 from swimnomad.scenario.files.programs import programs_of
 from swimnomad.scenario.files.validate_programs import (
@@ -85,6 +85,7 @@ def problems(scenario: Scenario, on: str) -> Problems:
         return  # The other rules list all nodes.
     if on == "model":
         yield from model_problems(scenario)
+        yield from model_capacity_problems(scenario)
     if on == "sim":
         yield from capacity_problems(scenario)
     yield from _Validator(scenario, on).all()

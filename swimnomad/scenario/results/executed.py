@@ -63,10 +63,7 @@ class ExecutedStep(NamedTuple):
 
 
 class ObservedRun(NamedTuple):
-    """Everything that a summary is written from.
-
-    On the model, `facts` holds no member lists, and the clauses that need them are left out.
-    """
+    """Everything that a summary is written from."""
 
     scenario: Scenario
     result: Result

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from functools import partial
+from itertools import chain
 
 from swimnomad.base.prose import all_of, listed, plural, some_names
 from swimnomad.scenario.expect.flap_text import (
@@ -112,7 +113,7 @@ def crashes(run: ObservedRun) -> Clauses:
         peers = _count_of(detection.count, run.facts.nodes.count - 1, "peer")
         yield topic, f"{peers} marked {killed[0]} failed {after}{_late_observers(run)}"
     else:
-        seen = sum(bool(kill.reported) for kill in run.facts.detection.kills) or count
+        seen = run.facts.detection.detected_kills
         which = all_of(count, "crash") if seen == count else f"{seen:,} of {count:,} crashes"
         yield topic, f"peers detected {which} {after}"
 
@@ -205,7 +206,9 @@ def convergence(run: ObservedRun) -> Clauses:
         else:
             yield Topic.DIVERGED, "membership did not converge"
         # Member lists show a suspect as alive, but the pages tell the two apart.
-        if views := wrong_views(facts.lists.converged, facts, alive="alive or suspect"):
+        if facts.lists.modelled is not None:
+            yield Topic.WRONG_VIEWS, facts.lists.modelled.wrong_views()
+        elif views := wrong_views(facts.lists.converged, facts, alive="alive or suspect"):
             wrong = facts.lists.converged.differences(facts.lists.leaving)
             is_stuck = any(
                 seen == "leaving" and facts.nodes.is_live(name) for _, name, seen in wrong
@@ -246,8 +249,8 @@ def end_state(run: ObservedRun) -> Clauses:
     if facts.lists.converged_since is None:
         return
     yield from _final_statuses(run)
-    if len(pools := {facts.nodes.labels.get(name, "") for name in facts.nodes.running}) > 1:
-        yield Topic.END_STATE, f"the {len(pools)} labelled clusters stayed separate"
+    if facts.nodes.labels and (pools := facts.nodes.count_labels(facts.nodes.running)) > 1:
+        yield Topic.END_STATE, f"the {pools} labelled clusters stayed separate"
     elif any(isinstance(step.args, JoinStep) for step in run.steps):
         yield (
             Topic.END_STATE,
@@ -288,7 +291,8 @@ def _final_statuses(run: ObservedRun) -> Clauses:
     by_statuses: dict[tuple[str, ...], list[str]] = {}
     partly_known: list[str] = []
     for name in gone:
-        statuses = {"removed" if view == "none" else view for view in facts.lists.peer_views(name)}
+        views = facts.lists.peers_by_status(name)
+        statuses = {"removed" if view == "none" else view for view in views}
         if not run.scenario.cluster.definition.serf and "failed" not in statuses:
             # Only Serf keeps the members that have left.
             statuses = {"removed" if status == "left" else status for status in statuses}
@@ -319,13 +323,8 @@ def _final_statuses(run: ObservedRun) -> Clauses:
 
 def _unaware(run: ObservedRun, members: Sequence[str]) -> str:
     """Say which running nodes do not list some stopped members."""
-    nodes, status = run.facts.nodes, run.facts.lists.status
-    peers = {
-        peer: None
-        for member in members
-        for peer in nodes.running_with(member)
-        if status(peer, member) == "none"
-    }
+    unaware = (run.facts.lists.peers_by_status(member).get("none", ()) for member in members)
+    peers = dict.fromkeys(chain.from_iterable(unaware))
     whom = members[0] if len(members) == 1 else "all of them"
     return f"{some_names(list(peers))} {'does' if len(peers) == 1 else 'do'} not list {whom}"
 

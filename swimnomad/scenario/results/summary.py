@@ -110,7 +110,6 @@ def _sentence(clauses: Iterable[str], run: ObservedRun) -> str:
     """Join clauses into a sentence, which is capitalized unless it starts with a node's name."""
     text = "; ".join(clauses)
     first_word = text.partition(" ")[0].rstrip(",")
-    # The model has no list of processes, but its node names contain a hyphen.
     if first_word in run.facts.nodes.processes or "-" in first_word:
         return f"{text}."
     return f"{text[0].upper()}{text[1:]}."

@@ -123,11 +123,11 @@ class OutageWatch:
         return VoterStates(self._run, servers, views)
 
     def _pools(self) -> dict[str, list[str]]:
-        facts = self._facts
-        groups = facts.nodes.groups(
-            name for name in facts.nodes.lives if name in facts.nodes.places.servers
-        )
-        return {facts.nodes.pool_of(servers[0]): servers for servers in groups}
+        nodes = self._facts.nodes
+        if not (servers := nodes.places.servers):
+            return {}
+        groups = nodes.groups(name for name in nodes.lives if name in servers)
+        return {nodes.pool_of(group[0]): group for group in groups}
 
     def _leader_of(self, pool: str) -> str | None:
         region = self._facts.leadership.regions.get(pool)

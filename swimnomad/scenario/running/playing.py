@@ -130,7 +130,7 @@ class Player:
     async def _wait_for_effects(self) -> None:
         """Give peers time to react to the last step, then wait for convergence."""
         bound = self._scenario.cluster.bound(self._facts.nodes.count)
-        await self._loop.observe_until(self._loop.calm_since + bound.detection)
+        await self._loop.wait_until(self._loop.calm_since + bound.detection)
         await self._wait_for_convergence()
         if self._facts.clients.lives:
             await self._wait_for_clients()
@@ -139,7 +139,7 @@ class Player:
         """Wait until all timed checks are decided."""
         if undecided := self._checker.undecided():
             self._stream.on_progress(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
-        await self._loop.observe_until(math.inf, lambda: not self._checker.undecided())
+        await self._loop.wait_until(math.inf, lambda: not self._checker.undecided())
 
     async def _wait_for_summary(self) -> None:
         """Let a cluster without active faults converge, so that the summary can say when it did."""
@@ -154,19 +154,19 @@ class Player:
         """Wait until a missed heartbeat has had its effect, and all statuses are right again."""
         clients = self._facts.clients
         usual, longest = heartbeat_bounds(self._scenario.cluster.agent_values, len(clients.lives))
-        await self._loop.observe_until(self._loop.calm_since + usual)
+        await self._loop.wait_until(self._loop.calm_since + usual)
         while self._backend.now < self._loop.calm_since + longest - EPSILON:
             # A new leader may still be waiting for a client that is cut off.
             if clients.are_settled and not self._run.lasting.steps_in_force():
                 return
-            await self._loop.observe_until(self._backend.now + CLIENTS_POLL)
+            await self._loop.wait_until(self._backend.now + CLIENTS_POLL)
 
     async def _wait_for_convergence(self) -> None:
         facts = self._facts
         if lacks_member_lists(self._scenario, facts):
             return
         limit = self._loop.calm_since + self._scenario.cluster.bound(facts.nodes.count).total
-        await self._loop.observe_until(limit, lambda: facts.lists.converged_since is not None)
+        await self._loop.wait_until(limit, lambda: facts.lists.converged_since is not None)
 
 
 async def wait_for_crashed_tasks(run: Run[Backend]) -> None:

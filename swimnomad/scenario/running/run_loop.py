@@ -29,7 +29,6 @@ class _Waiter(NamedTuple):
     time: float
     condition: Callable[[], object] | None
     alarm: Alarm
-    precedes_step: bool
 
 
 @dataclass(eq=False, repr=False)
@@ -72,11 +71,6 @@ class RunLoop:
         """Whether an action is on the agenda or in progress."""
         return self.agenda.next_time < math.inf or bool(self._in_progress)
 
-    def next_step_time(self) -> float:
-        """Return the earliest time at which a step or an action may change the cluster."""
-        waits = (waiter.time for waiter in self._waiters if waiter.precedes_step)
-        return min(self.agenda.next_time, self.restarts.next_time, *waits)
-
     def raise_error(self) -> None:
         """Raise, once, an `OperationError` that no step has caused, such as a program's crash."""
         error, self._error = self._error, None
@@ -87,19 +81,8 @@ class RunLoop:
 
     async def wait_until(self, time: float, condition: Callable[[], object] | None = None) -> None:
         """Wait until `time`, or for an earlier turn at which `condition` is true."""
-        await self._wait(time, condition, precedes_step=True)
-
-    async def observe_until(
-        self, time: float, condition: Callable[[], object] | None = None
-    ) -> None:
-        """Like `wait_until`, for a caller that executes no further step and may be woken late."""
-        await self._wait(time, condition, precedes_step=False)
-
-    async def _wait(
-        self, time: float, condition: Callable[[], object] | None, *, precedes_step: bool
-    ) -> None:
         self.raise_error()
-        waiter = _Waiter(to_nanoseconds(time), condition, self.backend.new_alarm(), precedes_step)
+        waiter = _Waiter(to_nanoseconds(time), condition, self.backend.new_alarm())
         while not self._is_over(waiter):
             if self.must_stop():
                 raise StepFailed("the run has stopped")

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import random
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 from types import MappingProxyType
 from typing import NamedTuple
@@ -170,7 +170,7 @@ class Names:
 
 def resolve(
     targets: Sequence[str],
-    names: Sequence[str],
+    names: Container[str],
     eligible: Sequence[str],
     rng: random.Random,
     places: Places = NO_PLACES,
@@ -190,7 +190,9 @@ def resolve(
     chosen: dict[str, None] = {}
     for target in targets:
         if pick := random_pick(target):
-            free = [name for name in matching(pick.among, eligible, places) if name not in chosen]
+            free = matching(pick.among, eligible, places)
+            if chosen:
+                free = [name for name in free if name not in chosen]
             count = pick.size(len(free))
             if count > len(free):
                 raise UsageError(f"{target}: only {len(free)} nodes to choose from")

@@ -244,7 +244,7 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
             new, self.applied(run, settings), run.facts.nodes.regions[name], replaces=name
         )
         limit = run.backend.now + JOIN_WAIT
-        while not run.facts.lists.views[new] and run.backend.now < limit:
+        while not run.facts.lists.has_peers(new) and run.backend.now < limit:
             await run.backend.wait_until(run.backend.now + JOIN_POLL)
 
     async def _stop(self, run: StepContext, names: tuple[str, ...], place: str) -> None:

@@ -21,7 +21,7 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.targets import is_random
 from swimnomad.scenario.steps.base.agenda import to_nanoseconds
-from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, ability
+from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, UserEvents, ability
 from swimnomad.scenario.steps.base.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
 from swimnomad.scenario.steps.base.step_context import StepContext
 
@@ -33,7 +33,7 @@ class EventStep(StepKind, frozen=True, tag="event"):
     """Broadcasts the user event `name` with `payload` from `target` (default: a random node)."""
 
     NEEDS_MEMBER: ClassVar[bool] = True
-    NEEDS: ClassVar = SerfRequests
+    NEEDS: ClassVar[type | None] = UserEvents
     SHORT: ClassVar[str] = "name"
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/event`"
     NEEDS_SERF: ClassVar[bool] = True
@@ -60,7 +60,7 @@ class EventStep(StepKind, frozen=True, tag="event"):
 
     async def send(self, run: StepContext, name: str) -> None:
         """Send the event from one node."""
-        await ability(run.backend, SerfRequests).send_event(name, self.name, self.payload.encode())
+        await ability(run.backend, UserEvents).send_event(name, self.name, self.payload.encode())
 
 
 class QueryStep(EventStep, frozen=True, tag="query"):
@@ -69,6 +69,7 @@ class QueryStep(EventStep, frozen=True, tag="query"):
     The step waits for the query's timeout. `relay` is the number of nodes that relay each reply.
     """
 
+    NEEDS: ClassVar = SerfRequests
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/query`"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"relay": (0, RELAY_FACTOR_MAX)}
     KIND: ClassVar[NewsKind] = "query"

@@ -1,50 +1,58 @@
-"""A modelled cluster, which starts converged and advances in ticks.
+"""A modelled cluster: the commands that change it, and its clock.
 
-The exact simulator runs one event at a time through the real protocol core. The model applies the
-same rules to all events of a tick at once, using arrays. Events keep their exact times, so ticks
-can be long: a quarter of the shortest interval, or the whole interval while the cluster is idle.
-Timeouts and limits come from the formulas in `swim`; nothing is fitted to measurements.
+The exact simulator passes bytes through the real protocol core. The model applies the same rules to
+small structs, and stores only the views that differ. Its timeouts and limits come from the core;
+nothing is fitted to measurements.
 
 `docs/explanation/scale.md` lists what is not modelled and compares it with the exact simulator.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 
 import numpy as np
 
 from swimnomad.errors import UsageError
-from swimnomad.protocol.swim.config import SwimConfig
-from swimnomad.sim.model.arrays import Ints
-from swimnomad.sim.model.broadcasts import Broadcasts
-from swimnomad.sim.model.claims import Claims
-from swimnomad.sim.model.gossip import Dissemination
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.sim.model.arrays import Ints, Mask, Records
+from swimnomad.sim.model.compiler import compiled_loops
 from swimnomad.sim.model.limits import MEMBERS_MAX, MEMBERS_MIN, check_settings
-from swimnomad.sim.model.members import MessageSizes, Population
+from swimnomad.sim.model.lists import ModelLists
+from swimnomad.sim.model.loops import dispatch, layout
+from swimnomad.sim.model.loops.lifecycle import FIRST_RANK
+from swimnomad.sim.model.loops.schedule import MULTIPLIER, WORD, schedule, wake_ticker
+from swimnomad.sim.model.loops.views import rules_for
 from swimnomad.sim.model.network import LOCAL_LINK, ModelLink, ModelNetwork, Topology
-from swimnomad.sim.model.probes import Probes
-from swimnomad.sim.model.pushpull import PushPulls
-from swimnomad.sim.model.views import Views
+from swimnomad.sim.model.settings import JoinRules, MessageSizes, store_settings
+from swimnomad.sim.model.tables import Tables
 from swimnomad.sim.tcp_packets import TcpSettings
 
-ROUNDING = 1e-9
-TICKS_PER_INTERVAL = 4
-TICKS_PER_RELEASE = 16
-"""Ticks between scans for rows that can be freed."""
+BLOCKS = 1024
+"""The groups of neighbours that get successive phases, so that ticks read contiguous memory. Peers
+are picked at random, so being neighbours has no other effect."""
+UPTIME = 86_400.0
+"""Seconds within which the members of a converged pool have started."""
+JOINED_AT = 1
 
 
 class ModelCluster:
-    """One deterministic run of the model.
+    """One deterministic run of the model. Members are numbered in the order in which they start.
 
     Args:
-        count: Number of members.
-        config: Gossip settings for all members.
+        count: Number of members that are running and converged at the start.
+        config: The settings of all members.
         seed: Random seed.
-        paths: A single link or a regional topology; defaults to an idle LAN.
+        capacity: Number of members that the run can ever have; `count` by default.
+        has_serf: Whether the members send intents and user events.
+        paths: A single link or a regional topology.
         sizes: Message sizes, or None for the defaults.
-        reconnect_interval: Serf's reconnect interval in seconds; 0 disables reconnecting.
+        joins: How members join, or None for the defaults.
         tcp: The transport settings if probes and gossip use TCP; None for UDP.
+
+    Attributes:
+        listeners: Functions that are called with each batch of new rows in the log.
 
     Raises:
         UsageError: If the size or a setting is out of range.
@@ -53,77 +61,157 @@ class ModelCluster:
     def __init__(
         self,
         count: int,
-        config: SwimConfig,
+        config: SerfConfig,
         seed: int,
         *,
-        paths: Topology | ModelLink | None = None,
+        capacity: int = 0,
+        has_serf: bool = True,
+        paths: Topology | ModelLink = LOCAL_LINK,
         sizes: MessageSizes | None = None,
-        reconnect_interval: float = 0.0,
+        joins: JoinRules | None = None,
         tcp: TcpSettings | None = None,
     ) -> None:
-        if not MEMBERS_MIN <= count <= MEMBERS_MAX:
-            raise UsageError(f"expected {MEMBERS_MIN} to {MEMBERS_MAX} members, got {count}")
-        check_settings(config, count)
-        self.now = 0.0
-        rng = np.random.Generator(np.random.SFC64(seed))  # numpy's fastest generator
-        self.network = ModelNetwork(paths or LOCAL_LINK, rng, tcp)
-        members = Population(count, config, sizes or MessageSizes(), self.network, rng)
-        self.members = members
-        self.views = views = Views(members)
-        broadcasts = Broadcasts(members, views)
-        self.claims = claims = Claims(members, views, broadcasts)
-        self._gossip = Dissemination(members, views, broadcasts, claims)
-        self._probes = Probes(members, views, claims, self._gossip)
-        self._push_pulls = PushPulls(members, views, claims, reconnect_interval)
-        intervals = config.gossip_interval, config.probe_interval, config.push_pull_interval
-        self._interval = min(filter(None, (*intervals, reconnect_interval)), default=1.0)
-        self._ticks = 0
+        self.capacity = capacity = capacity or count
+        if not MEMBERS_MIN <= capacity <= MEMBERS_MAX:
+            raise UsageError(f"expected {MEMBERS_MIN} to {MEMBERS_MAX} members, got {capacity}")
+        check_settings(config.swim, capacity)
+        self.config = config
+        self.tables = tables = Tables()
+        self.state = tables.pool.state
+        tables.pool.settings.capacity = capacity
+        store_settings(
+            tables, config, sizes or MessageSizes(), joins or JoinRules(), has_serf=has_serf
+        )
+        self.network = ModelNetwork(tables, paths, tcp)
+        self.peers: Records = tables.allocate("peers", capacity)
+        self.members: Records = tables.allocate("members", capacity)
+        self.lists = ModelLists(tables)
+        self.listeners: list[Callable[[Records], None]] = []
+        compiled = compiled_loops()
+        self._advance: Callable[[float], bool] = (
+            partial(compiled, tables.address)
+            if compiled
+            else partial(dispatch.advance, tables.pool)
+        )
+        self._open(count, np.random.Generator(np.random.SFC64(seed)))
 
     @property
-    def tick(self) -> float:
-        """The length of the next tick in seconds, shorter while gossip is active or imminent."""
-        if self._probes.is_calm(self.now + self._interval):
-            return self._interval
-        return self._interval / TICKS_PER_INTERVAL
+    def now(self) -> float:
+        """Seconds since the start."""
+        return self.state.now
 
-    def run_until(self, time: float, limit: float | None = None) -> None:
-        """Advance the model to `time`.
+    @property
+    def is_running(self) -> Mask:
+        """Which members are running and not paused."""
+        is_running: Mask = self.peers["life"] == layout.RUNNING
+        return is_running
 
-        Args:
-            time: The time to reach.
-            limit: A later time up to which the last tick may continue. A shortened tick changes the
-                run, so a caller that only reads the cluster passes the time of its next change.
+    @property
+    def is_live(self) -> Mask:
+        """Which members are running or paused."""
+        is_live: Mask = self.peers["life"] != layout.STOPPED
+        return is_live
+
+    def depths(self, queue: int) -> Ints:
+        """Return the depth of one kind of queue on each member."""
+        depths: Ints = self.members["rings"]["length"][:, 2 * queue : 2 * queue + 2].sum(1)
+        return depths + self.members["backlog"]["depth"] if queue == layout.BROADCASTS else depths
+
+    def run_until(self, time: float, must_stop: Callable[[], object] | None = None) -> bool:
+        """Advance to `time` and return True, unless `must_stop` is true after a leave has ended.
 
         Raises:
-            TooManySubjects: If too many members are suspect or dead for the run to continue.
+            TooManySubjects: If too many members are in flux for the run to continue.
         """
-        limit = time if limit is None else limit
-        while self.now < min(time, limit):
-            start, end = self.now, round(self.now + self.tick, 9)
-            if end > limit - ROUNDING:
-                end = limit
-            self.network.faults = [one for one in self.network.faults if one.until > start]
-            self._probes.tick(start, end)
-            self._push_pulls.tick(start, end)
-            self._gossip.tick(start, end)
-            self._ticks += 1
-            if self._ticks % TICKS_PER_RELEASE == 0:
-                self.claims.release_settled()
-            self.now = end
+        while not self._advance(max(time, self.now)):
+            self.flush()
+            self.tables.reserve()
+            self.state.must_return = False
+            if must_stop is not None and must_stop():
+                return False
+        self.flush()
+        return True
 
-    def kill(self, members: Ints | Sequence[int]) -> None:
-        """Kill members permanently."""
-        self.members.is_running[members] = self.members.is_paused[members] = False
+    def flush(self) -> None:
+        """Pass the new rows of the log to the listeners."""
+        if length := self.state.log_length:
+            self.state.log_length = 0
+            rows = self.tables["log"][:length]
+            for listener in self.listeners:
+                listener(rows)
 
-    def pause(self, members: Ints | Sequence[int]) -> None:
+    def start(self, member: int, seeds: Sequence[int], snapshot: int = layout.NO_SNAPSHOT) -> None:
+        """Start a stopped member or the next new one, which joins each of `seeds` in turn."""
+        its = self.tables.pool.members[member]
+        its.seeds[: len(seeds)], its.seed_count = seeds, len(seeds)
+        self._command(layout.START, [member], snapshot)
+
+    def kill(self, members: Iterable[int]) -> None:
+        """Stop the processes of members at once."""
+        self._command(layout.STOP, members)
+
+    def pause(self, members: Iterable[int]) -> None:
         """Pause running members, deferring their timers and queueing their input."""
-        self.members.is_paused[members] |= self.members.is_running[members]
-        self.members.is_running[members] = False
+        self._command(layout.PAUSE, members)
 
-    def resume(self, members: Ints | Sequence[int]) -> None:
+    def resume(self, members: Iterable[int]) -> None:
         """Resume paused members."""
-        resumed = np.asarray(members)[self.members.is_paused[members]]
-        self.members.is_running[resumed], self.members.is_paused[resumed] = True, False
-        self.claims.resume(self.now)
-        self._probes.resume(resumed, self.now)
-        self._push_pulls.resume(resumed, self.now)
+        self._command(layout.RESUME, members)
+
+    def leave(self, members: Iterable[int]) -> None:
+        """Start the graceful leave of members. They keep running until they are killed."""
+        self._command(layout.LEAVE, members)
+
+    def have_left(self, members: Ints) -> bool:
+        """Return whether these members have finished their leaves."""
+        return bool((self.members["leave_phase"][members] == layout.HAS_LEFT).all())
+
+    def send_event(self, member: int, number: int, size: int) -> None:
+        """Broadcast the user event with this number, which takes `size` bytes of a packet."""
+        self._command(layout.SEND_EVENT, [member], size, number)
+
+    def _command(self, kind: int, members: Iterable[int], value: int = 0, target: int = 0) -> None:
+        for member in members:
+            event = schedule(self.tables.pool, self.now, kind, member)
+            event.value, event.target = value, target
+            while not self._advance(self.now):
+                self.flush()
+                self.tables.reserve()
+                self.state.must_return = False
+
+    def _open(self, count: int, rng: np.random.Generator) -> None:
+        """Start the tickers, and the first `count` members as a pool that has long been running."""
+        tables, state, pool = self.tables, self.state, self.tables.pool
+        state.random = int(rng.integers(1, MULTIPLIER * WORD - 1))
+        state.samples[:] = rng.integers(WORD, size=layout.SAMPLES_AHEAD).tolist()
+        self.peers["slot"] = layout.NO_SLOT
+        tables.allocate("alarms", self.capacity)[:] = layout.NEVER
+        for kind, ticker in enumerate(state.tickers):
+            ticks = tables.allocate("ticks", self.capacity, kind)
+            blocks = np.array_split(np.arange(self.capacity), min(self.capacity, BLOCKS))
+            ticks["member"] = np.concatenate([blocks[one] for one in rng.permutation(len(blocks))])
+            ticks["phase"] = np.sort(rng.random(self.capacity)) * ticker.interval
+            wake_ticker(pool, kind)
+        if count:
+            self._converge(count, rng)
+        tables.reserve(subjects=1)
+        schedule(pool, 0.0, layout.SWEEP, 0)
+        self._command(layout.CONVERGE, [0])
+
+    def _converge(self, count: int, rng: np.random.Generator) -> None:
+        self.state.count = self.state.live = self.state.settled_live = count
+        self.peers["life"][:count] = layout.RUNNING
+        first = self.tables.pool.members[0]
+        first.known = first.listed = first.statuses[layout.LISTED_ALIVE] = count
+        first.has_roster = first.has_joined = first.has_waited = True
+        first.clock, first.event_clock = JOINED_AT + 1, 1
+        first.timers[:] = [layout.NEVER] * layout.TIMERS
+        settled = first.settled
+        settled.rank, settled.ltime, settled.status = FIRST_RANK, JOINED_AT, layout.LISTED_ALIVE
+        members = self.members[:count]
+        rows = members.view(np.uint8).reshape(count, -1)  # Much faster than copying by field.
+        rows[1:] = rows[0]
+        members["started"] = -UPTIME * rng.random(count)
+        if wait := rules_for(self.tables.pool, count).push_pull_interval:
+            self.tables["alarms"][:count] = wait * rng.random(count)
+            members["timers"][:, layout.PUSH_PULL_TIMER] = self.tables["alarms"][:count]

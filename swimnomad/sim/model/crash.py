@@ -6,10 +6,12 @@ from typing import NamedTuple
 
 import numpy as np
 
-from swimnomad.sim.model.arrays import Times, select
-from swimnomad.sim.model.claims import ViewChanges
+from swimnomad.sim.model.arrays import Records, Times
 from swimnomad.sim.model.cluster import ModelCluster
-from swimnomad.sim.model.views import DEAD
+from swimnomad.sim.model.loops.layout import LISTED_FAILED, STATUS_CHANGED
+
+STEP = 0.5
+"""Seconds between two checks whether all members know."""
 
 
 class CrashTimes(NamedTuple):
@@ -22,20 +24,17 @@ class CrashTimes(NamedTuple):
 
 def crash_one(cluster: ModelCluster, within: float = 3600.0) -> CrashTimes:
     """Kill member 0 and return the detection times; those beyond `within` are infinite."""
-    start, detections = cluster.now, np.full(cluster.members.count, np.inf)
-    missing = len(detections) - 1
+    start, detections = cluster.now, np.full(cluster.state.count, np.inf)
 
-    def listen(changes: ViewChanges) -> None:
-        nonlocal missing
-        is_detected = (changes.subjects == 0) & (changes.after == DEAD)
-        times, observers = select(is_detected, changes.times, changes.observers)
-        missing -= int(np.isinf(detections[observers]).sum())
-        detections[observers] = times - start
+    def listen(rows: Records) -> None:
+        is_failed = (rows["kind"] == STATUS_CHANGED) & (rows["after"] == LISTED_FAILED)
+        detected = rows[is_failed & (rows["subject"] == 0)]
+        np.minimum.at(detections, detected["observer"], detected["time"] - start)
 
-    cluster.claims.listeners.append(listen)
+    cluster.listeners.append(listen)
     cluster.kill([0])
-    while missing and cluster.now < start + within:
-        cluster.run_until(cluster.now + cluster.tick)
-    cluster.claims.listeners.remove(listen)
     times: Times = detections[1:]
+    while times.max() == np.inf and cluster.now < start + within:
+        cluster.run_until(cluster.now + STEP)
+    cluster.listeners.remove(listen)
     return CrashTimes(float(times.min()), float(np.median(times)), float(times.max()))

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import os
+from importlib.util import find_spec
+
 from swimnomad.errors import SwimnomadError, UsageError
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.suspicion import confirmations_needed
 
 MEMBERS_MIN, MEMBERS_MAX = 2, 1_000_000
-CELLS_MAX = 32_000_000
-"""Maximum number of stored views. Each takes about 40 bytes, allocated only when used."""
+SLOTS_MAX = 32_767
+"""Maximum number of slots, for the members whose views differ and for recent user events."""
+CELL_BYTES = 56
+"""The memory for one member's view of one slot, and for two messages about it in its queues."""
+MEMBER_BYTES = 900
+"""The other memory for one member, including its name."""
 CONFIRMATIONS_MAX = 40
 """Maximum number of suspicion confirmations, well below the number of distinguishable accusers."""
 PEERS_MAX = 100
@@ -16,12 +23,17 @@ MULTIPLIER_MAX = 1000
 
 
 class TooManySubjects(SwimnomadError):
-    """The number of suspect or dead members exceeds the model's capacity."""
+    """More members are in flux than the model has slots or memory for."""
 
 
-def subjects_max(members: int) -> int:
-    """Return how many members can be suspect or dead at once in a cluster of this size."""
-    return min(CELLS_MAX // members, members)
+def is_compiler_disabled() -> bool:
+    """Return whether Numba's own environment variable asks for the uncompiled loops."""
+    return os.environ.get("NUMBA_DISABLE_JIT", "0") not in ("", "0")
+
+
+def is_compiled() -> bool:
+    """Return whether the model would run compiled, without importing Numba."""
+    return not is_compiler_disabled() and find_spec("numba") is not None
 
 
 def check_settings(config: SwimConfig, members: int) -> None:

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.results.skipping import planned_seconds, skipping_hint
 from swimnomad.scenario.spec.capabilities import capabilities
@@ -18,6 +19,7 @@ from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
 from swimnomad.scenario.steps.links import LossStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.rollout import RolloutStep
+from swimnomad.sim.model.limits import is_compiled
 
 GOSSIP_COST = 1e-4
 """CPU seconds for one node and one simulated second."""
@@ -27,12 +29,19 @@ JOIN_COST = 4e-4
 """CPU seconds for each ordered pair of nodes that must learn of each other."""
 RAFT_COST, WRITE_COST = 3e-4, 1e-3
 """CPU seconds for one server and one simulated second, and what writes add to that."""
-MODEL_COST, MODEL_NODE_COST = 4e-3, 4e-6
+START_COST, STOP_COST = 8e-4, 4e-4
+"""CPU seconds for each node that must learn of a process that a step starts, or stops."""
+MODEL_COST, MODEL_NODE_COST = 1e-3, 1e-7
 """CPU seconds for one simulated second on the model, and what each node adds to that."""
+MODEL_START_COST, MODEL_STOP_COST = 6e-6, 4e-6
+UNCOMPILED_FACTOR = 300
+"""By how much the model is slower without Numba."""
 PROGRAM_COST = 0.3
 """CPU seconds to run the user's code on one node."""
 RESTART_SECONDS = 15.0
 """Typical simulated time for a batch of a rollout, besides its pauses."""
+PROGRESS_SECONDS, WARNING_SECONDS = 3.0, 90.0
+"""Estimated CPU seconds from which a single run shows its progress, and announces its length."""
 HINT_SECONDS = 30.0
 """Estimated CPU seconds from which a faster way is suggested."""
 HINT_FRACTION = 1 / 3
@@ -48,14 +57,18 @@ def run_cost(scenario: Scenario, on: str) -> float:
     seconds += max((_length(step, nodes) for step in steps), default=0.0)
     if not capabilities(on).is_simulated:
         return seconds
+    storm = storm_of(scenario)
     if on == "model":
-        return seconds * (MODEL_COST + MODEL_NODE_COST * nodes)
+        starts = storm.starts + nodes * (cluster.start == "empty" and not skips_joins(scenario))
+        each = seconds * MODEL_NODE_COST + starts * MODEL_START_COST + storm.stops * MODEL_STOP_COST
+        return seconds * MODEL_COST + each * nodes * (1 if is_compiled() else UNCOMPILED_FACTOR)
     loss = max((step.share for step in steps if isinstance(step, LossStep)), default=0.0)
     has_writes = any(step.WRITES for step in steps)
     rate = nodes * GOSSIP_COST * (1 + LOSS_FACTOR * loss)
     rate += len(cluster.server_names) * (RAFT_COST + WRITE_COST * has_writes)
     joins = JOIN_COST * nodes**2 if cluster.start == "empty" else 0.0
-    return seconds * rate + joins + PROGRAM_COST * nodes * cluster.runs_commands
+    churn = nodes * (storm.starts * START_COST + storm.stops * STOP_COST)
+    return seconds * rate + joins + churn + PROGRAM_COST * nodes * cluster.runs_commands
 
 
 def _length(step: StepKind, nodes: int) -> float:
@@ -110,6 +123,21 @@ def show_estimate(seconds: float) -> str:
     if seconds < 90:
         return f"{max(round(seconds), 1)} s"
     return f"{round(seconds / 60)} min" if seconds < 5400 else f"{seconds / 3600:.1f} h"
+
+
+def is_quick_on_sim(scenario: Scenario) -> bool:
+    """Return whether a run needs no progress bar. The user's own code may fork, so it gets none."""
+    return scenario.cluster.runs_own_code or run_cost(scenario, "sim") < PROGRESS_SECONDS
+
+
+def advice_before_run(scenario: Scenario) -> Iterator[str]:
+    """Yield what to say before a single run on `sim`: that it will take minutes, and any hints."""
+    seconds = run_cost(scenario, "sim")
+    if seconds >= WARNING_SECONDS and not scenario.skip_idle:
+        yield f"estimate: this run takes about {show_estimate(seconds)}"
+        yield from speed_hints([scenario], 1)
+    elif hint := skipping_hint(scenario):
+        yield hint
 
 
 def speed_hints(scenarios: Sequence[Scenario], seeds: int) -> Iterator[str]:

@@ -16,8 +16,8 @@ from swimnomad.tools.diagnose.diagnosis import DiagnosedLogs, Diagnosis
 from swimnomad.tools.diagnose.findings import Finding, Repair, Unexplained
 from swimnomad.tools.diagnose.reproduction import Reproduction
 from swimnomad.tools.diagnose.state.table import who_sees_what
-from swimnomad.tools.report.markup import document, tag
-from swimnomad.tools.report.overview import overview_style, table
+from swimnomad.tools.report.markup import document, table, tag
+from swimnomad.tools.report.overview import overview_style
 
 _FINDINGS_MAX = 100
 _LOGS_MAX = 200

@@ -12,8 +12,7 @@ from swimnomad.tools.diagnose.page import findings_page
 from swimnomad.tools.probe.planning import ALL_PAIRS_MAX
 from swimnomad.tools.probe.result import ProbedLink, ProbedNode, ProbeResult
 from swimnomad.tools.probe.survey import ClusterSurvey
-from swimnomad.tools.report.markup import tag
-from swimnomad.tools.report.overview import table
+from swimnomad.tools.report.markup import table, tag
 
 MARKS: Final = {"ok": ".", "lossy": "~", "broken": "X", "unknown": "?"}
 MATRIX_HINT: Final = (

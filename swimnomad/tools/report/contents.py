@@ -7,7 +7,7 @@ fields. What the result lacks is derived from the lines if they can tell, and is
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TypeVar, get_args
 
 import msgspec
@@ -41,6 +41,25 @@ def contents_of(record: RunRecord) -> Json:
     return _Contents(record).to_json()
 
 
+def figures_in(result: Mapping[str, object]) -> Iterator[tuple[str, str]]:
+    """Yield the title and the text of each figure that a record's result has."""
+    has_membership = result.get("has_membership", True)
+    for field, figure in declared_figures().items():
+        is_whole = figure.quantity.is_whole
+        value = _field_of(result, field, int) if is_whole else _field_of(result, field, float)
+        if value is not None and value >= figure.shown_from and (value or has_membership):
+            is_bound = bool(result.get(figure.lower_bound))
+            yield figure.title, show_figure(value, figure.quantity, is_lower_bound=is_bound)
+
+
+def _field_of(result: Mapping[str, object], name: str, kind: type[_Field]) -> _Field | None:
+    """Return a field of a result, or None if it is missing or invalid."""
+    try:
+        return msgspec.convert(result.get(name), kind)
+    except msgspec.ValidationError:
+        return None
+
+
 class _Contents:
     def __init__(self, record: RunRecord) -> None:
         self._lines, ending = record.lines, record.ending
@@ -70,22 +89,12 @@ class _Contents:
         }
 
     def _field(self, name: str, kind: type[_Field]) -> _Field | None:
-        """Return a field of the result, or None if it is missing or invalid."""
-        try:
-            return msgspec.convert(self._result.get(name), kind)
-        except msgspec.ValidationError:
-            return None
+        return _field_of(self._result, name, kind)
 
     def _figures(self) -> Iterator[tuple[str, str]]:
         if not self._has_flaps and self._numbers:
             yield "Flaps (estimated)", str(sum(not flap.across_partition for flap in self._flaps))
-        has_membership = self._result.get("has_membership", True)
-        for field, figure in declared_figures().items():
-            is_whole = figure.quantity.is_whole
-            value = self._field(field, int) if is_whole else self._field(field, float)
-            if value is not None and value >= figure.shown_from and (value or has_membership):
-                is_bound = bool(self._result.get(figure.lower_bound))
-                yield figure.title, show_figure(value, figure.quantity, is_lower_bound=is_bound)
+        yield from figures_in(self._result)
 
     def _incident(self, effect: Effect) -> Json:
         incident, at = effect.incident, effect.recovered_at

@@ -34,14 +34,20 @@ SPREAD_SECONDS_MAX = 1e9
 
 def spread_section(result: Mapping[str, object]) -> str:
     """Return the HTML of a run's epidemic charts; empty if its result has no valid curve."""
+    charts = spread_charts(result)
+    section = tag("section", tag("h2", "Spread"), *charts, id="spread")
+    return tostring(section, "unicode", method="html") if charts else ""
+
+
+def spread_charts(result: Mapping[str, object]) -> list[Element]:
+    """Return a chart for each valid curve in a run's result."""
     charts = []
     for field in TITLES:
         with suppress(msgspec.ValidationError):
             curve = msgspec.convert(result.get(field), Spread).times_s
             if all(0 <= (time or 0) <= SPREAD_SECONDS_MAX for time in curve):
                 charts.append(epidemic_chart(field, {"": curve}))
-    section = tag("section", tag("h2", "Spread"), *charts, id="spread")
-    return tostring(section, "unicode", method="html") if charts else ""
+    return charts
 
 
 def epidemic_chart(field: str, curves: Mapping[str, Curve]) -> Element:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TypeAlias
 from xml.etree.ElementTree import Element, tostring
 
@@ -53,3 +54,16 @@ def document(title: str, css: str, *body: Child) -> str:
     )
     page = tag("html", head, tag("body", tag("main", *body)), lang="en")
     return f"<!doctype html>\n{tostring(page, 'unicode', method='html')}\n"
+
+
+def table(headings: Sequence[str], rows: Sequence[Sequence[Element | str]]) -> Element:
+    """Return a table whose rows collapse into labelled blocks on narrow screens."""
+    head = tag("tr", *(tag("th", text, scope="col") for text in headings))
+    body = (
+        tag(
+            "tr",
+            *(tag("td", cell, data_name=name) for name, cell in zip(headings, row, strict=True)),
+        )
+        for row in rows
+    )
+    return tag("div", tag("table", tag("thead", head), tag("tbody", *body)), class_="wide")

@@ -21,7 +21,7 @@ from swimnomad.tools.batch.measures import show_figure
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import Estimate, wilson_interval
 from swimnomad.tools.report.distributions import distributions_of, histogram
-from swimnomad.tools.report.markup import document, tag
+from swimnomad.tools.report.markup import document, table, tag
 from swimnomad.tools.report.page import page_style
 
 SQUARES_MAX = 2000
@@ -300,19 +300,6 @@ def _checks(results: Sequence[Result]) -> Element:
         kind = "passed" if passed == count else "failed"
         rows.append((name, expected, tag("span", f"{passed} of {count}", class_=kind)))
     return table(("Check", "Expected", "Passed"), rows)
-
-
-def table(headings: Sequence[str], rows: Sequence[Sequence[Element | str]]) -> Element:
-    """Return a table whose rows collapse into labelled blocks on narrow screens."""
-    head = tag("tr", *(tag("th", text, scope="col") for text in headings))
-    body = (
-        tag(
-            "tr",
-            *(tag("td", cell, data_name=name) for name, cell in zip(headings, row, strict=True)),
-        )
-        for row in rows
-    )
-    return tag("div", tag("table", tag("thead", head), tag("tbody", *body)), class_="wide")
 
 
 def _percentiles(found: Mapping[str, Estimate]) -> Element:

@@ -48,6 +48,10 @@ _EXPORT = re.compile(r"\nexport (?=(?:const|class|function|async function) (\w+)
 
 def make_page(record: RunRecord) -> str:
     """Return the HTML report for a run."""
+    if record.header.backend == "model":
+        from swimnomad.tools.report.pool_page import pool_page
+
+        return pool_page(record, page_style())
     data = _encode(record)
     for level in (_QUICK, _SMALLEST):
         if len(packed := _pack(data, level)) <= PACKED_MAX:
@@ -74,15 +78,14 @@ def write_page(record: Path, page: Path, *, is_trusted: bool = False) -> None:
 
 
 def _page_unchecked(record: Path) -> str | None:
-    """Render the report without decoding all of the record; return None if it is too large."""
+    """Render the report without decoding all of the record; return None if that is not possible."""
     data = read_record_bytes(record)
-    packed = _pack(data, _QUICK)
-    if len(packed) > PACKED_MAX:
+    header = decode_header(data.partition(b"\n")[0])
+    if header.backend == "model" or len(packed := _pack(data, _QUICK)) > PACKED_MAX:
         return None
     lines = [decode_line(row) for row in _DESCRIBED.findall(data)]
     ending = next((line for line in lines if isinstance(line, Ending)), None)
     events = tuple(line for line in lines if isinstance(line, RecordLine))
-    header = decode_header(data.partition(b"\n")[0])
     return _fill_template(RunRecord(header, events, ending), packed)
 
 

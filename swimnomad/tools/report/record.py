@@ -227,6 +227,17 @@ class QueuesLine(RecordLine, frozen=True, array_like=True):
     is_notable: bool
 
 
+class PoolLine(RecordLine, frozen=True, array_like=True):
+    """A sample of a modelled pool, with the fields of `PoolSampled`."""
+
+    kind = "pool"
+    statuses: dict[str, float]
+    stale: float
+    depths: dict[str, int]
+    messages: float
+    bytes: int
+
+
 class MessageLine(RecordLine, frozen=True, array_like=True):
     """A single packet. `arrived` is null if it was lost.
 

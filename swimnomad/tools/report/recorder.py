@@ -40,6 +40,7 @@ from swimnomad.scenario.facts.events import (
     NetworkLossSet,
     NetworkStalled,
     PacketsCaptured,
+    PoolSampled,
     RaftViewChanged,
     RunClosed,
     RunStarted,
@@ -70,6 +71,7 @@ from swimnomad.tools.report.record import (
     OperationLine,
     OperationOutcome,
     OverLine,
+    PoolLine,
     QueuesLine,
     RefutesLine,
     Seen,
@@ -100,7 +102,7 @@ _OUTCOMES: Mapping[AccessOutcome, OperationOutcome] = {
     AccessOutcome.NOT_DONE: "failed",
     AccessOutcome.UNKNOWN: "indeterminate",
 }
-_FILE_EVENTS = frozenset((RunStarted, TrafficSampled, RunEnded, RunClosed))
+_FILE_EVENTS = frozenset((RunStarted, TrafficSampled, PoolSampled, RunEnded, RunClosed))
 
 
 class LineMaker:
@@ -158,6 +160,8 @@ class LineMaker:
         match event:
             case AppMessagesCaptured():
                 self._write_app_messages(event)
+            case PoolSampled(now):
+                self._write(PoolLine(_time(now), *msgspec.structs.astuple(event)[1:]))
             case LifeChanged(now, node, region, life):
                 self._write_life(now, node, region, life)
             case IsolationChanged(now, isolated):
@@ -375,7 +379,7 @@ class Recorder(LineMaker):
         match event:
             case RunStarted(scenario, backend, seed):
                 self.start(header_of(scenario, backend, seed))
-            case TrafficSampled() if self._writer is not None:
+            case TrafficSampled() | PoolSampled() if self._writer is not None:
                 self._writer.write_due()
             case RunEnded(now, result):
                 self.stop(now, msgspec.to_builtins(result))
@@ -424,7 +428,7 @@ def header_of(scenario: Setup, backend: str, seed: int) -> Header:
         backend=backend,
         seed=seed,
         profile=cluster.profile,
-        nodes=len(cluster.node_regions),
+        nodes=sum(cluster.sizes.values()),
     )
 
 

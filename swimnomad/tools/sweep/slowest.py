@@ -31,6 +31,7 @@ class RecordedRun(Value, frozen=True):
 
     scenario: Scenario
     seed: int
+    on: str
     directory: Path
     about: str
 
@@ -42,10 +43,11 @@ class SlowestRuns:
 
     Args:
         report: The sweep's report directory.
+        on: The sweep's backend.
     """
 
-    def __init__(self, report: Path) -> None:
-        self._directory = report / FOLDER
+    def __init__(self, report: Path, on: str) -> None:
+        self._directory, self._on = report / FOLDER, on
         self.pages: dict[int, str] = {}
         """URL of each report relative to the sweep's page, by combination index."""
 
@@ -62,7 +64,7 @@ class SlowestRuns:
             OperationError: If the directory is not writable.
         """
         names = {
-            number: f"{run_digest(scenario, seed).hex()[:16]}-{seed}"
+            number: f"{run_digest(scenario, seed, self._on).hex()[:16]}-{seed}"
             for number, (scenario, seed, _) in runs.items()
         }
         self._remove_others(set(names.values()))
@@ -74,7 +76,7 @@ class SlowestRuns:
             else:
                 missing.append(number)
         jobs = (
-            RecordedRun(*runs[one][:2], self._directory / names[one], runs[one][2])
+            RecordedRun(*runs[one][:2], self._on, self._directory / names[one], runs[one][2])
             for one in missing
         )
         with closing(engine.run(write_run, jobs)) as done:
@@ -105,7 +107,7 @@ def _write_run(run: RecordedRun) -> None:
         run.directory.mkdir(parents=True, exist_ok=True)
         (run.directory / SCENARIO).write_text(to_yaml(run.scenario, run.about), encoding="utf-8")
         recorder = Recorder(record)
-        options = RunOptions(has_journal=False, watched_by=recorder, allow_commands=True)
+        options = RunOptions(on=run.on, has_journal=False, watched_by=recorder, allow_commands=True)
         run_scenario(run.scenario, run.seed, options)
         if recorder.problem is not None:
             raise recorder.problem

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import errno
 import hashlib
-import os
 import sqlite3
 from collections.abc import Callable
 from contextlib import suppress
@@ -17,6 +16,7 @@ from typing import Self, TypeVar
 
 import msgspec
 
+from swimnomad.base.cache_directory import cache_directory
 from swimnomad.errors import UsageError, error_text
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.steps.base.kinds import Scenario
@@ -44,8 +44,7 @@ create table if not exists runs (
 
 def default_folder() -> Path:
     """Return the default cache location, inside the user's cache directory."""
-    base = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
-    return Path(base) / "swimnomad" / "runs"
+    return cache_directory() / "runs"
 
 
 class CacheUnavailable(UsageError):

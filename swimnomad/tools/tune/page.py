@@ -8,7 +8,7 @@ from xml.etree.ElementTree import Element
 
 from swimnomad.scenario.results.result import Quantity
 from swimnomad.tools.report.markup import document, tag
-from swimnomad.tools.report.overview import table as html_table
+from swimnomad.tools.report.markup import table as html_table
 from swimnomad.tools.sweep.tradeoff import Point, scatter_chart, sweep_style
 from swimnomad.tools.tune.advice import Advice, row_name
 from swimnomad.tools.tune.conclusion import changes_text, time_text

@@ -18,8 +18,7 @@ from swimnomad.products.syntax import hcl_lines
 from swimnomad.scenario.spec.settings import setting_texts
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.kinds import Scenario
-from swimnomad.tools.report.markup import document, tag
-from swimnomad.tools.report.overview import table
+from swimnomad.tools.report.markup import document, table, tag
 from swimnomad.tools.sweep.tradeoff import sweep_style
 from swimnomad.tools.tune.rollout_changes import WorkloadChanges
 from swimnomad.tools.tune.rollout_search import READINESS, Procedure, RolloutChoice, Trial

@@ -16,7 +16,9 @@ from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 
 SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios"
-FILES = sorted(SCENARIOS.glob("*.yaml"))
+FILES = [
+    path for path in sorted(SCENARIOS.glob("*.yaml")) if "Backends: model" not in path.read_text()
+]
 SLOW = (
     *("churn", "detached-node", "detached-node-without-lifeguard", "flip-flop", "mass-prune"),
     *("leader-killed", "leader-cut-off", "one-lossy-node", "power-cuts", "rolling-restart-30"),

@@ -15,7 +15,8 @@ from tests.cli.cli_support import CommandLine
 
 NAMES = [name for name in scenario_names() if "/" not in name]
 VARIANTS = ("3", "30", "consul", "nomad", "serf")
-SAMPLE = random.Random(1).sample([(name, variant) for name in NAMES for variant in VARIANTS], 12)
+SMALL = [name for name in NAMES if "Backends: model" not in find_scenario(name).read_text()]
+SAMPLE = random.Random(1).sample([(name, variant) for name in SMALL for variant in VARIANTS], 12)
 NEED = "this scenario needs|has no setting|is not a simulated setting|servers"
 
 

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import re
 import statistics
 from pathlib import Path
 
 import pytest
 
 from swimnomad.errors import UsageError
+from swimnomad.tools.report.reader import read_record
+from swimnomad.tools.report.record import PoolLine
 from swimnomad.tools.sweep.grid import choose_grid, parse_setting
 from swimnomad.tools.tune.causes import FalsePositiveCause, stall_causes
 from swimnomad.tools.tune.simulation import run_trial
@@ -42,7 +45,7 @@ def test_same_seed_gives_same_result_in_another_process(swimnomad) -> None:
     assert alone | {"wall_seconds": 0} == among | {"wall_seconds": 0}
 
 
-@pytest.mark.parametrize("flag", [("--journal", "file"), ("--report", "folder"), ("--narrate",)])
+@pytest.mark.parametrize("flag", [("--journal", "file"), ("--narrate",)])
 def test_flags_requiring_events_are_rejected(swimnomad, flag) -> None:
     done = swimnomad("run", "large.yaml", "--on", "model", *flag)
     assert done.status == 2
@@ -53,12 +56,70 @@ def test_exact_simulator_suggests_model_for_large_cluster(swimnomad) -> None:
     assert "--on model" in swimnomad("run", "large.yaml").err
 
 
+@pytest.mark.slow
 def test_large_sweep_uses_model_and_reports_it(swimnomad) -> None:
     done = swimnomad(*SWEEP, "cluster.nodes=10,1001", "--report", "pages")
     assert done.err.startswith("using the large-cluster model")
     assert done.json()["backend"] == "model"
     assert [one["passed"]["value"] for one in done.json()["combinations"]] == [1, 1]
     assert "large-cluster model" in Path("pages/index.html").read_text()
+    pages = [page.read_text() for page in Path("pages").glob("**/report.html")]
+    assert ["on the model, seed 1" in page for page in pages] == [True, True]
+
+
+def test_long_run_on_sim_is_announced_and_names_the_model(swimnomad, monkeypatch) -> None:
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("swimnomad.scenario.run.run_scenario", interrupt)
+    monkeypatch.setattr("swimnomad.tools.batch.forecast.is_compiled", lambda: True)
+    estimate, hint, *_ = swimnomad("run", "scale-in").err.splitlines()
+    assert re.fullmatch(r"estimate: this run takes about [2-6] min", estimate)
+    assert hint.startswith("hint: --on model would save most of the time")
+    unsupported = swimnomad("run", "scale-in", "--set", "cluster.encrypt=true").err
+    assert "estimate:" in unsupported
+    assert "--on model" not in unsupported
+    assert "estimate:" not in swimnomad("run", "kill-one").err
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (
+            "cluster: {nodes: 200000, start: converged}\nsteps: [kill: random 30000]",
+            r"steps: .* 30,000 of 200,000 nodes at once needs about 336\.\d GB",
+        ),
+        ("cluster: {nodes: 100000}\nduration: 1s", "cluster.start: .* Try `start: converged`"),
+    ],
+)
+def test_storm_that_is_too_large_is_refused_with_its_memory(swimnomad, text, message) -> None:
+    Path("storm.yaml").write_text(text)
+    done = swimnomad("run", "storm.yaml", "--on", "model")
+    assert done.status == 2
+    assert re.search(message, " ".join(done.err.split()))
+
+
+def test_report_charts_the_pool_and_can_be_drawn_again_from_its_record(swimnomad) -> None:
+    Path("storm.yaml").write_text(
+        "description: <b>x</b>\ncluster: {product: consul, nodes: 12, start: converged}\n"
+        "steps: [{at: 1s, replace: {target: random 3, how: kill}}]\n"
+        "expect: [{converged: , within: 40s}]"
+    )
+    with_report = swimnomad("run", "storm.yaml", "--on", "model", "--report", "out", "--json", "-")
+    without = swimnomad("run", "storm.yaml", "--on", "model", "--json", "-")
+    assert with_report.json() | {"wall_seconds": 0} == without.json() | {"wall_seconds": 0}
+    page = Path("out/report.html").read_text()
+    captions = re.findall("<figcaption>(.*?)</figcaption>", page)
+    first_words = [caption.split()[0] for caption in captions]
+    assert first_words == ["Messages", "Members", "Stale", "Traffic", "Peers"]
+    assert "&lt;b&gt;x&lt;/b&gt;" in page
+    assert without.json()["headline"] in page
+    (record,) = Path("out").glob("record*")
+    samples = [line for line in read_record(record).lines if isinstance(line, PoolLine)]
+    assert samples[0].statuses == {"alive": 12, "leaving": 0, "failed": 0, "left": 0}
+    assert samples[0].stale == 0 < samples[2].stale < 1
+    assert swimnomad("report", str(record), "--output", "again.html").status == 0
+    assert Path("again.html").read_text() == page
 
 
 def test_cache_is_separate_per_simulator(swimnomad) -> None:

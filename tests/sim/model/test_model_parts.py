@@ -7,48 +7,80 @@ import random
 import numpy as np
 import pytest
 
+from swimnomad.base.faults import Latency
 from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue
-from swimnomad.protocol.swim.config import SwimConfig
-from swimnomad.sim.model.broadcasts import Broadcasts
-from swimnomad.sim.model.cluster import ModelCluster
-from swimnomad.sim.model.network import ModelFault, ModelLink, ModelNetwork, Topology
-from swimnomad.sim.model.probe_order import ProbeOrder
-from swimnomad.sim.model.tickers import Tickers
-from swimnomad.sim.model.views import ACCUSER_BITS, ALIVE, SUSPECT
+from swimnomad.protocol.swim.members import ClaimDecision, NodeEntry, Rules, judge
+from swimnomad.protocol.wire.messages import Alive, Dead, NodeState, Suspect
+from swimnomad.sim.model.loops import layout, network, packets, probes, queues, schedule
+from swimnomad.sim.model.loops.claims import broadcast
+from swimnomad.sim.model.loops.views import track
+from swimnomad.sim.model.network import ModelFault, ModelLink, Topology
+from tests.sim.model.clusters import cluster_of
+
+
+def tracking(count, **settings):
+    """Return a cluster in which each member has the slot with its own number."""
+    cluster = cluster_of(count, **settings)
+    cluster.tables.reserve(count)
+    assert [track(cluster.tables.pool, one) for one in range(count)] == list(range(count))
+    return cluster
+
+
+def send_packet(cluster):
+    """Send a lost packet from member 0, and return the type and the slot of each message."""
+    pool = cluster.tables.pool
+    packets.fill_packet(pool, 0, pool.settings.packet_space)
+    sent = [
+        (kind, queues.entry_at(pool, 0, kind, place).slot)
+        for kind, ring in enumerate(pool.members[0].rings)
+        for place in range(ring.taken)
+    ]
+    packets.count_transmissions(pool, 0, 1)
+    return sorted(sent)
 
 
 @pytest.mark.parametrize("packet_bytes", [128, 300, 1400, 9000])
-def test_packets_are_filled_like_the_real_broadcast_queue(packet_bytes) -> None:
-    cluster = ModelCluster(30, SwimConfig(name="any", packet_bytes_max=packet_bytes), 1)
-    model, real = Broadcasts(cluster.members, cluster.views), TransmitLimitedQueue(4, 1000)
-    sizes = {ALIVE: cluster.members.sizes.alive, SUSPECT: cluster.members.sizes.accusation}
-    rng = random.Random(packet_bytes)
-    for turn in range(1, 150):
-        row, state = rng.randrange(30), rng.choice((ALIVE, SUSPECT))
-        real.queue(bytes([row]) * sizes[state], name=str(row))
-        model.queue(np.array([row * 30]), np.array([state << ACCUSER_BITS]), np.zeros(1))
-        cluster.views.since[row * 30] = turn
-        if turn % 5 == 0:
-            places, cells = model.queued(np.array([0]))
-            for is_sent in model.fetch(places, cells, np.full(len(cells), 3), 0).is_sent:
-                wanted = sorted(message[0] for message in real.fetch(2, packet_bytes - 2, 30))
-                assert (cells[is_sent] // 30).tolist() == wanted
+def test_packets_are_filled_like_the_real_queues(packet_bytes) -> None:
+    cluster, rng = tracking(30, packet_bytes_max=packet_bytes), random.Random(packet_bytes)
+    pool, claims, intents = cluster.tables.pool, *(TransmitLimitedQueue(4, 999) for _ in range(2))
+    for turn in range(1, 300):
+        slot, kind = rng.randrange(30), rng.randrange(layout.USER_EVENT)
+        message = bytes([kind, slot]).ljust(int(pool.settings.message_bytes[kind]) - 2)
+        if kind <= layout.ACCUSATION:
+            claims.queue(message, name=str(slot))
+            broadcast(pool, 0, slot, kind, 0)
+        else:
+            intents.queue(message)
+            queues.enqueue(pool, 0, kind, slot, 0, 0)
+        cluster.tables.reserve()
+        if turn % 60 == 0:
+            intents.trim(min(len(intents), 7))
+            queues.trim(pool, 0, layout.INTENTS, 7)
+        for _ in range(3 * (turn % 5 == 0)):
+            sent = claims.fetch(2, packet_bytes - 2, 30)
+            sent += intents.fetch(2, packet_bytes - 2 - sum(len(one) + 2 for one in sent), 30)
+            assert send_packet(cluster) == sorted(tuple(one[:2]) for one in sent)
+        assert [cluster.depths(queue)[0] for queue in range(2)] == [len(claims), len(intents)]
 
 
-def test_simultaneous_acks_respect_retransmit_limit() -> None:
-    cluster = ModelCluster(30, SwimConfig(name="any"), 1)
-    queues = Broadcasts(cluster.members, cluster.views)
-    queues.queue(np.array([0]), np.array([0]), np.zeros(1))
-    fetched = queues.fetch(*queues.queued(np.zeros(20, int)), np.ones(20, int), 0)
-    assert fetched.is_sent.tolist() == [[True] * 8 + [False] * 12]
+def test_claims_are_judged_like_the_core() -> None:
+    cell = tracking(2).tables.pool.cells[0]
+    rules = Rules("observer", is_safe=False, dead_node_reclaim_time=0.0)
+    for held, incarnation in np.ndindex(4, 3):
+        entry = NodeEntry("x", b"1234", 1, b"", b"", 2, NodeState(held), 0.0)
+        cell.rank, cell.missing = 2 << layout.STATE_BITS | held, 0
+        number = incarnation + 1
+        alive = Alive("x", number, b"1234", 1, b"", b"")
+        claims = alive, Suspect("x", number, "y"), Dead("x", number, "y")
+        for state, claim in enumerate(claims):
+            is_accepted = judge(entry, claim, rules, 0.0) is ClaimDecision.ACCEPT
+            assert packets.is_new_claim(cell, number << layout.STATE_BITS | state, 1) == is_accepted
 
 
 def test_probe_pass_visits_each_peer_once() -> None:
-    cluster = ModelCluster(12, SwimConfig(name="any"), 1)
-    order = ProbeOrder(cluster.members, cluster.views, cluster.claims)
-    targets = np.array([order.next_targets(np.arange(12), 0.0)[0] for _ in range(44)])
-    first_passes = set()
-    for own, its in enumerate(targets.T):
+    pool, first_passes = cluster_of(12).tables.pool, set()
+    for own in range(12):
+        its = np.array([probes.next_target(pool, own) for _ in range(44)])
         # Each member starts in the middle of a pass.
         starts = [
             start
@@ -60,35 +92,56 @@ def test_probe_pass_visits_each_peer_once() -> None:
     assert len(first_passes) > 3
 
 
-@pytest.mark.parametrize("spans", [100, 400, 731])
-def test_no_tick_is_lost_or_duplicated(spans) -> None:
-    tickers, counts = Tickers(3000, 0.3, np.random.default_rng(1)), np.zeros(3000)
-    edges = np.linspace(0, 30, spans + 1)
-    for span in range(spans):
-        start, end = edges[span : span + 2]
-        members, times = tickers.due(start, end, np.ones(3000, bool))
-        assert start <= times.min() <= times.max() <= end
-        counts[members] += 1
-    assert set(counts) == {100}
+def test_events_are_taken_in_order_of_time_and_then_of_scheduling() -> None:
+    pool, rng = cluster_of(2, push_pull_interval=0.0).tables.pool, random.Random(1)
+    assert schedule.take_event(pool).kind == layout.SWEEP
+    events = [(rng.randrange(20), number) for number in range(200)]
+    for time, number in events:
+        schedule.schedule(pool, time, layout.ACK, 0).value = number
+    assert [schedule.take_event(pool).value for _ in events] == [one for _, one in sorted(events)]
+
+
+def test_generator_has_the_full_period_of_its_multiplier() -> None:
+    modulus = schedule.MULTIPLIER * schedule.WORD - 1
+    assert modulus < 2**63
+    for prime in (modulus, modulus // 2):
+        assert {pow(base, prime - 1, prime) for base in (2, 3, 5, 7, 11, 13)} == {1}
 
 
 def test_lost_syn_adds_one_second_and_lost_final_ack_adds_no_delay() -> None:
-    link = ModelLink(lambda _, count: np.zeros(count), loss=0.2)
-    network = ModelNetwork(link, np.random.default_rng(1))
-    requests, _ = network.exchanges(np.zeros(4000), np.zeros(4000, int), np.ones(4000, int))
+    pool = cluster_of(2, paths=ModelLink(Latency(), loss=0.2)).tables.pool
+    requests = np.array([network.request_arrival(pool, 0.0, 0, 1) for _ in range(4000)])
     assert np.mean(requests == 0) == pytest.approx(0.8**3, abs=0.03)
     assert np.mean(requests < 1) == pytest.approx(0.8**2 * (1 - 0.2**3), abs=0.03)
 
 
 def test_packet_arrival_time_depends_on_regions_and_stalls() -> None:
-    links = [ModelLink(lambda _, count, its=its: np.full(count, its)) for its in (0.001, 0.1)]
-    table = np.array([[0, 1], [1, 0]])
-    regions = Topology(links, np.array([0, 0, 1]), table, table)
-    network = ModelNetwork(regions, np.random.default_rng(1))
-    packets = np.zeros(2), np.array([0, 0]), np.array([1, 2])
-    assert network.datagrams(*packets) == pytest.approx([0.001, 0.1])
+    links, table = [ModelLink(Latency(a=its)) for its in (0.001, 0.1)], np.array([[0, 1], [1, 0]])
+    cluster = cluster_of(3, paths=Topology(links, np.array([0, 0, 1]), table, table))
+
+    def arrivals(sample):
+        return [sample(cluster.tables.pool, 0.0, 0, receiver) for receiver in (1, 2)]
+
+    assert arrivals(network.packet_arrival) == pytest.approx([0.001, 0.1])
     far = np.array([False, False, True])
-    network.faults.append(ModelFault(far, ~far, until=2.0, is_held=True))
-    assert network.datagrams(*packets) == pytest.approx([0.001, 2.1])
-    # The third SYN gets through, then two round trips follow.
-    assert network.exchanges(*packets)[1] == pytest.approx([0.004, 3.4])
+    cluster.network.add(ModelFault(far, ~far, until=2.0, is_held=True))
+    assert arrivals(network.packet_arrival) == pytest.approx([0.001, 2.1])
+    # The third SYN gets through, then the rest of the handshake and the request follow.
+    assert arrivals(network.request_arrival) == pytest.approx([0.003, 3.3])
+
+
+@pytest.mark.parametrize(
+    "latency",
+    [
+        *(Latency(kind, 1.0, 2.0) for kind in ("uniform", "normal", "pareto")),
+        Latency("lognormal", 2.0, 0.5),
+        Latency("trace", values=(1.0, 2.0, 9.0), shuffled=True),
+        Latency("quantiles", values=(1.0, 5.0), shares=(0.3, 0.9)),
+    ],
+)
+def test_delay_distributions_match_exact_simulator(latency) -> None:
+    pool, rng = cluster_of(2, paths=ModelLink(latency)).tables.pool, random.Random(1)
+    shares = 0.2, 0.5, 0.8
+    wanted = np.quantile([latency.sample(rng) for _ in range(8000)], shares)
+    found = np.quantile([network.packet_arrival(pool, 0.0, 0, 1) for _ in range(8000)], shares)
+    assert found == pytest.approx(wanted, rel=0.06)

@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import random
 import re
 from pathlib import Path
 
-import numpy as np
 import pytest
 
-from swimnomad.base.faults import Latency
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.backends.model.checks import MODEL_CHECKS
-from swimnomad.scenario.backends.model.network import delay_of
 from swimnomad.scenario.files import model_vocabulary as vocabulary
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
@@ -40,14 +36,15 @@ def test_builtin_scenarios_pass_or_are_rejected_as_unsupported() -> None:
     passed, refusals = {}, []
     for file in sorted((ROOT / "scenarios").glob("*.yaml")):
         try:
-            passed[file.stem] = run_scenario(
-                load_scenario(file, "model"), options=RunOptions(on="model")
-            ).passed
+            scenario = load_scenario(file, "model")
         except ConfigError as error:
             refusals.append(str(error))
-    assert passed == dict.fromkeys(passed, True)
-    assert len(passed) >= 15
-    assert all("on model" in one for one in refusals)
+            continue
+        if sum(scenario.cluster.sizes.values()) < 1000:  # `test_model_storms.py` has the others.
+            passed[file.stem] = run_scenario(scenario, options=RunOptions(on="model")).passed
+    assert [name for name, has_passed in passed.items() if not has_passed] == []
+    assert len(passed) >= 25
+    assert all("model" in one for one in refusals)
 
 
 def test_every_check_can_pass_and_fail() -> None:
@@ -60,14 +57,19 @@ def test_every_check_can_pass_and_fail() -> None:
         "{dissemination: {of: of crash, as: failed, max: 1ms}, at: 15s}",
         *("{false-positives: 0, at: 15s}", "{false-positives: 0, at: 30s}"),
         *("{flaps: 0, at: 15s}", "{flaps: 0, at: 30s}"),
+        *("{queues: {broadcasts: 9}, at: 15s}", "{queues: {broadcasts: 0}, at: 15s}"),
+        *("{event-delivered: early, at: 15s}", "{event-delivered: late, at: 20s}"),
         *("{agree: , at: 15s}", "{agree: , at: 30s}"),
         *("{health-score: 3, at: 15s}", "{health-score: 2, at: 30s}"),
     ]
-    steps = "{kill: node-1, id: crash}, {at: 15s, stall: {for: 16s, target: node-2}}"
+    steps = (
+        "event: early, {kill: node-1, id: crash}, {at: 15s, stall: {for: 16s, target: node-2}},"
+        " event: {name: late, target: node-3}"
+    )
     cluster = "nodes: 8, overrides: {retransmit_mult: 8}"  # So that every peer hears of the crash.
     for result in on_both(cluster=cluster, steps=steps, expect=", ".join(checks)):
         assert {check.name for check in result.checks} == set(vocabulary.CHECK_WORDS)
-        assert [check.passed for check in result.checks] == [True, False] * 8
+        assert [check.passed for check in result.checks] == [True, False] * 10
         assert result.detection.count == 7
     assert set(MODEL_CHECKS) == set(vocabulary.CHECK_WORDS)
 
@@ -120,7 +122,7 @@ def test_traffic_matches_exact_simulator() -> None:
             "raft: true",
             "cluster.raft: not supported on model, which supports nodes, regions, zones, product",
         ),
-        ("cluster", "overrides: {reap_interval: 1s}", "cluster.overrides.reap_interval: not"),
+        ("cluster", "overrides: {query_buffer: 1}", "cluster.overrides.query_buffer: not"),
         (
             "cluster",
             "overrides: {gossip_nodes: 500}",
@@ -129,7 +131,9 @@ def test_traffic_matches_exact_simulator() -> None:
         ("network", "loss: 1%, burst: 3", "network.burst: not"),
         ("network", "latency: {trace: [1ms, 2ms]}", "use shuffled"),
         ("network", "links: {between: [node-1, '*'], loss: 1%}", "between sites, zones or regions"),
-        ("steps", "repeat: {times: 1, steps: [leave: node-1]}", "repeat.steps[0].leave: not"),
+        ("steps", "repeat: {times: 1, steps: [prune: node-1]}", "repeat.steps[0].prune: not"),
+        ("steps", "restart: {target: node-1, address: new}", "steps[0].restart.address: not"),
+        ("steps", "start: {target: 1, join: false}", "steps[0].start.join: not"),
         ("steps", "loss: {share: 1%, burst: 3}", "steps[0].loss.burst: not"),
         ("expect", "invariants", "expect[0].invariants: not"),
     ],
@@ -139,28 +143,7 @@ def test_unsupported_keys_are_rejected(part, text, named) -> None:
         load_text(TEXT.format(**PARTS | {part: text}), "model")
 
 
-def test_join_scenario_is_rejected() -> None:
-    with pytest.raises(ConfigError, match="joins are not supported on model"):
-        load_text("expect: {converged: , within: 5s}", "model")
-
-
 def test_manual_lists_all_supported_keys() -> None:
     page = (ROOT / "docs" / "explanation" / "scale.md").read_text()
     words = vocabulary.STEP_WORDS + vocabulary.CHECK_WORDS + vocabulary.SETTINGS
     assert not [word for word in words if f"`{word}`" not in page]
-
-
-@pytest.mark.parametrize(
-    "latency",
-    [
-        *(Latency(kind, 1.0, 2.0) for kind in ("uniform", "normal", "pareto")),
-        Latency("lognormal", 2.0, 0.5),
-        Latency("trace", values=(1.0, 2.0, 9.0), shuffled=True),
-        Latency("quantiles", values=(1.0, 5.0), shares=(0.3, 0.9)),
-    ],
-)
-def test_delay_distributions_match_exact_simulator(latency) -> None:
-    rng, shares = random.Random(1), (0.2, 0.5, 0.8)
-    wanted = np.quantile([latency.sample(rng) for _ in range(8000)], shares)
-    found = np.quantile(delay_of(latency)(np.random.default_rng(1), 8000), shares)
-    assert found == pytest.approx(wanted, rel=0.06)

@@ -1,164 +1,218 @@
-"""The modelled cluster of a scenario and its clock."""
+"""The `model` backend: the processes of a modelled cluster, and its clock."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
-from functools import lru_cache
-from typing import Literal
+from collections.abc import Callable, Sequence
 
 import numpy as np
+from msgspec.structs import replace
 
+from swimnomad.base.names import OPERATION_TIMEOUT
+from swimnomad.errors import OperationError
 from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
-from swimnomad.protocol.wire.codec import encode
-from swimnomad.protocol.wire.messages import Ack, Alive, IndirectPing, Ping, Suspect
+from swimnomad.protocol.serf.user_events import why_too_large
+from swimnomad.protocol.swim.datagrams import USER_PREFIX
+from swimnomad.protocol.wire.compound import PART_OVERHEAD_BYTES
+from swimnomad.protocol.wire.serf_bodies import UserEvent
+from swimnomad.protocol.wire.serf_messages import encode_serf
 from swimnomad.scenario.backends.model.facts import ModelFacts
-from swimnomad.scenario.backends.model.network import paths_of
+from swimnomad.scenario.backends.model.network import ModelPlaces
 from swimnomad.scenario.backends.model.nodes import NodeNumbers
+from swimnomad.scenario.backends.model.samples import PoolSampler
+from swimnomad.scenario.backends.model.sizes import message_sizes
 from swimnomad.scenario.backends.model.stalls import ModelStalls
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
-from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.facts.lists import ModelAdvancing
+from swimnomad.scenario.facts.nodes import ClusterDeclared, NodeAdded
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
-from swimnomad.scenario.steps.base.backend import Usage, Work, run_to_end
+from swimnomad.scenario.files.capacity import check_model_memory
+from swimnomad.scenario.files.storms import skips_joins, storm_of
+from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
+from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 from swimnomad.scenario.steps.base.kinds import Scenario
-from swimnomad.sim.cores import gossip_node
+from swimnomad.sim.cluster import BOOT_SPACING
 from swimnomad.sim.model.cluster import ModelCluster
-from swimnomad.sim.model.members import MessageSizes
+from swimnomad.sim.model.loops import layout
+from swimnomad.sim.model.settings import JoinRules
 from swimnomad.sim.tcp_packets import tcp_settings
 
-SAMPLE_MAX = 200
-"""Maximum sample size. The LZW dictionary is full at this size, so compression levels off."""
 
-
-class ModelBackend:
-    """The cluster-wide subset of `Backend`. Steps and checks reach the nodes through `facts`."""
+class ModelBackend(Backend):
+    """Implements `Backend` on top of a `ModelCluster`, except for the faults of links."""
 
     name = "model"
 
     def __init__(self, scenario: Scenario, stream: EventStream, seed: int) -> None:
-        spec, network = scenario.cluster, scenario.network
-        places = spec.node_places
-        swim = gossip_settings(spec.profile, spec.scale, spec.settings)
-        serf = serf_settings(spec.settings, SerfConfig(swim=swim))
-        self.cluster = ModelCluster(
-            len(places),
-            swim,
-            seed,
-            paths=paths_of(network, places),
-            sizes=message_sizes(
-                len(places),
-                is_compressed=swim.compression,
-                compat=spec.compat,
-                product=spec.product,
-                ack_payload=spec.added_probe_bytes,
-            ),
-            reconnect_interval=serf.reconnect_interval,
-            tcp=tcp_settings(spec.settings) if spec.definition.packets == "tcp" else None,
-        )
-        self.facts = ModelFacts(self.cluster, NodeNumbers(places, stream.facts.nodes.hits), stream)
+        self._spec = spec = scenario.cluster
+        self._stream, self._table = stream, stream.facts.nodes
+        stream.emit(ClusterDeclared(0.0, spec.node_regions, spec.node_places))
+        storm, has_serf = storm_of(scenario), spec.definition.serf
+        self._nodes = NodeNumbers(self._table, storm.nodes)
+        self._places = ModelPlaces(scenario.network, self._table.places, storm.nodes)
+        self._starts_empty = spec.start == "empty" and not skips_joins(scenario)
+        self.cluster = self._make_cluster(storm.nodes, seed)
+        self.cluster.tables.check_memory = check_model_memory
+        self.cluster.tables.reserve(storm.in_flux)
+        self.facts = ModelFacts(self.cluster, self._nodes, stream, has_serf=has_serf)
+        self._sampler = PoolSampler(self.facts, has_serf=has_serf) if stream.is_watched else None
+        self._next_sample = 0.0
         self._stalls = [
-            ModelStalls(network, number, places, self.facts, seed)
-            for number in range(len(network.stalls))
+            ModelStalls(scenario.network, number, self._places, self.facts, seed)
+            for number in range(len(scenario.network.stalls))
         ]
+        self._event_numbers: dict[tuple[str, bytes, int], int] = {}
         self.node_seconds = 0.0
         """Total running time of all nodes, in seconds."""
         self.tasks = VirtualTasks(self)
-        self.before_advance: Callable[[float], None] = lambda _: None
-        self.next_step_time: Callable[[], float] = lambda: math.inf
+        stream.listen(NodeAdded, self._on_added)
+
+    def _make_cluster(self, capacity: int, seed: int) -> ModelCluster:
+        spec, product, count = self._spec, self._spec.definition, len(self._nodes.names)
+        swim = replace(gossip_settings(spec.profile, spec.scale, spec.settings), compat=spec.compat)
+        sizes = message_sizes(
+            count,
+            is_compressed=swim.compression,
+            is_encrypted=bool(spec.encrypt),
+            compat=spec.compat,
+            product=spec.product,
+            ack_payload=spec.added_probe_bytes,
+        )
+        return ModelCluster(
+            0 if self._starts_empty else count,
+            serf_settings(spec.settings, SerfConfig(swim=swim)),
+            seed,
+            capacity=capacity,
+            has_serf=product.serf,
+            paths=self._places.paths(),
+            sizes=sizes,
+            joins=JoinRules(product.join_retry, product.ignores_old_events),
+            tcp=tcp_settings(spec.settings) if product.packets == "tcp" else None,
+        )
 
     @property
     def now(self) -> float:
-        """Seconds since the cluster was ready."""
+        """Seconds since the first node started."""
         return self.cluster.now
 
-    def new_alarm(self) -> VirtualAlarm:
-        """Return an alarm on the model's clock."""
-        return VirtualAlarm()
-
-    async def start_task(self, work: Work) -> None:
-        """Start a task in virtual time."""
-        self.tasks.start(work())
-
-    def inspect_nodes(self) -> None:
-        """Do nothing: the model runs no programs."""
-
-    def run(self, time: float, must_stop: object, /) -> bool:
-        """Advance the model to the end of the tick that contains `time`.
-
-        Only a step or a network stall ends a tick early, so a check never changes the run.
-        """
-        self.before_advance(time)
-        cluster, start = self.cluster, self.now
-        running = int(np.count_nonzero(cluster.members.is_running))
-        while cluster.now < time:
-            next_stall = min((one.next_time for one in self._stalls), default=math.inf)
-            cluster.run_until(time, min(next_stall, max(time, self.next_step_time())))
-            for stalls in self._stalls:
-                while stalls.next_time <= cluster.now:
-                    stalls.begin()
-        self.node_seconds += (self.now - start) * running
-        self.facts.report()
-        return True
-
-    async def total_usage(self) -> Usage:
-        """Return the total traffic sent by all nodes."""
-        members = self.cluster.members
-        return Usage(members.datagrams + members.streams, round(members.bytes))
-
-    async def take_samples(self) -> None:
-        """Do nothing: the model samples nothing."""
-
-    async def collect_warnings(self) -> None:
-        """Do nothing: warnings are not modelled."""
-
-    def report_counters(self) -> None:
-        """Do nothing: packets are not modelled one by one."""
-
-    def journal_sha256(self) -> None:
-        """Return None: the model keeps no journal."""
-
-    def busy_seconds(self) -> None:
-        """Return None: CPU load does not affect virtual time."""
+    async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
+        """Boot the nodes one after the other, unless the cluster starts converged."""
+        for member in range(len(self._nodes.names) if self._starts_empty else 0):
+            self.cluster.start(member, [0] if member else [])
+            await self.wait_until(self.now + BOOT_SPACING)
 
     async def close(self) -> None:
         """End all tasks, and remove all listeners from the cluster."""
         self.tasks.close()
-        self.cluster.claims.listeners.clear()
+        self.cluster.listeners.clear()
 
+    def new_alarm(self) -> VirtualAlarm:
+        return VirtualAlarm()
 
-@lru_cache(maxsize=32)
-def message_sizes(
-    nodes: int,
-    *,
-    is_compressed: bool,
-    compat: Literal["safe", "upstream"] = "safe",
-    product: str = "",
-    ack_payload: int = 0,
-) -> MessageSizes:
-    """Return message sizes for a cluster of `nodes` members. Only push/pull is compressed."""
-    count = min(nodes, SAMPLE_MAX)
-    settings: dict[str, object] = {"compression": is_compressed, "probe_interval": 0.0}
-    sample = ScenarioCluster(
-        nodes=count, product=product, overrides=settings, start="converged", compat=compat
-    )
-    backend = SimBackend(EventStream(), 0, has_journal=False)
-    run_to_end(backend.open(sample, NetworkSpec()))
-    hosts = list(backend.world.hosts.values())
-    while not (state := max(host.traffic.stream_bytes_sent for host in hosts)):
-        backend.world.schedule.step()
-    own = gossip_node(hosts[-1].core).own
-    name = own.name.replace(str(count), str(nodes // 2))
-    run_to_end(backend.close())
-    return MessageSizes(
-        ping=len(encode(Ping(1, name, own.ip, own.port, name))),
-        ack=len(encode(Ack(1))),
-        indirect_ping=len(
-            encode(IndirectPing(1, name, own.ip, own.port, True, own.ip, own.port, name))
-        ),
-        alive=len(encode(Alive(name, 1, own.ip, own.port, own.meta, own.versions))),
-        accusation=len(encode(Suspect(name, 1, name))),
-        record=state / count,
-        ack_payload=ack_payload,
-    )
+    async def start_task(self, work: Work) -> None:
+        self.tasks.start(work())
+
+    def inspect_nodes(self) -> None:
+        self.facts.update()
+
+    def run(self, until: float, must_stop: Callable[[], object] | None, /) -> bool:
+        """Advance to `until` and return True, unless a leave has made `must_stop` true."""
+        cluster, start = self.cluster, self.now
+        self.facts.update()
+        while True:
+            next_stall = min((one.next_time for one in self._stalls), default=math.inf)
+            has_arrived = cluster.run_until(min(until, next_stall, self._next_sample), must_stop)
+            self._stream.emit(ModelAdvancing(self.now))
+            self._do_periodic_work()
+            if not has_arrived or self.now >= until:
+                break
+        self.node_seconds += (self.now - start) * int(np.count_nonzero(self._nodes.running))
+        self.facts.report()
+        return has_arrived
+
+    def _do_periodic_work(self) -> None:
+        for stalls in self._stalls:
+            while stalls.next_time <= self.now:
+                stalls.begin()
+        if self._next_sample <= self.now:
+            self._next_sample += self._spec.scale
+            self.facts.outages.forget_settled()
+            if self._sampler is not None:
+                self._stream.emit(self._sampler.sample())
+
+    def _on_added(self, added: NodeAdded) -> None:
+        replaced = self._nodes.number_of(added.replaces) if added.replaces else None
+        member = self._nodes.add(added.node)
+        self.cluster.network.place(member, self._places.add(member, added.region, replaced))
+
+    async def start(
+        self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
+    ) -> None:
+        """Boot a new node."""
+        self.cluster.start(self._nodes.number_of(name), self._numbers(join))
+
+    async def restart(
+        self,
+        name: str,
+        settings: NodeSettings,
+        *,
+        same_data: bool,
+        new_address: bool,
+        join: Sequence[str],
+    ) -> None:
+        member, product = self._nodes.number_of(name), self._spec.definition
+        values = {**settings.values, **product.fixed_values(self._spec.version)}
+        has_left = self.cluster.members["leave_phase"][member] != layout.NOT_LEAVING
+        rejoins = not (product.serf and has_left) or values["rejoin_after_leave"]
+        snapshot = layout.FULL_SNAPSHOT if rejoins else layout.CLOCK_ONLY
+        self.facts.before_restart(member)
+        self.cluster.start(
+            member, self._numbers(join), snapshot if same_data else layout.NO_SNAPSHOT
+        )
+
+    async def leave(self, names: Sequence[str]) -> None:
+        """Make nodes leave gracefully, then stop them as a real agent would."""
+        members = np.array(self._numbers(names))
+        self.cluster.leave(members.tolist())
+        limit = self.now + OPERATION_TIMEOUT * self._spec.scale
+        await VirtualAlarm().wait(limit, lambda: not self.cluster.have_left(members))
+        is_late = self.cluster.members["leave_phase"][members] != layout.HAS_LEFT
+        self.cluster.kill(members.tolist())
+        if is_late.any():
+            text = f"leave at {names[is_late.argmax()]} timed out after {OPERATION_TIMEOUT:g} s"
+            raise OperationError(text, may_have_happened=True)
+
+    async def kill(self, name: str) -> None:
+        self.cluster.kill(self._numbers([name]))
+
+    async def pause(self, name: str) -> None:
+        self.cluster.pause(self._numbers([name]))
+
+    async def resume(self, name: str) -> None:
+        self.cluster.resume(self._numbers([name]))
+
+    async def send_event(self, name: str, event: str, payload: bytes) -> None:
+        """Broadcast a user event. Serf identifies it by its name, payload and Lamport time."""
+        member, known = self._nodes.number_of(name), self.facts.user_events
+        ltime = int(self.cluster.members["event_clock"][member])
+        message = encode_serf(UserEvent(ltime, event, payload, False))
+        if error := why_too_large(
+            event, payload, message, self.cluster.config.user_event_bytes_max
+        ):
+            raise OperationError(f"event at {name}: {error}", may_have_happened=False)
+        number = self._event_numbers.setdefault((event, payload, ltime), len(known))
+        if number == len(known):
+            known.append((event, payload))
+        self.cluster.send_event(member, number, len(USER_PREFIX + message) + PART_OVERHEAD_BYTES)
+
+    async def take_samples(self) -> None:
+        self.facts.update()
+
+    async def total_usage(self) -> Usage:
+        """Return the total traffic sent by all nodes."""
+        state = self.cluster.state
+        return Usage(state.datagrams + state.streams, round(state.bytes))
+
+    def _numbers(self, names: Sequence[str]) -> list[int]:
+        return list(map(self._nodes.number_of, names))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from functools import partial
 from typing import ClassVar
 
 import msgspec
@@ -10,20 +12,23 @@ import numpy as np
 from swimnomad.base.prose import plural
 from swimnomad.scenario.backends.model.backend import ModelBackend
 from swimnomad.scenario.backends.model.facts import ModelFacts
-from swimnomad.scenario.backends.model.reports import (
-    FirstReports,
-    ModelOutage,
-    ReportBatch,
+from swimnomad.scenario.backends.model.lists import (
+    ANY_STATUS,
+    STATUS_NAMES,
     ViewWatch,
     Wanted,
-    pair_count,
+    correct_views,
+    status_bits,
 )
+from swimnomad.scenario.backends.model.outages import FirstReports, ModelOutage
 from swimnomad.scenario.expect import failures
+from swimnomad.scenario.expect.messages import EventDeliveredCheck, QueuesCheck
 from swimnomad.scenario.expect.nodes import HealthScoreCheck
 from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck, StatusCheck, converged_text
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene
 from swimnomad.scenario.steps.base.kinds import CheckKind, word_of
-from swimnomad.sim.model.arrays import Ints, Mask, Times, where
+from swimnomad.sim.model.arrays import Ints, Mask, where
+from swimnomad.sim.model.log import StatusChanges
 
 
 def _facts(scene: Scene) -> ModelFacts:
@@ -33,56 +38,56 @@ def _facts(scene: Scene) -> ModelFacts:
 
 
 def _running(scene: Scene) -> Mask:
-    return _facts(scene).cluster.members.is_running
+    return _facts(scene).nodes.running
 
 
-def _wrong_views(watch: ViewWatch, scene: Scene) -> str:
-    nodes, (subject, observers) = _facts(scene).nodes, watch.example()
-    return f"{nodes.names[subject]} has the wrong status at {nodes.some(observers)}"
+def _judge_watch(watch: ViewWatch, scene: Scene) -> Judgement:
+    _facts(scene).update()
+    since = watch.holds_since
+    return Judgement(since is not None, since, watch.first_wrong, looked=watch.has_pairs)
 
 
-def _missing_reports(missing: tuple[int, Mask], scene: Scene, status: str) -> str:
-    nodes, (subject, observers) = _facts(scene).nodes, missing
+def _missing_reports(subject: int, observers: Mask, scene: Scene, status: str) -> str:
+    nodes = _facts(scene).nodes
     return f"{nodes.some(where(observers))} did not list {nodes.names[subject]} as {status}"
 
 
 class _Converged(ConvergedCheck, tag="converged"):
     def begin(self, scene: Scene) -> None:
         CheckKind.begin(self, scene)
-        self._views = _facts(scene).watch(_facts(scene).truth)
+        facts = _facts(scene)
+        self._views = facts.watch(partial(correct_views, facts.nodes), facts.converged)
 
     def judge(self) -> Judgement:
-        members, since = _facts(self.scene).cluster.members, self._views.holds_since
-        looked = pair_count(members.is_running, ~members.is_paused) > 0
-        return Judgement(since is not None, since, self._views.first_wrong, looked)
+        return _judge_watch(self._views, self.scene)
 
     def measured(self) -> str:
-        scene, since = self.scene, self._views.holds_since
-        if since is None:
-            return _wrong_views(self._views, scene)
-        return converged_text(since, scene)
+        since = self._views.holds_since
+        return self._views.describe() if since is None else converged_text(since, self.scene)
 
 
 class _Status(StatusCheck, tag="status"):
     def begin(self, scene: Scene) -> None:
         CheckKind.begin(self, scene)
-        nodes, of, by, seen = _facts(scene).nodes, self.of, self.by, self.seen
+        nodes, of, by, seen = _facts(scene).nodes, self.of, self.by, set[str](self.seen)
+        # A node that really is leaving passes through that status on its way from alive to left.
+        if_stopped = status_bits(seen | ({"leaving"} if "alive" in seen else set()))
+        if_running = if_stopped if "left" in seen else status_bits(seen)
 
         # Not a method: the watch should end with this check, so it must not refer back to it.
-        def pairs() -> tuple[Mask, Mask]:
-            return nodes.selected(by) & _running(scene), nodes.selected(of)
+        def wanted() -> Wanted:
+            allowed = np.where(nodes.running, if_running, if_stopped)
+            allowed[~nodes.selected(of)] = ANY_STATUS
+            return Wanted(nodes.selected(by) & nodes.running, allowed)
 
-        self._pairs = pairs
-        self._views = _facts(scene).watch(lambda: Wanted.seen_as(*pairs(), seen))
+        self._views = _facts(scene).watch(wanted)
 
     def judge(self) -> Judgement:
-        since, looked = self._views.holds_since, pair_count(*self._pairs()) > 0
-        return Judgement(since is not None, since, self._views.first_wrong, looked)
+        return _judge_watch(self._views, self.scene)
 
     def measured(self) -> str:
-        if (since := self._views.holds_since) is None:
-            return _wrong_views(self._views, self.scene)
-        return self.passed_text(since)
+        since = self._views.holds_since
+        return self._views.describe() if since is None else self.passed_text(since)
 
 
 class _Agree(AgreeCheck, tag="agree"):
@@ -93,103 +98,123 @@ class _Agree(AgreeCheck, tag="agree"):
         self._since = scene.start
         _facts(scene).listeners.append(self._note_change)
 
-    def _note_change(self, reports: ReportBatch) -> None:
-        self._since = max(self._since, float(reports.times.max()))
+    def _note_change(self, changes: StatusChanges) -> None:
+        self._since = float(changes.times.max(initial=self._since))
 
     def _disputed(self) -> Ints:
-        views, running = _facts(self.scene).cluster.views, _running(self.scene)
-        is_dead = views.holds_dead(views.rows)
-        is_disputed = (is_dead & running).any(1) & (~is_dead & running).any(1)
-        return views.subject_of[views.rows[np.flatnonzero(is_disputed)]]
+        """Return the members that the running nodes do not all list with the same status."""
+        facts, running = _facts(self.scene), _running(self.scene)
+        lists, observers = facts.cluster.lists, where(running)
+        has_rosters = facts.cluster.members["has_roster"][observers].all()
+        subjects = where(facts.nodes.all_nodes & (lists.in_flux() | ~running | ~has_rosters))
+        groups = [[name] for name in STATUS_NAMES]
+        if not self.scene.facts.lists.keep_dead:
+            groups = [["alive"], [name for name in STATUS_NAMES if name != "alive"]]
+        is_disputed = np.ones(len(subjects), np.bool_)
+        for group in groups:
+            allowed = np.full(len(subjects), status_bits(group))
+            is_own_equal = ~running[subjects] | ("alive" in group)
+            is_disputed &= ~is_own_equal | (lists.count_other(observers, subjects, allowed) > 0)
+        return subjects[is_disputed]
 
     def judge(self) -> Judgement:
         looked = int(np.count_nonzero(_running(self.scene))) > 1
         return Judgement(not len(self._disputed()), self._since, looked=looked)
 
     def measured(self) -> str:
-        disputed = _facts(self.scene).nodes.some(self._disputed())
-        return (
-            f"nodes disagree about {disputed}"
-            if disputed
-            else "all nodes have the same member list"
-        )
+        if disputed := _facts(self.scene).nodes.some(self._disputed()):
+            return f"nodes disagree about {disputed}"
+        return "all nodes have the same member list"
 
 
 class _Detected(failures.DetectedCheck, tag="detected"):
     def begin(self, scene: Scene) -> None:
         CheckKind.begin(self, scene)
-        self._followed: list[tuple[ModelOutage, Mask]] = []
-        self._is_followed = np.zeros_like(_running(scene))
-        _facts(scene).outage_followers.append(self._take)
+        self._followed: list[tuple[ModelOutage, Ints]] = []
+        self._is_followed = _facts(scene).nodes.none()
+        _facts(scene).outages.followers.append(self._take)
 
     def _take(self, outage: ModelOutage) -> None:
         """Record the first outage that the step causes for each node."""
-        new = outage.subjects & ~self._is_followed
-        if outage.place == self.scene.place and new.any():
-            self._followed.append((outage, new))
-            self._is_followed |= new
+        if outage.place == self.scene.place:
+            self._followed.append((outage, outage.subjects[~self._is_followed[outage.subjects]]))
+            self._is_followed[outage.subjects] = True
 
-    def _parts(self) -> list[tuple[ModelOutage, Mask, Mask]]:
-        """Return each outage with its selected subjects and its running observers."""
-        selected, running = (
-            _facts(self.scene).nodes.selected(self.of or ("*",)),
-            _running(self.scene),
-        )
-        return [(one, its & selected, one.observers & running) for one, its in self._followed]
+    def _parts(self) -> Iterator[tuple[ModelOutage, int, Mask]]:
+        """Yield each selected subject with its outage and its running observers."""
+        selected = _facts(self.scene).nodes.selected(self.of or ("*",))
+        for outage, subjects in self._followed:
+            for subject in subjects[selected[subjects]].tolist():
+                yield outage, subject, outage.observers(subject, _running(self.scene))
 
     def _first_missing(self) -> tuple[int, Mask] | None:
-        missing = (one.reports.first_missing(*pairs) for one, *pairs in self._parts())
-        return next(filter(None, missing), None)
+        missing = ((its, one.reports.missing(its, peers)) for one, its, peers in self._parts())
+        return next((pair for pair in missing if pair[1].any()), None)
 
-    def _reported(self) -> list[tuple[ModelOutage, Times]]:
-        return [(one, times) for one, its, _ in self._parts() for times in one.reports.of(its)]
+    def _last_reports(self) -> list[tuple[ModelOutage, float]]:
+        times = ((one, one.reports.of(subject)) for one, subject, _ in self._parts())
+        return [(one, float(its.max())) for one, its in times if len(its)]
 
     def _has_observers(self) -> bool:
-        return any(pair_count(*pairs) for _, *pairs in self._parts())
+        return any(observers.any() for _, _, observers in self._parts())
 
     def judge(self) -> Judgement:
         if self._first_missing():
             return Judgement(False)
-        ends = [float(times.max()) for _, times in self._reported()]
+        ends = [time for _, time in self._last_reports()]
         return Judgement(bool(ends) or self._has_observers(), max(ends, default=self.scene.start))
 
     def measured(self) -> str:
-        times = np.concatenate([[], *(times - one.time for one, times in self._reported())])
         if missing := self._first_missing():
-            return _missing_reports(missing, self.scene, "failed")
-        if not len(times):
+            return _missing_reports(*missing, self.scene, "failed")
+        if not (delays := [time - one.time for one, time in self._last_reports()]):
             return failures.ALREADY_FAILED if self._has_observers() else failures.NO_OBSERVER
-        subjects = np.any([its for _, its, _ in self._parts()], axis=0)
-        peers = np.any([observers for _, _, observers in self._parts()], axis=0)
-        nodes = _facts(self.scene).nodes.some(where(subjects))
-        return failures.detected_text(int(peers.sum()), nodes, float(times.max()))
+        nodes = _facts(self.scene).nodes
+        subjects, peers = nodes.none(), nodes.none()
+        for _, subject, observers in self._parts():
+            subjects[subject] = True
+            peers |= observers
+        return failures.detected_text(int(peers.sum()), nodes.some(where(subjects)), max(delays))
 
 
 class _Dissemination(failures.DisseminationCheck, tag="dissemination"):
     def begin(self, scene: Scene) -> None:
         CheckKind.begin(self, scene)
         self._reports = FirstReports(len(_running(scene)))
-        if self.seen != "left":  # The model has no graceful leave.
-            _facts(scene).listeners.append(self._take)
+        _facts(scene).listeners.append(self._take)
 
     def _selected(self) -> Mask:
         return _facts(self.scene).nodes.selected((self.of,))
 
-    def _take(self, reports: ReportBatch) -> None:
-        is_wanted = reports.is_failed == (self.seen == "failed")
-        self._reports.add(reports, is_wanted & self._selected()[reports.subjects])
+    def _take(self, changes: StatusChanges) -> None:
+        # A member that is leaving counts as alive.
+        wanted = status_bits(("alive", "leaving") if self.seen == "alive" else (self.seen,))
+        is_new = (wanted >> changes.after & 1) > (wanted >> changes.before & 1)
+        for subject, its in changes.select(
+            is_new & self._selected()[changes.subjects]
+        ).by_subject():
+            self._reports.add(subject, its.observers, its.times)
+
+    def _first_missing(self) -> tuple[int, Mask] | None:
+        subjects, running = where(self._selected()).tolist(), _running(self.scene)
+        missing = ((subject, self._reports.missing(subject, running)) for subject in subjects)
+        return next((pair for pair in missing if pair[1].any()), None)
+
+    def _spans(self) -> list[tuple[float, float]]:
+        """Return the times of the first and the last report about each subject."""
+        times = map(self._reports.of, where(self._selected()).tolist())
+        return [(float(its.min()), float(its.max())) for its in times if len(its)]
 
     def judge(self) -> Judgement:
-        missing = self._reports.first_missing(self._selected(), _running(self.scene))
-        if missing or not (times := self._reports.of(self._selected())):
+        if self._first_missing() or not (spans := self._spans()):
             return Judgement(False)
-        holds = all(np.ptp(one) <= self.max for one in times)
-        return Judgement(holds, since=max(float(one.max()) for one in times))
+        holds = all(last - first <= self.max for first, last in spans)
+        return Judgement(holds, since=max(last for _, last in spans))
 
     def measured(self) -> str:
-        if missing := self._reports.first_missing(self._selected(), _running(self.scene)):
-            return _missing_reports(missing, self.scene, self.seen)
-        spreads = [float(np.ptp(one)) for one in self._reports.of(self._selected())]
+        if missing := self._first_missing():
+            return _missing_reports(*missing, self.scene, self.seen)
+        spreads = [last - first for first, last in self._spans()]
         nodes = _facts(self.scene).nodes.some(where(self._selected()))
         return self.spread_text(nodes, max(spreads)) if spreads else failures.NO_OBSERVER
 
@@ -197,24 +222,24 @@ class _Dissemination(failures.DisseminationCheck, tag="dissemination"):
 class _FalsePositives(failures.FalsePositivesCheck, tag="false-positives"):
     def begin(self, scene: Scene) -> None:
         CheckKind.begin(self, scene)
-        self._before = _facts(scene).false_positives
+        self._failures = _facts(scene).failures
+        self._before = self._failures.false_positives
 
     def judge(self) -> Judgement:
         scene = self.scene
         looked = scene.backend.now > scene.start and int(np.count_nonzero(_running(scene))) > 1
-        return Judgement(_facts(scene).false_positives - self._before <= self.max, looked=looked)
+        return Judgement(self._failures.false_positives - self._before <= self.max, looked=looked)
 
     def measured(self) -> str:
-        facts = _facts(self.scene)
-        count = facts.false_positives - self._before
-        if not count:
+        if not (count := self._failures.false_positives - self._before):
             return failures.NO_FALSE_POSITIVES
-        return f"{plural(count, 'false positive')}, the last: {facts.last_false_positive}"
+        return f"{plural(count, 'false positive')}, the last: {self._failures.last_false_positive}"
 
 
 class _HealthScore(HealthScoreCheck, tag="health-score"):
     def _health(self) -> Ints:
-        return _facts(self.scene).cluster.members.health * _running(self.scene)
+        health: Ints = _facts(self.scene).cluster.members["health"] * _running(self.scene)
+        return health
 
     def judge(self) -> Judgement:
         looked = bool(_running(self.scene).any())
@@ -227,8 +252,9 @@ class _HealthScore(HealthScoreCheck, tag="health-score"):
 
 
 _KINDS = _Converged, _Status, _Agree, _Detected, _Dissemination, _FalsePositives, _HealthScore
+_SHARED_KINDS = failures.FlapsCheck, EventDeliveredCheck, QueuesCheck
 MODEL_CHECKS: dict[str, type[CheckKind]] = {
-    word_of(kind): kind for kind in (*_KINDS, failures.FlapsCheck)
+    word_of(kind): kind for kind in (*_KINDS, *_SHARED_KINDS)
 }
 
 

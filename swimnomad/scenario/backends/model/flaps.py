@@ -1,70 +1,109 @@
-"""Flaps on the model, by the definition in `scenario/facts/flaps.py`, with observers as masks."""
+"""Flaps on the model, by the definition in `scenario/facts/flaps.py`, with a byte per observer."""
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from dataclasses import dataclass
 
 import numpy as np
 from msgspec.structs import replace
 
 from swimnomad.scenario.backends.model.nodes import NodeNumbers
-from swimnomad.scenario.facts.faults import Accusation
+from swimnomad.scenario.facts.faults import Blame
 from swimnomad.scenario.facts.flaps import FlapModelled, new_flap
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.sim.model.arrays import Ints, Mask, Times
-from swimnomad.sim.model.cluster import ModelCluster
+
+UNMARKED, MARKED, LISTING = range(3)
+"""An observer's part in an episode. `MARKED` means that it no longer lists the node as failed."""
+_Key = tuple[int, bool]
+"""A node, and whether its episode is across a partition."""
 
 
-class _Open(NamedTuple):
+@dataclass(eq=False)
+class _Open:
     number: int
-    marked: Mask
-    listing: Mask
+    observers: bytearray
+    marked: int = 0
+    listing: int = 0
+    """The number of running observers that still list the node as failed."""
 
 
 class ModelFlaps:
     """Groups the model's failure events into episodes, and emits them."""
 
-    def __init__(self, cluster: ModelCluster, nodes: NodeNumbers, stream: EventStream) -> None:
-        self._cluster, self._nodes, self._stream = cluster, nodes, stream
-        self._episodes = stream.facts.flaps.episodes
-        self._open: dict[tuple[int, bool], _Open] = {}
+    def __init__(self, nodes: NodeNumbers, stream: EventStream) -> None:
+        self._nodes, self._stream = nodes, stream
+        self._episodes, self._timing = stream.facts.flaps.episodes, stream.facts.faults.timing
+        self._open: dict[_Key, _Open] = {}
+        self._grown: dict[_Open, None] = {}
+        """The episodes whose number of observers has not been emitted yet."""
+        self._paused: dict[int, tuple[float, dict[_Key, _Open]]] = {}
+        """When each paused peer was paused, and the episodes in which it listed the node then."""
 
-    def mark(
-        self, key: tuple[int, bool], accusation: Accusation, times: Times, observers: Ints
-    ) -> None:
-        """Note that observers on one side of any partition have marked a live member failed."""
-        now, running = float(times[0]), self._cluster.members.is_running
-        if key in self._open and self._open[key].marked[observers].any():
+    def is_open(self, subject: int, blame: Blame) -> bool:
+        """Return whether a failure event with this cause belongs to an episode in progress."""
+        return (subject, blame.across_partition) in self._open
+
+    def mark(self, now: float, observer: int, subject: int, blame: Blame) -> None:
+        """Note that a running observer has marked a live member failed."""
+        key = subject, blame.across_partition
+        episode = self._open.get(key)
+        if episode is None or episode.observers[observer] != UNMARKED:
             self._close(now, key)
-        if key not in self._open:
-            node, first = (self._nodes.names[one] for one in (key[0], observers[0]))
-            peers = int(np.count_nonzero(running)) - int(running[key[0]])
-            blame = self._stream.facts.faults.blame(accusation, now, first, node)
-            number = len(self._episodes)
-            self._open[key] = _Open(number, *np.zeros((2, len(running)), np.bool_))
-            self._stream.emit(FlapModelled(now, number, new_flap(now, node, first, peers, blame)))
-        number, marked, listing = self._open[key]
-        marked[observers] = listing[observers] = True
-        self._update(now, number, observers=self._episodes[number].observers + len(observers))
+            episode = self._open[key] = self._begin(now, observer, subject, blame)
+        episode.observers[observer] = LISTING
+        episode.marked += 1
+        episode.listing += 1
+        self._grown[episode] = None
 
-    def unmark(self, subject: int, times: Times, observers: Ints) -> None:
-        """Note that observers no longer list a live member as failed."""
+    def unmark(self, now: float, observer: int, subject: int) -> None:
+        """Note that an observer no longer lists a member as failed."""
         for key in ((subject, False), (subject, True)):
-            if (tracked := self._open.get(key)) is not None:
-                tracked.listing[observers] = False
-                if not (tracked.listing & self._cluster.members.is_running).any():
-                    self._close(float(times[-1]), key)
+            episode = self._open.get(key)
+            if episode is not None and episode.observers[observer] == LISTING:
+                episode.observers[observer] = MARKED
+                episode.listing -= 1
+                if not episode.listing:
+                    self._close(now, key)
 
-    def stopped(self, nodes: Mask, *, is_killed: bool, is_brief: bool = False) -> None:
-        """Close the episodes that end because these nodes are paused or killed."""
-        running = self._cluster.members.is_running
-        for (subject, is_across), tracked in list(self._open.items()):
-            is_unlisted = not (is_brief or (tracked.listing & running).any())
-            if is_unlisted or (nodes[subject] and (is_killed or not is_across)):
-                self._close(self._cluster.now, (subject, is_across))
+    def publish(self, now: float) -> None:
+        """Emit the episodes that have got further observers."""
+        for episode in self._grown:
+            self._update(now, episode, observers=episode.marked)
+        self._grown.clear()
 
-    def _close(self, now: float, key: tuple[int, bool]) -> None:
-        self._update(now, self._open.pop(key).number, end_s=round(now, 6))
+    def on_stopped(self, now: float, node: int, *, is_paused: bool) -> None:
+        """Close the episodes that end because a node is paused, killed or leaving."""
+        self._close(now, (node, False))
+        if not is_paused:
+            self._close(now, (node, True))
+        listed = {key: one for key, one in self._open.items() if one.observers[node] == LISTING}
+        for subject, _ in listed:
+            self.unmark(now, node, subject)
+        self._paused[node] = now, listed if is_paused else {}
 
-    def _update(self, now: float, number: int, **changes: object) -> None:
-        self._stream.emit(FlapModelled(now, number, replace(self._episodes[number], **changes)))
+    def on_running(self, now: float, node: int) -> None:
+        """Let a peer take part in its episodes again. A brief pause has not ended them."""
+        paused_at, listed = self._paused.pop(node, (now, {}))
+        for key, episode in listed.items():
+            is_live = self._nodes.running[key[0]] or self._nodes.paused[key[0]]
+            if self._timing.is_too_short(now - paused_at) and key not in self._open and is_live:
+                self._open[key] = episode
+                self._update(now, episode, end_s=None)
+            episode.observers[node] = LISTING
+            episode.listing += 1
+
+    def _begin(self, now: float, observer: int, subject: int, blame: Blame) -> _Open:
+        names, running = self._nodes.names, self._nodes.running
+        peers = int(np.count_nonzero(running)) - int(running[subject])
+        episode = _Open(len(self._episodes), bytearray(len(running)))
+        flap = new_flap(now, names[subject], names[observer], peers, blame)
+        self._stream.emit(FlapModelled(now, episode.number, flap))
+        return episode
+
+    def _close(self, now: float, key: _Key) -> None:
+        if (episode := self._open.pop(key, None)) is not None:
+            self._update(now, episode, end_s=round(now, 6))
+
+    def _update(self, now: float, episode: _Open, **changes: object) -> None:
+        flap = replace(self._episodes[episode.number], **changes)
+        self._stream.emit(FlapModelled(now, episode.number, flap))

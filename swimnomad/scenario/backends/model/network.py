@@ -1,65 +1,63 @@
-"""Converts the `network` section of a scenario into the model's links."""
+"""Converts the `network` section of a scenario into the model's links, and places the nodes."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import islice
 
 import numpy as np
 
-from swimnomad.base.faults import DELAY_MAX, Latency
 from swimnomad.scenario.spec.cluster import NetworkSpec
-from swimnomad.scenario.spec.wiring import TRANSPORTS, default_link, links_of, places_of
-from swimnomad.sim.model.arrays import Times
-from swimnomad.sim.model.network import Delay, ModelLink, Topology
+from swimnomad.scenario.spec.wiring import (
+    TRANSPORTS,
+    default_link,
+    links_of,
+    places_of,
+    sites_in_turn,
+)
+from swimnomad.sim.model.arrays import Mask
+from swimnomad.sim.model.network import ModelLink, Topology
 
 
-def delay_of(latency: Latency) -> Delay:
-    """Return a vectorized `Latency.sample`. Traces are sampled in random order."""
-    a, b, values = latency.a, latency.b, np.array(latency.values)
+class ModelPlaces:
+    """The site, zone or region of each member. `names` has the zone or region of the first ones."""
 
-    def draw(rng: np.random.Generator, count: int) -> Times:
-        delays: Times
-        match latency.kind:
-            case "constant":
-                return np.full(count, float(a))
-            case "uniform":
-                return a + (b - a) * rng.random(count)
-            case "normal":
-                delays = rng.normal(a, b, count)
-            case "lognormal":
-                delays = a * rng.lognormal(0.0, b, count)
-            case "pareto":
-                delays = a * (1 + rng.pareto(b, count))
-            case "trace":
-                delays = rng.choice(values, count)
-            case "quantiles":
-                delays = np.interp(rng.random(count), latency.shares or (), values)
-        return delays.clip(0.0, DELAY_MAX)
+    def __init__(self, network: NetworkSpec, names: Mapping[str, str], capacity: int) -> None:
+        self._network, self._names = network, names
+        places = places_of(network, names).values()
+        known = dict.fromkeys((*network.sites, *dict.fromkeys(places)))
+        self._numbers = {place: number for number, place in enumerate(known)}
+        self._elsewhere = len(known)
+        """The number of any other place, whose links are all the default."""
+        self._of_member = np.full(capacity, self._elsewhere, np.int32)
+        self._of_member[: len(names)] = (
+            0 if len(known) == 1 else [self._numbers[one] for one in places]
+        )
+        self._later_sites = islice(sites_in_turn(network.sites), len(names), None)
 
-    return draw
+    def paths(self) -> Topology | ModelLink:
+        """Return the links between the places."""
+        usual, size = default_link(self._network), self._elsewhere + 1
+        if not self._network.links:
+            return ModelLink(usual.latency, usual.loss)
+        tables = {one: np.zeros((size, size), np.intp) for one in TRANSPORTS}
+        links = {usual: 0}
+        for way, link in links_of(self._network, self._names):
+            pair = self._numbers[way.source], self._numbers[way.target]
+            tables[way.transport][pair] = links.setdefault(link, len(links))
+        paths = [ModelLink(link.latency, link.loss) for link in links]
+        return Topology(paths, self._of_member, tables["udp"], tables["tcp"])
 
+    def add(self, member: int, region: str, replaced: int | None) -> int:
+        """Place a new member where the one that it replaces was, or else as `sim` does."""
+        if replaced is not None:
+            number = int(self._of_member[replaced])
+        else:
+            number = self._numbers.get(next(self._later_sites, region), self._elsewhere)
+        self._of_member[member] = number
+        return number
 
-def model_link(latency: Latency, loss: float) -> ModelLink:
-    """Return a model link with this latency and loss rate."""
-    longest = {"constant": latency.a, "uniform": latency.b}.get(latency.kind, np.inf)
-    return ModelLink(delay_of(latency), loss, max(latency.values, default=longest))
-
-
-def paths_of(network: NetworkSpec, names: Mapping[str, str]) -> Topology | ModelLink:
-    """Return the links between sites or regions. `names` maps each node to its region."""
-    usual = default_link(network)
-    if not network.links:
-        return model_link(usual.latency, usual.loss)
-    places = places_of(network, names).values()
-    numbers = {place: number for number, place in enumerate(dict.fromkeys(places))}
-    tables = {one: np.zeros((len(numbers), len(numbers)), np.intp) for one in TRANSPORTS}
-    links = {usual: 0}
-    for way, link in links_of(network, names):
-        pair = numbers[way.source], numbers[way.target]
-        tables[way.transport][pair] = links.setdefault(link, len(links))
-    return Topology(
-        [model_link(link.latency, link.loss) for link in links],
-        np.fromiter(map(numbers.__getitem__, places), np.int32),
-        tables["udp"],
-        tables["tcp"],
-    )
+    def members_in(self, place: str) -> Mask:
+        """Return the members in a place."""
+        is_there: Mask = self._of_member == self._numbers.get(place, -1)
+        return is_there

@@ -1,66 +1,65 @@
 """Runs a scenario on the model.
 
-The shared `Run` schedules steps and checks. This subclass replaces the parts that work per node
-or per pair: executing steps, evaluating checks and computing the result's figures.
+The shared `Run` schedules steps and checks, and executes the steps that act on processes. This
+subclass replaces the parts that work per pair of nodes: the faults of links, the checks of member
+lists and some of the result's figures.
 """
 
 from __future__ import annotations
 
-from typing import cast
+from collections.abc import Iterator
 
 from msgspec.structs import replace
 
 from swimnomad.scenario.backends.model.backend import ModelBackend
 from swimnomad.scenario.backends.model.checks import modelled
-from swimnomad.scenario.backends.model.steps import ModelSteps
+from swimnomad.scenario.backends.model.link_steps import ModelLinkSteps
 from swimnomad.scenario.facts.events import ClusterReady
-from swimnomad.scenario.facts.lists import ModelAdvancing
 from swimnomad.scenario.facts.nodes import NodesChosen
 from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.files.storms import skips_joins
 from swimnomad.scenario.results.result import Load, Result
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import Run
-from swimnomad.scenario.steps.base.backend import Backend
-from swimnomad.scenario.steps.base.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, Scenario, TimedStep
 from swimnomad.scenario.steps.base.step_context import Args, StepContext
-from swimnomad.scenario.steps.loops import RollingStep
-from swimnomad.scenario.steps.rollout import RolloutStep
+from swimnomad.scenario.steps.links import HealStep, NetworkFault
 
 
 class _Context(StepContext):
     async def settled(self, args: Args) -> Args:
-        """Return `args` unchanged: the model has no leader, and `NodeNumbers` resolves `of ID`."""
-        return args
+        """Leave the targets of a check unchanged: `NodeNumbers` resolves `of ID` much faster."""
+        return args if isinstance(args, CheckKind) else await super().settled(args)
 
 
-class ModelRun(Run[Backend]):
+class ModelRun(Run[ModelBackend]):
     """One run of a scenario that was validated for the `model` backend."""
 
     def __init__(self, scenario: Scenario, seed: int, stream: EventStream) -> None:
         expect = tuple(replace(check, args=modelled(check.args)) for check in scenario.expect)
-        # The run's facts hold no member lists, only step targets, faults and flaps.
-        self._model = ModelBackend(scenario, stream, seed)
-        backend = cast("Backend", self._model)
+        # Validation has refused the steps that would call the methods which it lacks.
+        backend = ModelBackend(scenario, stream, seed)  # type: ignore[abstract]
         super().__init__(replace(scenario, expect=expect), backend, stream, seed)
         agenda, rng = self._context.agenda, self._context.rng
         self._context = _Context(scenario.cluster, backend, stream, agenda, rng)
-        self._steps = ModelSteps(self._model.facts, agenda, rng)
-        self._counted_hits: dict[str, tuple[str, ...]] = {}
-        self._model.before_advance = self._before_advance
-        self._model.next_step_time = self.loop.next_step_time
+        self._link_steps = ModelLinkSteps(backend.facts, stream, agenda, rng)
 
     def complete(self) -> Result:
         """Run the scenario, and return its result."""
-        return self._model.tasks.run(Player(self).play())
+        return self.backend.tasks.run(Player(self).play())
 
     async def open(self) -> None:
-        """Let the cluster settle, then start the checks that apply from the start of the run."""
-        self.stream.emit(ClusterReady(0.0, self.scenario.settle))
+        """Start the nodes, let them settle, and start the checks that are not tied to a step."""
+        scenario, backend = self.scenario, self.backend
+        await backend.open(scenario.cluster, scenario.network)
+        self.stream.emit(ClusterReady(backend.now, scenario.settle))
         self.loop.calm_since = self.origin
         await self.loop.start()
         await self.wait_until(self.origin)
-        self._settled = await self._model.total_usage(), self._model.node_seconds
+        backend.facts.queues.sample()
+        self._settled = await backend.total_usage(), backend.node_seconds
         await self.checker.open(self.origin)
+        self.opened_at = backend.now
         self.loop.wake()
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
@@ -69,55 +68,45 @@ class ModelRun(Run[Backend]):
             step = replace(step, after=Condition(modelled(step.after.args)))
         await super().wait_for(step, label)
 
-    def _before_advance(self, time: float) -> None:
-        # A `repeat` updates its nodes between steps, and checks may refer to them.
-        if self.facts.nodes.hits != self._counted_hits:
-            self._recount()
-        self.stream.emit(ModelAdvancing(time))
-
     async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
-        hit = self._steps.do(step.args, step.id or f"step-{place}", place)
-        names = self._model.facts.nodes.names_of(hit)
-        if step.id:
-            self.stream.emit(NodesChosen(self._model.now, step.id, names))
-        self._recount()
-        return names
-
-    def _recount(self) -> None:
-        self._counted_hits = dict(self.facts.nodes.hits)
-        self._model.facts.recount()
-
-    async def _select(self, args: RollingStep | RolloutStep) -> tuple[str, ...]:
-        nodes = self._model.facts.nodes
-        names: dict[str, None] = {}
-        for target in args.target:  # One by one, to keep their order.
-            chosen = nodes.draw((target,), nodes.all_nodes, self._context.rng)
-            names.update(dict.fromkeys(nodes.names_of(chosen)))
-        return tuple(names)
+        facts = self.backend.facts
+        try:
+            if not isinstance(step.args, NetworkFault | HealStep):
+                return await super()._perform(step, place)
+            hit = self._link_steps.do(step.args, step.id or f"step-{place}", place)
+            names = facts.nodes.names_of(hit)
+            if step.id:
+                self.stream.emit(NodesChosen(self.backend.now, step.id, names))
+            return names
+        finally:
+            facts.update()
 
     def with_own_figures(self, result: Result) -> Result:
-        facts = self._model.facts
+        outages, failures = self.backend.facts.outages, self.backend.facts.failures
         return replace(
             result,
-            detection=facts.detection(),
-            failure_spread=facts.failure_spread(),
-            false_positives=facts.false_positives,
-            excused_reports=facts.excused_reports,
-            close_calls=facts.close_calls.count,
-            closest_call=facts.close_calls.closest,
-            reserve_s=facts.close_calls.reserve,
+            detection=outages.detection(),
+            failure_spread=outages.failure_spread(),
+            false_positives=failures.false_positives,
+            excused_reports=failures.during_faults,
+            close_calls=failures.close_calls.count,
+            closest_call=failures.close_calls.closest,
+            reserve_s=failures.close_calls.reserve,
             warnings=None,
-            failed_members=facts.failed_members(),
         )
+
+    def notes(self) -> Iterator[str]:
+        if skips_joins(self.scenario):
+            yield "The cluster started converged, because the first step only waits for its joins."
 
     async def load(self) -> Load | None:
         if not self.scenario.settle:
             return None
-        (before, since), usage = self._settled, await self._model.total_usage()
-        if not (seconds := self._model.node_seconds - since):
+        (before, since), usage = self._settled, await self.backend.total_usage()
+        if not (seconds := self.backend.node_seconds - since):
             return None
         return Load(
-            nodes=int(self._model.cluster.members.is_running.sum()),
+            nodes=int(self.backend.facts.nodes.running.sum()),
             messages=((usage.messages or 0) - (before.messages or 0)) / seconds,
             bytes=(usage.bytes - before.bytes) / seconds,
         )

@@ -163,6 +163,8 @@ class LastingFaults:
         Raises:
             OperationError: If a node could not be updated. The other nodes were.
         """
+        if not (self._standing or self._rules or self._installed or self._wanted):
+            return
         lives, installed = self.facts.nodes.link_ends, self._installed
         all_nodes = tuple(lives)
         self._wanted = wanted = {

@@ -181,15 +181,20 @@ class Backend(Protocol):
 
 
 @runtime_checkable
-class SerfRequests(Protocol):
-    """A backend that can send Serf's requests to its nodes."""
-
-    async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
-        """Ask the node `by` to force a member to leave, and optionally to prune it."""
-        ...
+class UserEvents(Protocol):
+    """A backend whose nodes can send Serf's user events."""
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
         """Broadcast a user event."""
+        ...
+
+
+@runtime_checkable
+class SerfRequests(Protocol):
+    """A backend that can send Serf's other requests to its nodes."""
+
+    async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
+        """Ask the node `by` to force a member to leave, and optionally to prune it."""
         ...
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:

@@ -120,14 +120,14 @@ class StepContext:
         """
         facts, lives = self.facts, lives or ANY_LIFE
         known = facts.nodes.processes if has_clients else facts.nodes.lives
-        eligible = [
-            name for name in known if name not in facts.nodes.successors and known[name] in lives
-        ]
+        eligible = [name for name, life in known.items() if life in lives]
+        if facts.nodes.successors:
+            eligible = [name for name in eligible if name not in facts.nodes.successors]
         if facts.nodes.tests:
             eligible = [name for name in eligible if name not in facts.nodes.tests]
         if among is not None:
             eligible = [name for name in eligible if name in among]
-        names = resolve(targets, list(known), eligible, self.rng, facts.nodes.places)
+        names = resolve(targets, known, eligible, self.rng, facts.nodes.places)
         for name in names:
             if name in facts.nodes.successors and lives is not ANY_LIFE:
                 raise UsageError(f"{name} has been replaced by {facts.nodes.successor(name)}")
@@ -140,7 +140,7 @@ class StepContext:
     def draw(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
         """Resolve targets, limiting globs and random picks to the eligible nodes."""
         return resolve(
-            targets, list(self.facts.nodes.processes), eligible, self.rng, self.facts.nodes.places
+            targets, self.facts.nodes.processes, eligible, self.rng, self.facts.nodes.places
         )
 
     def draw_ends(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
@@ -154,7 +154,7 @@ class StepContext:
 
     def seeds(self, name: str) -> list[str]:
         """Return the nodes that a booting node joins: the first few running in its cluster."""
-        return self.facts.nodes.running_with(name)[:JOIN_SEEDS_MAX]
+        return self.facts.nodes.running_with(name, JOIN_SEEDS_MAX)
 
     async def boot(
         self,

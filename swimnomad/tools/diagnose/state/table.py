@@ -8,8 +8,7 @@ from xml.etree.ElementTree import Element
 
 from swimnomad.base.prose import abbreviated, natural_order
 from swimnomad.products.state.views import NodeView, Reading
-from swimnomad.tools.report.markup import tag
-from swimnomad.tools.report.overview import table
+from swimnomad.tools.report.markup import table, tag
 
 _UNKNOWN = "–"
 

@@ -1,0 +1,122 @@
+"""How much a scenario changes its cluster, as far as that is known before the run."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck
+from swimnomad.scenario.spec.targets import NodePlaces, matching, of_step, random_pick
+from swimnomad.scenario.steps.base.kinds import Condition, Scenario, StepKind, TimedStep
+from swimnomad.scenario.steps.boots import RestartStep, StartStep
+from swimnomad.scenario.steps.loops import EACH, RepeatStep, RollingStep
+from swimnomad.scenario.steps.nodes import (
+    ChurnStep,
+    GracefulLeaveStep,
+    KillStep,
+    ReplaceStep,
+)
+
+
+class Storm(NamedTuple):
+    """The size of a scenario's changes.
+
+    Attributes:
+        nodes: An upper bound on the nodes that ever start.
+        in_flux: The most nodes that a single step starts or stops.
+        starts: The number of processes that steps start.
+        stops: The number of processes that steps stop.
+    """
+
+    nodes: int
+    in_flux: int
+    starts: int
+    stops: int
+
+
+def skips_joins(scenario: Scenario) -> bool:
+    """Return whether the model starts a cluster converged that the file starts empty.
+
+    The joins of a million nodes would take days, and a file that first waits for them asks about
+    something else.
+    """
+    first = scenario.steps[0].after if scenario.steps else None
+    waits = isinstance(first, Condition) and isinstance(first.args, ConvergedCheck | AgreeCheck)
+    return scenario.cluster.start == "empty" and waits
+
+
+def storm_of(scenario: Scenario) -> Storm:
+    """Return the size of a scenario's changes on the model."""
+    count = _Count(scenario)
+    count.add(scenario.steps, times=1, batch=0)
+    return Storm(count.nodes, count.in_flux, count.starts, count.stops)
+
+
+class _Count:
+    """Adds up the nodes that the steps of a scenario act on."""
+
+    def __init__(self, scenario: Scenario) -> None:
+        self._scenario = scenario
+        self._places: NodePlaces | None = None
+        self._by_id: dict[str, int] = {}
+        self.nodes = self._initial = self._current = sum(scenario.cluster.sizes.values())
+        starts_empty = scenario.cluster.start == "empty" and not skips_joins(scenario)
+        self.in_flux = self.nodes if starts_empty else 0
+        self.starts = self.stops = 0
+
+    def add(self, steps: Sequence[TimedStep], times: int, batch: int) -> None:
+        """Count steps that are executed this many times, in which `each` selects `batch` nodes."""
+        for step in steps:
+            args, size = step.args, self._current
+            if isinstance(args, RepeatStep):
+                self.add(args.steps, times * args.times, batch)
+            elif isinstance(args, RollingStep):
+                size, each = self._size(args.target, batch), max(args.batch, 1)
+                self._by_id[step.id] = size
+                self.add(args.steps, times * (size // each), min(each, size))
+                self.add(args.steps, times * bool(size % each), size % each)
+            elif times and isinstance(args, ChurnStep):
+                rounds = times * int(args.lasting / args.every) if args.every > 0 else 0
+                rounds = 0 if args.how == "pause" else rounds
+                self.starts, self.stops = self.starts + rounds, self.stops + rounds
+            elif times and isinstance(args, _PROCESS_STEPS):
+                size = self._add_step(args, times * args.injections(self._scenario.duration), batch)
+            self._by_id[step.id] = size
+
+    def _add_step(self, args: StepKind, times: int, batch: int) -> int:
+        assert isinstance(args, _PROCESS_STEPS)
+        size = len(args.target) if isinstance(args, StartStep) else self._size(args.target, batch)
+        if isinstance(args, StartStep | ReplaceStep):
+            self.nodes += times * size
+        if isinstance(args, StartStep):
+            self._current += size
+        if isinstance(args, StartStep | ReplaceStep | RestartStep) or args.length:
+            self.starts += times * size
+        if isinstance(args, KillStep | GracefulLeaveStep | ReplaceStep):
+            self.stops += times * size
+        self.in_flux = max(self.in_flux, 2 * size if isinstance(args, ReplaceStep) else size)
+        return size
+
+    def _size(self, targets: Sequence[str], batch: int) -> int:
+        """Return an upper bound on the number of nodes that some targets select."""
+        return min(sum(self._size_of(target, batch) for target in targets), self._current)
+
+    def _size_of(self, target: str, batch: int) -> int:
+        if target == EACH:
+            return batch
+        if pick := random_pick(target):
+            return pick.size(0 if pick.percent is None else self._size_of(pick.among, batch))
+        if step := of_step(target):
+            return self._current if step.others else self._by_id.get(step.step, self._current)
+        if target == "*":
+            return self._current
+        if self._places is None:
+            self._places = self._scenario.cluster.node_places
+        if target in self._places:
+            return 1
+        # It may also select any node that a step has added.
+        added = self.nodes - self._initial
+        return len(matching(target, self._places, self._places)) + added
+
+
+_PROCESS_STEPS = (StartStep, RestartStep, ReplaceStep, KillStep, GracefulLeaveStep)

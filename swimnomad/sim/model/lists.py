@@ -1,0 +1,104 @@
+"""Reads the member lists of a modelled pool, many entries at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import numpy as np
+from numpy.typing import NDArray
+
+from swimnomad.sim.model.arrays import Ints, Mask, where
+from swimnomad.sim.model.loops.layout import (
+    LISTED_ALIVE,
+    LISTED_FAILED,
+    NO_SLOT,
+    NOT_LISTED,
+    STOPPED,
+)
+from swimnomad.sim.model.loops.views import cell_of, settled_status
+from swimnomad.sim.model.tables import Tables
+
+StatusBits = NDArray[np.uint8]
+"""Sets of statuses, with a bit for each."""
+BLOCK_CELLS = 1 << 20
+"""The number of cells that are copied at once, so that a query needs little memory."""
+
+
+class ModelLists:
+    """The statuses with which live members list the others, as in `loops/views.py`."""
+
+    def __init__(self, tables: Tables) -> None:
+        self._tables = tables
+        self._peers, self._members = tables["peers"], tables["members"]
+
+    def of(self, subject: int) -> Ints:
+        """Return a member's status in the list of each member. Only the live ones are valid."""
+        slot, settled = self._peers["slot"][subject], self._members["settled"][subject]
+        if slot != NO_SLOT:
+            statuses: Ints = self._tables.cells["status"][:, slot].copy()
+            return statuses
+        if self._peers["life"][subject] != STOPPED:
+            is_listed = self._members["has_roster"]
+        else:
+            is_listed = self._members["boot"] <= settled["last_boot"]
+        return np.where(is_listed, settled["status"], np.int8(NOT_LISTED))
+
+    def status(self, observer: int, subject: int) -> int:
+        """Return a member's status in the list of one live member."""
+        pool = self._tables.pool
+        slot = pool.peers[subject].slot
+        if slot == NO_SLOT:
+            return settled_status(pool, observer, subject)
+        return cell_of(pool, observer, slot).status
+
+    def count_other(self, observers: Ints, subjects: Ints, allowed: StatusBits) -> Ints:
+        """Return how many observers list each subject with a status that is not allowed for it.
+
+        The observers must be in ascending order. A member's own entry is not counted.
+        """
+        counts = np.zeros(len(subjects), np.int64)
+        if not len(observers):
+            return counts
+        forbidden, slots = ~allowed.astype(np.int8), self._peers["slot"][subjects]
+        tracked, settled = where(slots != NO_SLOT), where(slots == NO_SLOT)
+        for statuses in self._blocks(observers, slots[tracked]):
+            counts[tracked] += (forbidden[tracked] >> statuses & 1).sum(0)
+        status, listing = self._settled_listings(observers, subjects[settled])
+        counts[settled] = (forbidden[settled] >> status & 1) * listing
+        counts[settled] += (forbidden[settled] >> NOT_LISTED & 1) * (len(observers) - listing)
+        is_observer = np.zeros(len(self._peers), np.bool_)
+        is_observer[observers] = True
+        own_status = np.zeros(len(subjects), np.int8)
+        own_status[tracked] = self._tables.cells["status"][subjects[tracked], slots[tracked]]
+        own_status[settled] = status
+        own: Ints = (forbidden >> own_status & 1) * is_observer[subjects]
+        return counts - own
+
+    def is_listed_as_failed(self, subjects: Ints) -> Mask:
+        """Return which of these live members any live member lists as failed."""
+        slots = self._peers["slot"][subjects]
+        counts = self._tables["subjects"]["listed"][slots, LISTED_FAILED]
+        is_failed: Mask = (counts > 0) & (slots != NO_SLOT)
+        return is_failed
+
+    def in_flux(self) -> Mask:
+        """Return which members are subjects, whose views may differ."""
+        is_tracked: Mask = self._peers["slot"] != NO_SLOT
+        return is_tracked
+
+    def _blocks(self, observers: Ints, slots: Ints) -> Iterator[Ints]:
+        statuses = self._tables.cells["status"]
+        step = max(BLOCK_CELLS // max(len(slots), 1), 1)
+        for first in range(0, len(observers) if len(slots) else 0, step):
+            yield statuses[observers[first : first + step, None], slots]
+
+    def _settled_listings(self, observers: Ints, subjects: Ints) -> tuple[Ints, Ints]:
+        """Return the status of each settled subject, and how many observers list it."""
+        status = np.full(len(subjects), LISTED_ALIVE, np.int8)
+        listing = np.full(len(subjects), np.count_nonzero(self._members["has_roster"][observers]))
+        if len(gone := where(self._peers["life"][subjects] == STOPPED)):
+            settled = self._members["settled"][subjects[gone]]
+            boots = np.sort(self._members["boot"][observers])
+            status[gone] = settled["status"]
+            listing[gone] = boots.searchsorted(settled["last_boot"], "right")
+        return status, listing

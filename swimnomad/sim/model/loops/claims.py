@@ -1,0 +1,186 @@
+"""Applies alive, suspect and dead messages, following `protocol/swim/membership.py`."""
+
+from __future__ import annotations
+
+from swimnomad.sim.model.loops.layout import (
+    ACCUSATION,
+    ALIVE,
+    ALIVE_MESSAGE,
+    DEAD,
+    LEAVE_INTENT,
+    LEFT,
+    LISTED_ALIVE,
+    LISTED_FAILED,
+    LISTED_LEAVING,
+    LISTED_LEFT,
+    NOT_LISTED,
+    NOT_QUEUED,
+    REFUTED,
+    STATE,
+    STATE_BITS,
+    SUSPECT,
+    SUSPICION_TIMEOUT,
+    SUSPICION_TIMER,
+    Cell,
+    Pool,
+)
+from swimnomad.sim.model.loops.packets import is_new_claim
+from swimnomad.sim.model.loops.queues import enqueue, remove_claim
+from swimnomad.sim.model.loops.schedule import log, schedule_timer, set_timer
+from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.views import cell_of, set_status
+
+ACCUSERS_MAX = 62
+"""The accusers of one subject that can be told apart. Further ones reuse their numbers."""
+HEARSAY = 0
+"""The accuser number of a suspicion from a push/pull, which does not count as a confirmation."""
+
+
+@loop
+def change_health(pool: Pool, member: int, change: int) -> None:
+    """Change a member's local health score, within its range."""
+    its, worst = pool.members[member], pool.settings.awareness_max_multiplier - 1
+    its.health = min(max(its.health + change, 0), worst)
+
+
+@loop
+def accuser_number(pool: Pool, member: int, slot: int) -> int:
+    """Return the number under which a member accuses a subject."""
+    cell, subject = cell_of(pool, member, slot), pool.subjects[slot]
+    if cell.own_number == 0:
+        cell.own_number = subject.accusers % ACCUSERS_MAX + 1
+        subject.accusers += 1
+    return cell.own_number
+
+
+@loop
+def broadcast(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> None:
+    """Queue a claim, in place of any earlier one about its subject."""
+    cell = cell_of(pool, member, slot)
+    if cell.queued != NOT_QUEUED:
+        remove_claim(pool, member, slot, cell.queued)
+    cell.queued = kind = ALIVE_MESSAGE if rank & STATE == ALIVE else ACCUSATION
+    pool.subjects[slot].changed = pool.state.now
+    enqueue(pool, member, kind, slot, rank, accuser)
+
+
+@loop
+def apply_claim(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> None:
+    """Apply a claim from a packet, a push/pull or the member's own failed probe."""
+    cell, state = cell_of(pool, member, slot), rank & STATE
+    if not is_new_claim(cell, rank, accuser):
+        return
+    if pool.subjects[slot].number == member:
+        if cell.rank & STATE != LEFT:
+            refute(pool, member, slot, rank)
+    elif state == ALIVE:
+        mark_alive(pool, member, slot, rank)
+    elif state != SUSPECT:
+        mark_dead(pool, member, slot, rank)
+    else:
+        suspect(pool, member, slot, rank, accuser)
+
+
+@loop
+def refute(pool: Pool, member: int, slot: int, rank: int) -> None:
+    """Answer a false claim about the member itself with a higher incarnation."""
+    cell = cell_of(pool, member, slot)
+    cell.rank = (max(cell.rank, rank) >> STATE_BITS) + 1 << STATE_BITS
+    change_health(pool, member, 1)
+    broadcast(pool, member, slot, cell.rank, HEARSAY)
+
+
+@loop
+def mark_alive(pool: Pool, member: int, slot: int, rank: int) -> None:
+    """Accept an alive message. Serf lists a new member as leaving if its intent came first."""
+    cell = cell_of(pool, member, slot)
+    held = cell.rank
+    if held & STATE == SUSPECT:
+        log_close_call(pool, member, slot)
+    cell.rank, cell.since = rank, pool.state.now
+    broadcast(pool, member, slot, rank, HEARSAY)
+    pool.members[member].known += held == 0
+    if held == 0 or held & STATE >= DEAD:
+        is_leaving = cell.status == NOT_LISTED and cell.intent == LEAVE_INTENT
+        set_status(pool, member, slot, LISTED_LEAVING if is_leaving else LISTED_ALIVE)
+
+
+@loop
+def mark_dead(pool: Pool, member: int, slot: int, rank: int) -> None:
+    """Accept a dead message. Serf takes it for a leave only if the leave intent came first."""
+    cell = cell_of(pool, member, slot)
+    cell.rank, cell.since = rank, pool.state.now
+    broadcast(pool, member, slot, rank, HEARSAY)
+    has_left = rank & STATE == LEFT and not pool.settings.has_serf
+    if cell.status == LISTED_LEAVING or (cell.status == LISTED_ALIVE and has_left):
+        set_status(pool, member, slot, LISTED_LEFT)
+    elif cell.status == LISTED_ALIVE:
+        set_status(pool, member, slot, LISTED_FAILED)
+
+
+@loop
+def suspect(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> None:
+    """Start a suspicion, or count a further accuser of one."""
+    cell = cell_of(pool, member, slot)
+    if cell.rank & STATE == ALIVE:
+        cell.rank, cell.since, cell.accusers = rank, pool.state.now, 0
+        cell.rules = pool.rules_by_size[pool.members[member].known]
+        cell.missing = pool.rules[cell.rules].confirmations + 1
+    if accuser != HEARSAY:
+        cell.accusers |= 1 << accuser
+        cell.missing -= 1
+    broadcast(pool, member, slot, rank, accuser)
+    watch_suspicion(pool, member, slot)
+
+
+@loop
+def confirmations_of(pool: Pool, cell: Cell) -> int:
+    """Return the number of accusers that a suspicion has counted after the first."""
+    return max(pool.rules[cell.rules].confirmations - cell.missing, 0)
+
+
+@loop
+def deadline_with(pool: Pool, cell: Cell, confirmations: int) -> float:
+    """Return the time at which a suspicion would expire with this number of confirmations."""
+    rules = pool.rules[cell.rules]
+    return cell.since + rules.suspicion_timeouts[min(confirmations, rules.confirmations)]
+
+
+@loop
+def watch_suspicion(pool: Pool, member: int, slot: int) -> None:
+    """Set a timer for the deadline of a suspicion. Distant deadlines share the member's timer."""
+    cell = cell_of(pool, member, slot)
+    deadline = deadline_with(pool, cell, confirmations_of(pool, cell))
+    if deadline < pool.state.next_sweep:
+        schedule_timer(pool, max(deadline, pool.state.now), SUSPICION_TIMEOUT, member, slot)
+    else:
+        set_timer(pool, member, SUSPICION_TIMER, deadline)
+
+
+@loop
+def expire_if_due(pool: Pool, member: int, slot: int) -> None:
+    """Declare a suspect dead if its suspicion has expired."""
+    cell = cell_of(pool, member, slot)
+    if cell.rank & STATE != SUSPECT:
+        return
+    if deadline_with(pool, cell, confirmations_of(pool, cell)) <= pool.state.now:
+        mark_dead(pool, member, slot, cell.rank + DEAD - SUSPECT)
+
+
+@loop
+def review_suspicions(pool: Pool, member: int) -> None:
+    """Expire a member's suspicions that are due, and set the timers for the others."""
+    for slot in range(pool.state.slots_end):
+        expire_if_due(pool, member, slot)
+        if cell_of(pool, member, slot).rank & STATE == SUSPECT:
+            watch_suspicion(pool, member, slot)
+
+
+@loop
+def log_close_call(pool: Pool, member: int, slot: int) -> None:
+    """Log a suspicion that is being refuted."""
+    cell, now = cell_of(pool, member, slot), pool.state.now
+    confirmations = confirmations_of(pool, cell)
+    row = log(pool, REFUTED, member, pool.subjects[slot].number, cell.rank >> STATE_BITS)
+    row.detail, row.margin = confirmations, max(deadline_with(pool, cell, confirmations) - now, 0.0)
+    row.reserve = deadline_with(pool, cell, 2 * confirmations + 1) - now

@@ -1,0 +1,246 @@
+"""The main loop, which handles the events and the ticks of all members in the order of time."""
+
+from __future__ import annotations
+
+from swimnomad.sim.model.loops import lifecycle, probes, pushpull, serf
+from swimnomad.sim.model.loops.claims import apply_claim, expire_if_due, review_suspicions
+from swimnomad.sim.model.loops.layout import (
+    ACCUSATION,
+    ACK,
+    ALARM,
+    GOSSIP_TICKER,
+    INDIRECT_PING,
+    JOIN_STEP,
+    LEAVE,
+    LEAVE_STEP,
+    NACK,
+    NEVER,
+    NOT_LEAVING,
+    PAUSE,
+    PAUSED,
+    PING,
+    PROBE_DEADLINE,
+    PROBE_TICK,
+    PROBE_TICKER,
+    PROBE_TIMEOUT,
+    PUSH_PULL,
+    PUSH_PULL_TIMER,
+    QUEUE_CHECK_TIMER,
+    REAP_TIMER,
+    RECONNECT_TIMER,
+    RELAY_ACK,
+    RELAY_NACK,
+    RESUME,
+    REVISIT,
+    RUNNING,
+    SEND_EVENT,
+    START,
+    STOP,
+    STOPPED,
+    SUSPICION_TIMEOUT,
+    SWEEP,
+    TIMERS,
+    USER_EVENT,
+    Event,
+    Pool,
+)
+from swimnomad.sim.model.loops.packets import gossip
+from swimnomad.sim.model.loops.queues import enqueue
+from swimnomad.sim.model.loops.schedule import (
+    random_below,
+    schedule,
+    schedule_timer,
+    take_event,
+    take_tick,
+)
+from swimnomad.sim.model.loops.settling import free_settled_slots
+from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.views import track
+
+
+@loop
+def advance(pool: Pool, until: float) -> bool:
+    """Handle everything up to `until` and return True, unless the caller is needed before that.
+
+    Where the loop stops has no effect on the run.
+    """
+    state = pool.state
+    if state.must_unpark and until > state.now:
+        lifecycle.unpark(pool)
+    while not state.must_return:
+        event_time = pool.heap[0].time  # The next sweep is always in the heap.
+        probe_time = state.tickers[PROBE_TICKER].due
+        gossip_time = state.tickers[GOSSIP_TICKER].due if state.with_news else NEVER
+        now = min(event_time, probe_time, gossip_time)
+        if now > until:
+            state.now = until
+            return True
+        state.now = now
+        if now == event_time:
+            handle(pool, take_event(pool))
+        elif now == gossip_time:
+            member = take_tick(pool, GOSSIP_TICKER)
+            if pool.peers[member].has_news and pool.peers[member].life == RUNNING:
+                gossip(pool, member)
+        else:
+            handle_probe_tick(pool, take_tick(pool, PROBE_TICKER))
+    return False
+
+
+@loop
+def handle_probe_tick(pool: Pool, member: int) -> None:
+    """Let a member probe. One that is paused catches up on a single tick when it resumes."""
+    life, round_ = pool.peers[member].life, pool.members[member].round
+    if life == RUNNING:
+        probes.on_probe_tick(pool, member)
+    elif life == PAUSED and not round_.has_missed_tick:
+        round_.has_missed_tick = True
+        schedule_timer(pool, pool.state.now, PROBE_TICK, member, 0)
+
+
+@loop
+def handle(pool: Pool, event: Event) -> None:
+    """Pass an event to its handler, if its member is running."""
+    if event.kind >= START:
+        handle_command(pool, event)
+        return
+    life = pool.peers[event.member].life
+    if life == PAUSED:
+        lifecycle.park(pool, event)
+    elif event.kind <= USER_EVENT:
+        pool.subjects[event.slot].uses -= 1
+        if life == RUNNING:
+            handle_message(pool, event)
+    elif life == RUNNING:
+        if event.kind < ALARM:
+            handle_input(pool, event)
+        elif event.boot == pool.members[event.member].boot:
+            handle_timer(pool, event)
+
+
+@loop
+def handle_message(pool: Pool, event: Event) -> None:
+    """Handle a gossiped message."""
+    if event.kind <= ACCUSATION:
+        apply_claim(pool, event.member, event.slot, event.value, event.accuser)
+    elif event.kind != USER_EVENT:
+        serf.on_intent(pool, event.member, event.kind, event.slot, event.value)
+    elif serf.receive_user_event(pool, event.member, event.slot):
+        enqueue(pool, event.member, USER_EVENT, event.slot, 0, 0)
+
+
+@loop
+def is_open_round(pool: Pool, event: Event) -> bool:
+    """Return whether an event belongs to a probe round that is still in progress."""
+    round_ = pool.members[event.member].round
+    return round_.is_open and round_.sequence == event.value
+
+
+@loop
+def handle_input(pool: Pool, event: Event) -> None:
+    """Handle a packet of the failure detector, or a push/pull."""
+    if event.kind == PING:
+        probes.reply(pool, event, ACK, pool.settings.direct_ack_bytes)
+    elif event.kind == INDIRECT_PING:
+        probes.relay(pool, event)
+    elif event.kind == PUSH_PULL:
+        pushpull.exchange(pool, event.sender, event.member, event.value)
+    elif is_open_round(pool, event):
+        if event.kind == ACK:
+            probes.end_round(pool, event.member, True)
+        else:
+            pool.members[event.member].round.nacks += 1
+
+
+@loop
+def handle_timer(pool: Pool, event: Event) -> None:
+    """Handle a timer of a member's current process."""
+    kind, member = event.kind, event.member
+    if kind == ALARM:
+        handle_alarm(pool, member)
+    elif kind == SUSPICION_TIMEOUT:
+        expire_if_due(pool, member, event.value)
+    elif kind == PROBE_TICK and pool.members[member].round.has_missed_tick:
+        probes.on_probe_tick(pool, member)
+    elif kind == PROBE_TIMEOUT and is_open_round(pool, event):
+        probes.ask_helpers(pool, member)
+    elif kind == PROBE_DEADLINE and is_open_round(pool, event):
+        probes.end_round(pool, member, pool.members[member].round.has_contact)
+    elif kind in (RELAY_ACK, RELAY_NACK):
+        probes.reply(pool, event, ACK if kind == RELAY_ACK else NACK, pool.settings.ack_bytes)
+    elif kind == JOIN_STEP:
+        lifecycle.continue_join(pool, member, event.value)
+    elif kind == LEAVE_STEP:
+        lifecycle.advance_leave(pool, member, event.value)
+
+
+@loop
+def handle_alarm(pool: Pool, member: int) -> None:
+    """Handle those of a member's `timers` that are due, and schedule the next alarm."""
+    timers, now = pool.members[member].timers, pool.state.now
+    if pool.alarms[member] > now:
+        return
+    for timer in range(TIMERS):
+        if timers[timer] <= now:
+            timers[timer] = NEVER
+            if timer == PUSH_PULL_TIMER:
+                pushpull.on_push_pull_tick(pool, member)
+            elif timer == RECONNECT_TIMER:
+                pushpull.reconnect(pool, member)
+            elif timer == REAP_TIMER:
+                serf.reap(pool, member)
+            elif timer == QUEUE_CHECK_TIMER:
+                serf.check_queues(pool, member)
+            else:
+                review_suspicions(pool, member)
+    alarm = NEVER
+    for timer in range(TIMERS):
+        alarm = min(alarm, timers[timer])
+    pool.alarms[member] = alarm
+    if alarm < pool.state.next_sweep:
+        schedule_timer(pool, alarm, ALARM, member, 0)
+
+
+@loop
+def handle_command(pool: Pool, event: Event) -> None:
+    """Handle a command of the caller, or an event of the model itself."""
+    kind, member = event.kind, event.member
+    if pool.peers[member].life == PAUSED and kind in (STOP, RESUME):
+        pool.state.must_unpark = True
+    if kind == START:
+        lifecycle.start(pool, member, event.value)
+    elif kind == STOP:
+        lifecycle.stop(pool, member)
+    elif kind in (PAUSE, RESUME):
+        pool.peers[member].life = PAUSED if kind == PAUSE else RUNNING
+    elif kind == LEAVE:
+        lifecycle.advance_leave(pool, member, NOT_LEAVING)
+    elif kind == SEND_EVENT:
+        serf.send_user_event(pool, member, event.target, event.value)
+    elif kind == REVISIT:
+        if pool.peers[member].life == STOPPED:
+            track(pool, member)
+    elif kind == SWEEP:
+        sweep(pool)
+    else:
+        randomize_passes(pool)
+
+
+@loop
+def sweep(pool: Pool) -> None:
+    """Schedule the alarms that are due before the next sweep, and free the settled slots."""
+    state = pool.state
+    earliest, state.next_sweep = state.next_sweep, state.next_sweep + pool.settings.sweep_interval
+    for member in range(state.count):
+        if earliest <= pool.alarms[member] < state.next_sweep:
+            schedule_timer(pool, pool.alarms[member], ALARM, member, 0)
+    schedule(pool, state.next_sweep, SWEEP, 0)
+    free_settled_slots(pool)
+
+
+@loop
+def randomize_passes(pool: Pool) -> None:
+    """Put each member of a pool that has long been running somewhere in its probe pass."""
+    for member in range(pool.state.count):
+        probes.shuffle(pool, member)
+        pool.members[member].probes_left -= random_below(pool, pool.state.count)

@@ -1,0 +1,62 @@
+"""The function through which Python calls the compiled loops. Importing it requires Numba.
+
+Numba normally optimizes each function together with all that it calls. With many short functions,
+that repeats most of the work a dozen times. Here, each `@loop` function gets the signature in its
+annotations, and is added to the code of the outermost function, which is optimized once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, get_type_hints
+
+from numba import types
+from numba.core import compiler
+from numba.core.typing.templates import ConcreteTemplate, infer_global
+from numba.extending import lower_builtin
+
+from swimnomad.sim.model.loops.dispatch import advance
+from swimnomad.sim.model.loops.pointers import Pointer, pool_at
+from swimnomad.sim.model.loops.structs import LOOPS
+
+_TYPES = {int: types.int64, float: types.float64, bool: types.boolean, type(None): types.none}
+
+
+def advance_at(address: int, until: float) -> bool:
+    """Call `advance` for the pool at an address."""
+    return advance(pool_at(address), until)
+
+
+def _register(function: Callable[..., object]) -> None:
+    """Let compiled code call a function."""
+    *arguments, result = (
+        _TYPES.get(hint) or Pointer(hint) for hint in get_type_hints(function).values()
+    )
+    compiled: dict[object, Any] = {}
+
+    @infer_global(function)
+    class Call(ConcreteTemplate):
+        cases = (result(*arguments),)
+
+    @lower_builtin(function, *arguments)
+    def call(context: Any, builder: Any, signature: Any, values: Any) -> Any:
+        if (library := context.active_code_library) not in compiled:
+            flags = compiler.Flags()
+            flags.no_compile = flags.no_cpython_wrapper = flags.no_cfunc_wrapper = True
+            flags.error_model = "numpy"
+            compiled[library] = compiler.compile_extra(
+                context.typing_context,
+                context,
+                function,
+                tuple(arguments),
+                result,
+                flags,
+                {},
+                library,
+            )
+        description = compiled[library].fndesc
+        return context.call_internal_no_propagate(builder, description, signature, values)[1]
+
+
+for _function in LOOPS:
+    _register(_function)

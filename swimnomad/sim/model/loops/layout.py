@@ -1,0 +1,480 @@
+"""The state of a modelled pool.
+
+A pool of n members has n² views, and nearly all of them agree. Only the exceptions are stored. A
+member that starts, stops or is accused becomes a *subject*: it gets a *slot*, and each observer has
+a `Cell` for that slot. The slot is freed once the views have *settled*, that is, when all live
+members agree and none has a message about it. A user event has a slot too.
+
+A view of the gossip layer is one integer, its *rank*: the incarnation, followed by the state in the
+two low bits. Rank 0 means that the observer does not know the member.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Annotated
+
+from swimnomad.sim.model.limits import CONFIRMATIONS_MAX, PEERS_MAX
+from swimnomad.sim.model.loops.structs import Int8, Int16, Int32, Struct, struct
+
+NEVER = math.inf
+NO_SLOT = NO_MEMBER = -1
+
+# The process of a member.
+STOPPED, RUNNING, PAUSED = range(3)
+
+# The states of the gossip layer. `UNKNOWN` is not stored.
+ALIVE, SUSPECT, DEAD, LEFT, UNKNOWN = range(5)
+STATE_BITS = 2
+STATE = 2**STATE_BITS - 1
+
+# Serf's statuses, and those of a user event.
+NOT_LISTED, LISTED_ALIVE, LISTED_LEAVING, LISTED_FAILED, LISTED_LEFT = range(5)
+NOT_RECEIVED, RECEIVED, DISCARDED = range(3)
+
+# The types of message. Each has its own ring, and two neighbours form one queue.
+ALIVE_MESSAGE, ACCUSATION, LEAVE_INTENT, JOIN_INTENT, USER_EVENT = range(5)
+MESSAGE_TYPES = 5
+NOT_QUEUED = -1
+BROADCASTS, INTENTS, EVENTS = range(3)
+IMPLIED_JOIN = 0
+"""The `Cell.intent` of a Lamport time that has come from a push/pull."""
+
+# The types of event, after those of the messages. They are inputs, timers and commands.
+PING, INDIRECT_PING, ACK, NACK, PUSH_PULL = range(5, 10)
+ALARM, SUSPICION_TIMEOUT, PROBE_TICK, PROBE_TIMEOUT, PROBE_DEADLINE = range(10, 15)
+RELAY_ACK, RELAY_NACK, JOIN_STEP, LEAVE_STEP = range(15, 19)
+START, STOP, PAUSE, RESUME, LEAVE, SEND_EVENT, SWEEP, REVISIT, CONVERGE = range(19, 28)
+
+# The timers of a member that are usually far away.
+PUSH_PULL_TIMER, RECONNECT_TIMER, REAP_TIMER, QUEUE_CHECK_TIMER, SUSPICION_TIMER = range(5)
+TIMERS = 5
+
+GOSSIP_TICKER, PROBE_TICKER = range(2)
+UDP, TCP = range(2)
+SENDS, RECEIVES = 1, 2
+"""The bits that say on which sides of a fault a member is."""
+CONSTANT, UNIFORM, NORMAL, LOGNORMAL, PARETO, TRACE, QUANTILES = range(7)
+
+# The phases of a graceful leave.
+NOT_LEAVING, SENDING_INTENT, SENDING_DEAD, PROPAGATING, HAS_LEFT = range(5)
+
+# What a restarted member finds in its snapshot.
+NO_SNAPSHOT, CLOCK_ONLY, FULL_SNAPSHOT = range(3)
+SEEDS_MAX = 3
+SAMPLES_AHEAD = 8
+
+# The types of row in the log.
+STATUS_CHANGED, ACCUSED, REFUTED, DELIVERED, DEPTH_SEEN = range(5)
+
+
+@struct
+class Cell(Struct):
+    """What one observer knows about one subject."""
+
+    since: float
+    """The time of the last change of state."""
+    accusers: int
+    """The accusers that a suspicion has counted, as a bit for each accuser number."""
+    rank: Int32
+    ltime: Int32
+    """The Lamport time of the latest intent."""
+    rules: Int16
+    """The `Rules` for the pool size at the start of the suspicion."""
+    missing: Int8
+    """The number of further accusers that the suspicion would count."""
+    own_number: Int8
+    """The observer's own accuser number, or 0 if it has not accused the subject."""
+    status: Int8
+    intent: Int8
+    """The type of the latest intent."""
+    queued: Int8
+    """The type of the observer's queued claim about the subject, or `NOT_QUEUED`."""
+
+
+@struct
+class Subject(Struct):
+    """The member or the user event in a slot."""
+
+    changed: float
+    """When a view of it last changed."""
+    checked: float
+    """When its views were last compared."""
+    first_gone: float
+    """When it was first listed as failed or left."""
+    listed: Annotated[list[Int32], 5]
+    """The number of live members that list it with each status."""
+    number: Int32
+    """The index of the member or of the user event."""
+    uses: Int32
+    """The messages about it that are in flight or queued, except for queued alive messages."""
+    accusers: Int32
+    ltime: Int32
+    """The Lamport time of a user event."""
+    size: Int32
+    """The size of a user event in bytes; 0 for a member."""
+    is_used: bool
+
+
+@struct
+class Settled(Struct):
+    """The view of a member that has no slot."""
+
+    since: float
+    rank: Int32
+    ltime: Int32
+    last_boot: Int32
+    """If the member is gone, the last process that knows it. Later ones never learn of it."""
+    status: Int8
+
+
+@struct
+class Entry(Struct):
+    """A queued message."""
+
+    order: Int32
+    """Its transmit count, followed by a serial number that is lower for newer messages."""
+    value: Int32
+    """The rank of a claim, or the Lamport time of an intent."""
+    slot: Int16
+    accuser: Int8
+
+
+@struct
+class Ring(Struct):
+    """A member's queued messages of one type, in the order in which they are sent."""
+
+    start: Int32
+    length: Int32
+    taken: Int32
+    """The number of them that are in the packet being sent."""
+
+
+@struct
+class Backlog(Struct):
+    """The alive messages about settled members, which a new member has queued when it joined.
+
+    They are stale to every receiver, so only their number matters.
+    """
+
+    count: Int32
+    sent: Int32
+    """The transmissions of all of them so far."""
+    taken: Int32
+    depth: Int32
+    serial: Int32
+
+
+@struct
+class Round(Struct):
+    """A member's latest probe round that did not get a direct ack in time."""
+
+    deadline: float
+    sequence: Int32
+    target: Int32
+    rank: Int32
+    """The view of the target at the start of the round."""
+    helpers: Int8
+    nacks: Int8
+    is_open: bool
+    has_contact: bool
+    """Whether the TCP ping is answered in time."""
+    has_missed_tick: bool
+
+
+@struct
+class Peer(Struct):
+    """What others read about a member for each packet. The table is small enough to be cached."""
+
+    slot: Int16
+    life: Int8
+    has_news: bool
+    """Whether any of its queues holds a message."""
+
+
+@struct
+class Member(Struct):
+    """The private state of a member. The fields that each packet needs come first."""
+
+    rings: Annotated[list[Ring], MESSAGE_TYPES]
+    backlog: Backlog
+    known: Int32
+    """The size of its gossip layer's table."""
+    listed: Int32
+    """The size of its Serf table."""
+    has_roster: bool
+    """Whether it knows the live members that have settled."""
+    is_busy: Annotated[list[bool], 3]
+    leave_phase: Int8
+    health: Int16
+    probe_target: Int32
+    probe_stride: Int32
+    probes_left: Int32
+    """The number of positions until the end of its pass over the members."""
+    round: Round
+    serial: Int32
+    statuses: Annotated[list[Int32], 5]
+    """The number of members that it lists with each status."""
+    boot: Int32
+    """The number of its process among all starts; 0 for the initial members."""
+    clock: Int32
+    event_clock: Int32
+    event_floor: Int32
+    """The Lamport time before which it ignores user events."""
+    newest_event: Int32
+    seeds: Annotated[list[Int32], SEEDS_MAX]
+    seed_count: Int8
+    has_joined: bool
+    has_waited: bool
+    """Whether its first push/pull tick, which is skipped, has passed."""
+    started: float
+    pass_started: float
+    timers: Annotated[list[float], TIMERS]
+    settled: Settled
+
+
+@struct
+class Event(Struct):
+    """Something that happens to `member` at `time`. The use of the other fields depends on it."""
+
+    time: float
+    sequence: int
+    member: Int32
+    boot: Int32
+    sender: Int32
+    target: Int32
+    value: Int32
+    slot: Int16
+    kind: Int8
+    accuser: Int8
+
+
+@struct
+class Row(Struct):
+    """An observation for the caller."""
+
+    time: float
+    margin: float
+    """The seconds that a refuted suspicion had left."""
+    reserve: float
+    """The same with 2n + 1 confirmations instead of n."""
+    observer: Int32
+    subject: Int32
+    """A member, a user event or a queue."""
+    value: Int32
+    """An incarnation or a depth."""
+    detail: Int16
+    """The health score of an accuser, or the confirmations of a refuted suspicion."""
+    kind: Int8
+    before: Int8
+    after: Int8
+
+
+@struct
+class Rules(Struct):
+    """The limits and timeouts for a range of pool sizes, as the core computes them."""
+
+    retransmit_limit: int
+    confirmations: int
+    push_pull_interval: float
+    suspicion_timeouts: Annotated[list[float], CONFIRMATIONS_MAX + 1]
+
+
+@struct
+class Tick(Struct):
+    """The phase of one member in a ticker."""
+
+    phase: float
+    member: int
+
+
+@struct
+class Ticker(Struct):
+    """A periodic timer of all members, which visits them in the order of their phases."""
+
+    interval: float
+    due: float
+    turn: int
+    position: int
+
+
+@struct
+class Delay(Struct):
+    """A `Latency`. Its `values`, followed by any `shares`, are in `Pool.numbers`."""
+
+    kind: int
+    a: float
+    b: float
+    first: int
+    count: int
+
+
+@struct
+class Link(Struct):
+    """The path from one region to another."""
+
+    delay: Delay
+    loss: float
+
+
+@struct
+class Fault(Struct):
+    """A `ModelFault`. The members on its sides are in `Pool.sides`."""
+
+    delay: Delay
+    until: float
+    loss: float
+    applies_to: Annotated[list[bool], 2]
+    is_mutual: bool
+    is_blocked: bool
+    is_held: bool
+
+
+@struct
+class QueueTotals(Struct):
+    """One kind of queue in the whole pool."""
+
+    busy: int
+    """The number of members on which it is not empty."""
+    reported: int
+    """The depth above which the log gets a row."""
+    dropped: int
+
+
+@struct
+class Settings(Struct):
+    """The constants of a run. Most are copied from the core's settings of the same name."""
+
+    probe_interval: float
+    probe_timeout: float
+    indirect_checks: int
+    stream_pings: bool
+    round_robin: bool
+    awareness_max_multiplier: int
+    nack_fraction: float
+    lha_probe: bool
+    lha_probe_timeout: bool
+    buddy: bool
+    gossip_nodes: int
+    gossip_to_the_dead_time: float
+    push_pull_interval: float
+    tcp_timeout: float
+    broadcasts_max: int
+    broadcast_timeout: float
+    leave_propagate_delay: float
+    reap_interval: float
+    reconnect_interval: float
+    reconnect_timeout: float
+    tombstone_timeout: float
+    queue_check_interval: float
+    queue_depth_max: int
+    queue_depth_min: int
+    event_buffer: int
+    is_safe: bool
+    has_serf: bool
+    join_retry: float
+    ignores_old_events: bool
+    ignores_old_events_if_alone: bool
+    sweep_interval: float
+    dial_timeout: float
+    """The time limit for a connection if packets are sent over TCP; 0 if they use UDP."""
+    is_reliable: bool
+    """Whether every round trip finishes within the probe timeout while there is no fault."""
+    regions: int
+    capacity: int
+    """The number of members that the run can ever have."""
+    packet_space: int
+    """The bytes of a packet that its messages can use."""
+    packet_overhead: int
+    ping_bytes: int
+    indirect_ping_bytes: int
+    ack_bytes: int
+    direct_ack_bytes: int
+    record_bytes: float
+    message_bytes: Annotated[list[float], MESSAGE_TYPES]
+    """The mean size of each type of message in a compound."""
+    packed_bytes: Annotated[list[float], MESSAGE_TYPES]
+    """What each further message of a type adds to a compressed packet."""
+    compression_overhead: int
+
+
+@struct
+class State(Struct):
+    """The clock, the counters and the sizes of the tables."""
+
+    now: float
+    random: int
+    samples: Annotated[list[int], SAMPLES_AHEAD]
+    """The random words for the next selections of a member."""
+    next_sample: int
+    must_return: bool
+    """Whether the caller has to enlarge a table, read the log or continue a step."""
+    must_unpark: bool
+    next_sweep: float
+    event: Event
+    """The event that is being handled."""
+    sequence: int
+    tickers: Annotated[list[Ticker], 2]
+    count: int
+    """The number of members that have ever started."""
+    live: int
+    settled_live: int
+    """The number of live members that have no slot."""
+    with_news: int
+    boots: int
+    newest_event: int
+    slots: int
+    slots_used: int
+    slots_end: int
+    """The index after the highest slot that was ever used."""
+    ring_sizes: Annotated[list[int], MESSAGE_TYPES]
+    longest_rings: Annotated[list[int], MESSAGE_TYPES]
+    heap_length: int
+    heap_mark: int
+    parked_length: int
+    parked_mark: int
+    log_length: int
+    fault_count: int
+    faults_until: float
+    queues: Annotated[list[QueueTotals], 3]
+    datagrams: int
+    streams: int
+    bytes: float
+    message_bytes: Annotated[list[int], MESSAGE_TYPES]
+    """The size of each type of message in the packet that is being filled."""
+    picked: Annotated[list[int], PEERS_MAX]
+    """The result of the latest random selection of members."""
+
+
+@struct
+class Pool(Struct):
+    """The whole state. `tables.py` allocates the tables."""
+
+    state: State
+    settings: Settings
+    peers: list[Peer]
+    members: list[Member]
+    alarms: list[float]
+    """The earliest timer of each member."""
+    subjects: list[Subject]
+    cells: list[Cell]
+    """`State.slots` cells for each member."""
+    entries: Annotated[list[list[Entry]], MESSAGE_TYPES]
+    """For each type of message, `State.ring_sizes` entries for each member."""
+    sent: list[Entry]
+    """Space for the messages of one packet."""
+    ticks: Annotated[list[list[Tick]], 2]
+    heap: list[Event]
+    parked: list[Event]
+    """The events of paused members."""
+    log: list[Row]
+    rules: list[Rules]
+    rules_by_size: list[Int16]
+    regions: list[Int32]
+    routes: list[Int32]
+    """The link for each transport, sending region and receiving region."""
+    links: list[Link]
+    faults: list[Fault]
+    sides: list[Int8]
+    """For each fault, the sides on which each member is."""
+    numbers: list[float]

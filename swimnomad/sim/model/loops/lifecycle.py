@@ -1,0 +1,210 @@
+"""Starts, joins, graceful leaves, stops and pauses of members.
+
+Joins follow `protocol/serf/joins.py`, and leaves follow `protocol/serf/departures.py`.
+"""
+
+from __future__ import annotations
+
+from swimnomad.sim.model.loops.claims import HEARSAY, broadcast, mark_dead
+from swimnomad.sim.model.loops.layout import (
+    ALARM,
+    ALIVE_MESSAGE,
+    BROADCASTS,
+    EVENTS,
+    FULL_SNAPSHOT,
+    HAS_LEFT,
+    JOIN_STEP,
+    LEAVE_INTENT,
+    LEAVE_STEP,
+    LEFT,
+    LISTED_ALIVE,
+    LISTED_LEAVING,
+    MESSAGE_TYPES,
+    NEVER,
+    NO_SNAPSHOT,
+    NOT_LEAVING,
+    NOT_LISTED,
+    PAUSED,
+    PROPAGATING,
+    PUSH_PULL_TIMER,
+    RUNNING,
+    SENDING_DEAD,
+    SENDING_INTENT,
+    STATE,
+    STATE_BITS,
+    STOPPED,
+    TIMERS,
+    Event,
+    Pool,
+)
+from swimnomad.sim.model.loops.probes import shuffle
+from swimnomad.sim.model.loops.pushpull import ANSWERED, JOINS_SEED, dial
+from swimnomad.sim.model.loops.queues import enqueue, entry_at, note_if_empty
+from swimnomad.sim.model.loops.schedule import (
+    random_below,
+    random_fraction,
+    schedule,
+    schedule_timer,
+    set_timer,
+)
+from swimnomad.sim.model.loops.serf import apply_leave, broadcast_join
+from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.views import cell_of, clear_cell, set_status, track
+
+FIRST_RANK = 1 << STATE_BITS
+"""Alive at incarnation 1, with which every process starts."""
+REJOIN_DRAWS = 100
+
+
+@loop
+def start(pool: Pool, member: int, snapshot: int) -> None:
+    """Start a new process, which announces itself and joins its seeds."""
+    state, its = pool.state, pool.members[member]
+    state.count = max(state.count, member + 1)
+    slot = track(pool, member)
+    reset(pool, member, snapshot)
+    pool.peers[member].life = RUNNING
+    state.live += 1
+    for other in range(state.slots_end):
+        clear_cell(cell_of(pool, member, other))
+        pool.subjects[other].listed[NOT_LISTED] += 1
+    cell_of(pool, member, slot).rank, pool.subjects[slot].first_gone = FIRST_RANK, NEVER
+    set_status(pool, member, slot, LISTED_ALIVE)
+    broadcast(pool, member, slot, FIRST_RANK, HEARSAY)
+    shuffle(pool, member)
+    if pool.settings.push_pull_interval > 0:
+        first_tick = state.now + random_fraction(pool) * pool.settings.push_pull_interval
+        set_timer(pool, member, PUSH_PULL_TIMER, first_tick)
+    if snapshot == FULL_SNAPSHOT:
+        rejoin(pool, member)
+    if its.seed_count:
+        schedule_timer(pool, state.now, JOIN_STEP, member, 0)
+
+
+@loop
+def reset(pool: Pool, member: int, snapshot: int) -> None:
+    """Give a member the state of a new process, with the Lamport times from its snapshot."""
+    state, its = pool.state, pool.members[member]
+    state.boots += 1
+    its.boot, its.started, its.pass_started = state.boots, state.now, state.now
+    its.known, its.listed, its.health, its.leave_phase = 1, 0, 0, NOT_LEAVING
+    its.has_roster, its.has_joined, its.has_waited = state.settled_live == 0, False, False
+    its.round.is_open = its.round.has_missed_tick = False
+    for status in range(5):
+        its.statuses[status] = 0
+    for timer in range(TIMERS):
+        its.timers[timer] = NEVER
+    if snapshot == NO_SNAPSHOT:
+        its.clock = 1
+    if snapshot != FULL_SNAPSHOT:
+        its.newest_event = 0
+    its.event_clock = its.event_floor = its.newest_event + 1
+
+
+@loop
+def rejoin(pool: Pool, member: int) -> None:
+    """Contact a running member, as Serf does with the members in its snapshot."""
+    for _ in range(REJOIN_DRAWS):
+        other = random_below(pool, pool.state.count)
+        if other != member and pool.peers[other].life == RUNNING:
+            dial(pool, member, other, ANSWERED)
+            return
+
+
+@loop
+def continue_join(pool: Pool, member: int, tried: int) -> None:
+    """Join the next seed. After the last, send the join intent or, if none answered, try again."""
+    its, settings = pool.members[member], pool.settings
+    is_alive = its.leave_phase == NOT_LEAVING
+    if tried < its.seed_count:
+        done = dial(pool, member, its.seeds[tried], JOINS_SEED)
+        schedule_timer(pool, done, JOIN_STEP, member, tried + 1)
+    elif not its.has_joined:
+        if is_alive:
+            schedule_timer(pool, pool.state.now + settings.join_retry, JOIN_STEP, member, 0)
+    elif settings.has_serf and (is_alive or not settings.is_safe):
+        broadcast_join(pool, member, track(pool, member))
+
+
+@loop
+def advance_leave(pool: Pool, member: int, phase: int) -> None:
+    """End a phase of a graceful leave, unless it has ended already, and start the next one.
+
+    Each of the two broadcasts ends its phase when it has been sent often enough, or at a timeout.
+    """
+    its, settings, now = pool.members[member], pool.settings, pool.state.now
+    if its.leave_phase != phase:
+        return
+    slot, wait = track(pool, member), settings.leave_propagate_delay
+    its.leave_phase += 1
+    if its.leave_phase == SENDING_INTENT:
+        ltime = its.clock
+        apply_leave(pool, member, slot, ltime, False)
+        is_sent = settings.has_serf and its.statuses[LISTED_ALIVE] > 0
+        if is_sent:
+            enqueue(pool, member, LEAVE_INTENT, slot, ltime, 0)
+        wait = settings.broadcast_timeout if is_sent else 0.0
+    elif its.leave_phase == SENDING_DEAD:
+        mark_dead(pool, member, slot, cell_of(pool, member, slot).rank & ~STATE | LEFT)
+        wait = settings.broadcast_timeout if settings.broadcast_timeout > 0 else NEVER
+        wait = wait if has_live_peers(pool, member) else 0.0
+    if its.leave_phase <= PROPAGATING and wait < NEVER:
+        schedule_timer(pool, now + wait, LEAVE_STEP, member, its.leave_phase)
+    if its.leave_phase == HAS_LEFT:
+        pool.state.must_return = True
+
+
+@loop
+def has_live_peers(pool: Pool, member: int) -> bool:
+    """Return whether a member that has just left still lists another as alive or leaving."""
+    statuses = pool.members[member].statuses
+    return statuses[LISTED_ALIVE] + statuses[LISTED_LEAVING] > 0
+
+
+@loop
+def stop(pool: Pool, member: int) -> None:
+    """End a member's process. Its views no longer count, and its queues are lost."""
+    state, its = pool.state, pool.members[member]
+    track(pool, member)
+    pool.peers[member].life, pool.alarms[member] = STOPPED, NEVER
+    state.live -= 1
+    for slot in range(state.slots_end):
+        subject = pool.subjects[slot]
+        subject.listed[cell_of(pool, member, slot).status] -= 1
+        subject.checked = -NEVER
+    for kind in range(MESSAGE_TYPES):
+        for place in range(its.rings[kind].length):
+            pool.subjects[entry_at(pool, member, kind, place).slot].uses -= kind != ALIVE_MESSAGE
+        its.rings[kind].length = 0
+    its.backlog.depth = 0
+    for queue in range(BROADCASTS, EVENTS + 1):
+        note_if_empty(pool, member, queue)
+
+
+@loop
+def park(pool: Pool, event: Event) -> None:
+    """Keep an event of a paused member until it resumes."""
+    state = pool.state
+    pool.parked[state.parked_length] = event
+    state.parked_length += 1
+    if state.parked_length >= state.parked_mark:
+        state.must_return = True
+
+
+@loop
+def unpark(pool: Pool) -> None:
+    """Schedule the events of the members that are no longer paused: first timers, then input."""
+    state, kept = pool.state, 0
+    for turn in range(2):
+        for place in range(state.parked_length):
+            parked = pool.parked[place]
+            is_turn = (parked.kind >= ALARM) == (turn == 0)
+            if is_turn and pool.peers[parked.member].life != PAUSED:
+                event = schedule(pool, state.now, parked.kind, parked.member)
+                event.boot, event.sender, event.target = parked.boot, parked.sender, parked.target
+                event.value, event.slot, event.accuser = parked.value, parked.slot, parked.accuser
+    for place in range(state.parked_length):
+        if pool.peers[pool.parked[place].member].life == PAUSED:
+            pool.parked[kept] = pool.parked[place]
+            kept += 1
+    state.parked_length, state.must_unpark = kept, False

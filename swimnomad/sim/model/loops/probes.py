@@ -1,0 +1,223 @@
+"""Failure detection, following `probe.py` and `relays.py` in `protocol/swim`.
+
+Nearly every round ends with a direct ack. Its ping and its ack are then sampled together, without
+an event. In a quiet pool, where a round can neither fail nor carry news, it is only counted.
+"""
+
+from __future__ import annotations
+
+import math
+
+from swimnomad.sim.model.loops.claims import accuser_number, apply_claim, change_health
+from swimnomad.sim.model.loops.layout import (
+    ACCUSATION,
+    ACCUSED,
+    ACK,
+    ALIVE,
+    DEAD,
+    INDIRECT_PING,
+    NEVER,
+    NO_MEMBER,
+    PING,
+    PROBE_DEADLINE,
+    PROBE_TIMEOUT,
+    RELAY_ACK,
+    RELAY_NACK,
+    RUNNING,
+    STATE,
+    STATE_BITS,
+    STOPPED,
+    SUSPECT,
+    Event,
+    Pool,
+)
+from swimnomad.sim.model.loops.network import packet_arrival, request_arrival, response_arrival
+from swimnomad.sim.model.loops.packets import count_packet, deliver, send_piggybacked
+from swimnomad.sim.model.loops.schedule import log, random_below, schedule, schedule_timer
+from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.views import cell_of, rank_of, select_random, state_of, track
+
+NO_ROUND = -1
+
+
+@loop
+def shuffle(pool: Pool, member: int) -> None:
+    """Start a member's next pass over its peers.
+
+    A real member shuffles a list, but a million such lists do not fit in memory. Here it starts at
+    a random position, and advances by a random stride that is coprime to the number of members.
+    """
+    its, count = pool.members[member], pool.state.count
+    its.probe_target, its.probes_left, its.probe_stride = random_below(pool, count), count, 0
+    while math.gcd(its.probe_stride, count) != 1:
+        its.probe_stride = random_below(pool, count)
+
+
+@loop
+def forget_dead_members(pool: Pool, member: int) -> None:
+    """Remove the members that have long been dead from a member's table, at the end of a pass."""
+    its, now = pool.members[member], pool.state.now
+    its.pass_started, its.known = now, 0
+    for slot in range(pool.state.slots_end):
+        cell = cell_of(pool, member, slot)
+        if cell.rank & STATE >= DEAD and now - cell.since > pool.settings.gossip_to_the_dead_time:
+            cell.rank = cell.rank if slot == pool.peers[member].slot else 0
+    for other in range(pool.state.count):
+        if state_of(pool, member, other) <= SUSPECT or rank_of(pool, member, other) != 0:
+            its.known += 1
+
+
+@loop
+def next_target(pool: Pool, member: int) -> int:
+    """Return the next peer that a member has as alive or suspect, or `NO_MEMBER`."""
+    its, count = pool.members[member], pool.state.count
+    for _ in range(2 * count if its.known > 1 else 0):
+        if its.probes_left <= 0:
+            forget_dead_members(pool, member)
+            shuffle(pool, member)
+        its.probes_left -= 1
+        target = its.probe_target + its.probe_stride
+        its.probe_target = target = target - count if target >= count else target
+        if not pool.settings.round_robin:
+            target = random_below(pool, count)
+        if target != member and state_of(pool, member, target) <= SUSPECT:
+            return target
+    return NO_MEMBER
+
+
+@loop
+def is_idle_round(pool: Pool, member: int, target: int) -> bool:
+    """Return whether a round is certain to succeed and to change nothing."""
+    state, peer = pool.state, pool.peers[target]
+    if not pool.settings.is_reliable or state.now < state.faults_until:
+        return False
+    if peer.life != RUNNING or peer.has_news or pool.peers[member].has_news:
+        return False
+    return pool.members[member].health == 0 and state_of(pool, member, target) == ALIVE
+
+
+@loop
+def on_probe_tick(pool: Pool, member: int) -> None:
+    """Start a probe round, or defer it if one is still in progress."""
+    round_ = pool.members[member].round
+    round_.has_missed_tick = round_.is_open
+    target = NO_MEMBER if round_.is_open else next_target(pool, member)
+    if target == NO_MEMBER:
+        return
+    if is_idle_round(pool, member, target):
+        count_packet(pool, pool.settings.ping_bytes)
+        count_packet(pool, pool.settings.direct_ack_bytes)
+    else:
+        start_round(pool, member, target)
+
+
+@loop
+def start_round(pool: Pool, member: int, target: int) -> None:
+    """Ping a target. Open a round unless the ack arrives in time."""
+    its, settings, now = pool.members[member], pool.settings, pool.state.now
+    deadline = now + settings.probe_interval * (1 + its.health * settings.lha_probe)
+    timeout = now + settings.probe_timeout * (1 + its.health * settings.lha_probe_timeout)
+    if settings.buddy and state_of(pool, member, target) == SUSPECT:
+        arrival = ping_suspect(pool, member, target)
+    else:
+        arrival = send_piggybacked(pool, now, member, target, settings.ping_bytes)
+    round_, limit = its.round, min(timeout, deadline)
+    ack = answer_ping(pool, arrival, member, target, limit, round_.sequence + 1)
+    if ack < limit:
+        change_health(pool, member, -1)
+        return
+    round_.sequence += 1
+    round_.target, round_.rank, round_.deadline = target, rank_of(pool, member, target), deadline
+    round_.is_open, round_.has_contact, round_.helpers, round_.nacks = True, False, 0, 0
+    if ack < NEVER:
+        schedule(pool, ack, ACK, member).value = round_.sequence
+    if timeout < deadline:
+        schedule_timer(pool, timeout, PROBE_TIMEOUT, member, round_.sequence)
+    schedule_timer(pool, deadline, PROBE_DEADLINE, member, round_.sequence)
+
+
+@loop
+def ping_suspect(pool: Pool, member: int, target: int) -> float:
+    """Send a suspect a ping with the suspicion instead of broadcasts; return its arrival time."""
+    settings, slot = pool.settings, pool.peers[target].slot
+    count_packet(pool, settings.ping_bytes + settings.message_bytes[ACCUSATION])
+    arrival = packet_arrival(pool, pool.state.now, member, target)
+    if arrival < NEVER:
+        deliver(pool, arrival, target, ACCUSATION, slot, cell_of(pool, member, slot).rank, 0)
+    return arrival
+
+
+@loop
+def answer_ping(
+    pool: Pool, arrival: float, sender: int, target: int, limit: float, sequence: int
+) -> float:
+    """Return the arrival time of the ack for a ping that reaches a running target before `limit`.
+
+    Any other ping that arrives becomes an event, and this returns `NEVER`.
+    """
+    life = pool.peers[target].life
+    if arrival < limit and life == RUNNING:
+        return send_piggybacked(pool, arrival, target, sender, pool.settings.direct_ack_bytes)
+    if arrival < NEVER and life != STOPPED:
+        event = schedule(pool, arrival, PING, target)
+        event.sender, event.value = sender, sequence
+    return NEVER
+
+
+@loop
+def reply(pool: Pool, event: Event, kind: int, size: int) -> None:
+    """Send an ack or a nack to the sender of a ping."""
+    arrival = send_piggybacked(pool, pool.state.now, event.member, event.sender, size)
+    if arrival < NEVER and event.value != NO_ROUND:
+        schedule(pool, arrival, kind, event.sender).value = event.value
+
+
+@loop
+def ask_helpers(pool: Pool, member: int) -> None:
+    """Fall back to indirect pings and a TCP ping, after the direct ping has timed out."""
+    round_, settings, now = pool.members[member].round, pool.settings, pool.state.now
+    round_.helpers = select_random(pool, member, settings.indirect_checks, round_.target, False)
+    for turn in range(round_.helpers):
+        helper = pool.state.picked[turn]
+        arrival = send_piggybacked(pool, now, member, helper, settings.indirect_ping_bytes)
+        if arrival < NEVER:
+            event = schedule(pool, arrival, INDIRECT_PING, helper)
+            event.sender, event.target, event.value = member, round_.target, round_.sequence
+    if settings.stream_pings:
+        request = request_arrival(pool, now, member, round_.target)
+        is_in_time = response_arrival(pool, request, round_.target, member) < round_.deadline
+        round_.has_contact = is_in_time and pool.peers[round_.target].life == RUNNING
+        pool.state.streams += 1
+        pool.state.bytes += settings.ping_bytes + settings.ack_bytes * round_.has_contact
+
+
+@loop
+def relay(pool: Pool, request: Event) -> None:
+    """Ping a target for another member, and schedule the ack or the nack to that member."""
+    helper, settings, now = request.member, pool.settings, pool.state.now
+    arrival = send_piggybacked(pool, now, helper, request.target, settings.ping_bytes)
+    limit = now + settings.probe_timeout
+    ack = answer_ping(pool, arrival, helper, request.target, limit, NO_ROUND)
+    nack = now + settings.probe_timeout * settings.nack_fraction
+    if ack >= nack:
+        schedule_timer(pool, nack, RELAY_NACK, helper, request.value).sender = request.sender
+    if ack < limit:
+        schedule_timer(pool, ack, RELAY_ACK, helper, request.value).sender = request.sender
+
+
+@loop
+def end_round(pool: Pool, member: int, has_succeeded: bool) -> None:
+    """End a member's open round. If it has failed, the member suspects the target."""
+    its = pool.members[member]
+    round_ = its.round
+    round_.is_open = False
+    if has_succeeded:
+        change_health(pool, member, -1)
+    else:
+        # If all nacks have arrived, the member's own network works.
+        change_health(pool, member, round_.helpers - round_.nacks if round_.helpers else 1)
+        slot, rank = track(pool, round_.target), round_.rank & ~STATE | SUSPECT
+        log(pool, ACCUSED, member, round_.target, rank >> STATE_BITS).detail = its.health
+        apply_claim(pool, member, slot, rank, accuser_number(pool, member, slot))
+    if round_.has_missed_tick:
+        on_probe_tick(pool, member)

@@ -1,0 +1,208 @@
+"""Push/pull and Serf's reconnects, following `pushpull.py` in `protocol/swim` and `protocol/serf`.
+
+Only the views of subjects can differ, so only those are merged, although the bytes of the whole
+tables are counted. Both sides merge when the request arrives.
+"""
+
+from __future__ import annotations
+
+from swimnomad.sim.model.loops.claims import HEARSAY, accuser_number, apply_claim
+from swimnomad.sim.model.loops.layout import (
+    ALIVE,
+    BROADCASTS,
+    DEAD,
+    LEFT,
+    LISTED_ALIVE,
+    LISTED_FAILED,
+    LISTED_LEAVING,
+    NO_MEMBER,
+    NO_SLOT,
+    NOT_LEAVING,
+    NOT_LISTED,
+    PAUSED,
+    PUSH_PULL,
+    PUSH_PULL_TIMER,
+    RECEIVED,
+    RECONNECT_TIMER,
+    RUNNING,
+    STATE,
+    STOPPED,
+    SUSPECT,
+    Pool,
+)
+from swimnomad.sim.model.loops.network import request_arrival, response_arrival
+from swimnomad.sim.model.loops.queues import next_serial, note_growth
+from swimnomad.sim.model.loops.schedule import (
+    random_below,
+    random_fraction,
+    schedule,
+    set_tick,
+    set_timer,
+)
+from swimnomad.sim.model.loops.serf import merge_status, receive_user_event
+from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.views import (
+    cell_of,
+    count_status,
+    rules_for,
+    select_random,
+    settled_status,
+)
+
+UNANSWERED, ANSWERED, JOINS_SEED = range(3)
+"""What the caller gets from an exchange: nothing, the peer's state, or that of one of its seeds."""
+
+
+@loop
+def dial(pool: Pool, caller: int, peer: int, purpose: int) -> float:
+    """Start a push/pull, and return the time at which it succeeds or fails."""
+    state, settings, life = pool.state, pool.settings, pool.peers[peer].life
+    request = request_arrival(pool, state.now, caller, peer)
+    response = response_arrival(pool, request, peer, caller)
+    deadline = state.now + settings.tcp_timeout
+    is_answered = life == RUNNING and response < deadline
+    records = pool.members[caller].known + pool.members[peer].known * is_answered
+    state.streams += 1
+    if life != STOPPED and request < deadline:
+        state.bytes += records * settings.record_bytes
+        event = schedule(pool, request, PUSH_PULL, peer)
+        event.sender, event.value = caller, purpose if is_answered else UNANSWERED
+    return deadline if life == PAUSED else min(response, deadline)
+
+
+@loop
+def on_push_pull_tick(pool: Pool, member: int) -> None:
+    """Run a push/pull with a random member. A new member skips its first tick."""
+    its = pool.members[member]
+    wait = rules_for(pool, its.known).push_pull_interval
+    set_timer(pool, member, PUSH_PULL_TIMER, pool.state.now + wait)
+    if its.has_waited and select_random(pool, member, 1, NO_MEMBER, False):
+        dial(pool, member, pool.state.picked[0], ANSWERED)
+    its.has_waited = True
+
+
+@loop
+def reconnect(pool: Pool, member: int) -> None:
+    """Contact a random failed member, with the probability failed / alive."""
+    its, after = pool.members[member], pool.state.now
+    failed = its.statuses[LISTED_FAILED]
+    if failed == 0 or its.leave_phase != NOT_LEAVING:
+        return
+    present = its.statuses[LISTED_ALIVE] + its.statuses[LISTED_LEAVING]
+    if random_fraction(pool) * present <= failed:
+        done = dial(pool, member, failed_member(pool, member, random_below(pool, failed)), ANSWERED)
+        if pool.settings.has_serf and not pool.settings.is_safe:  # The interval starts after it.
+            set_timer(pool, member, RECONNECT_TIMER, done + pool.settings.reconnect_interval)
+            return
+    set_tick(pool, member, RECONNECT_TIMER, pool.settings.reconnect_interval, after)
+
+
+@loop
+def failed_member(pool: Pool, observer: int, place: int) -> int:
+    """Return the member at a place among those that an observer lists as failed."""
+    for member in range(pool.state.count):
+        peer = pool.peers[member]
+        if peer.slot != NO_SLOT:
+            place -= cell_of(pool, observer, peer.slot).status == LISTED_FAILED
+        elif peer.life == STOPPED:
+            place -= settled_status(pool, observer, member) == LISTED_FAILED
+        if place < 0:
+            return member
+    return observer
+
+
+@loop
+def exchange(pool: Pool, caller: int, peer: int, purpose: int) -> None:
+    """Merge the caller's state into the peer's and, unless it is `UNANSWERED`, the other way."""
+    if pool.peers[caller].life == STOPPED:
+        return
+    is_mutual = purpose != UNANSWERED and pool.peers[caller].life == RUNNING
+    if is_mutual:
+        if purpose == JOINS_SEED:
+            note_join(pool, caller, peer)
+        witness_clocks(pool, caller, peer)
+    witness_clocks(pool, peer, caller)
+    # New members would otherwise all start to gossip the same alive messages.
+    end = pool.state.slots_end
+    first = random_below(pool, end)
+    for turn in range(end):
+        slot = first + turn - end if first + turn >= end else first + turn
+        if pool.subjects[slot].size > 0:
+            share_user_event(pool, caller, peer, slot)
+            if is_mutual:
+                share_user_event(pool, peer, caller, slot)
+        elif pool.subjects[slot].is_used:
+            exchange_views(pool, caller, peer, slot, is_mutual)
+    share_roster(pool, caller, peer)
+    if is_mutual:
+        share_roster(pool, peer, caller)
+
+
+@loop
+def note_join(pool: Pool, member: int, seed: int) -> None:
+    """Note that a seed has answered. Some products then ignore the user events sent so far."""
+    its, settings = pool.members[member], pool.settings
+    if settings.ignores_old_events or (settings.ignores_old_events_if_alone and not its.has_joined):
+        its.event_floor = max(its.event_floor, pool.members[seed].event_clock)
+    its.has_joined = True
+
+
+@loop
+def witness_clocks(pool: Pool, member: int, sender: int) -> None:
+    """Advance a member's Lamport clocks to those of the sender of a state."""
+    its, other = pool.members[member], pool.members[sender]
+    its.clock, its.event_clock = (
+        max(its.clock, other.clock),
+        max(its.event_clock, other.event_clock),
+    )
+
+
+@loop
+def exchange_views(pool: Pool, caller: int, peer: int, slot: int, is_mutual: bool) -> None:
+    """Merge two views of a member. Each side sends the view that it had before the exchange."""
+    sent, held = cell_of(pool, caller, slot), cell_of(pool, peer, slot)
+    rank, status, ltime = held.rank, held.status, held.ltime
+    is_same = sent.rank == rank and sent.ltime == ltime and sent.status == status
+    if is_same and status == LISTED_ALIVE and rank & STATE == ALIVE:
+        return
+    merge_view(pool, peer, slot, sent.rank, sent.status, sent.ltime)
+    if is_mutual:
+        merge_view(pool, caller, slot, rank, status, ltime)
+
+
+@loop
+def merge_view(pool: Pool, member: int, slot: int, rank: int, status: int, ltime: int) -> None:
+    """Merge a peer's view. A member that the peer has as dead only becomes suspect."""
+    if rank & STATE == ALIVE or rank & STATE == LEFT:
+        apply_claim(pool, member, slot, rank, HEARSAY)
+    elif cell_of(pool, member, slot).rank & STATE < DEAD:
+        accuser = HEARSAY if pool.settings.is_safe else accuser_number(pool, member, slot)
+        apply_claim(pool, member, slot, rank & ~STATE | SUSPECT, accuser)
+    if status != NOT_LISTED and pool.settings.has_serf:
+        merge_status(pool, member, slot, status, ltime)
+
+
+@loop
+def share_user_event(pool: Pool, sender: int, member: int, slot: int) -> None:
+    """Give a member a user event if it is still in the sender's buffer."""
+    subject = pool.subjects[slot]
+    is_buffered = pool.members[sender].newest_event - subject.ltime < pool.settings.event_buffer
+    if subject.is_used and is_buffered and cell_of(pool, sender, slot).status == RECEIVED:
+        receive_user_event(pool, member, slot)
+
+
+@loop
+def share_roster(pool: Pool, sender: int, member: int) -> None:
+    """Let a new member learn the live members that have settled, and queue an alive for each."""
+    its = pool.members[member]
+    if its.has_roster or not pool.members[sender].has_roster:
+        return
+    its.has_roster, backlog = True, its.backlog
+    for other in range(pool.state.count):
+        if pool.peers[other].slot == NO_SLOT and pool.peers[other].life != STOPPED:
+            count_status(pool, member, other, NOT_LISTED, LISTED_ALIVE, 0)
+    count = pool.state.settled_live
+    its.known += count
+    backlog.count, backlog.depth, backlog.sent, backlog.serial = count, count, 0, next_serial(its)
+    if count:
+        note_growth(pool, member, BROADCASTS)

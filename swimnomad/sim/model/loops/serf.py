@@ -1,0 +1,190 @@
+"""Serf's intents, user events and periodic checks.
+
+The rules are those of `membership.py`, `intent_traffic.py` and `user_events.py` in `protocol/serf`.
+"""
+
+from __future__ import annotations
+
+from swimnomad.sim.model.loops.layout import (
+    DELIVERED,
+    DISCARDED,
+    EVENTS,
+    IMPLIED_JOIN,
+    INTENTS,
+    JOIN_INTENT,
+    LEAVE_INTENT,
+    LISTED_ALIVE,
+    LISTED_FAILED,
+    LISTED_LEAVING,
+    LISTED_LEFT,
+    NOT_LEAVING,
+    NOT_LISTED,
+    NOT_RECEIVED,
+    RECEIVED,
+    USER_EVENT,
+    Pool,
+)
+from swimnomad.sim.model.loops.packets import send_message
+from swimnomad.sim.model.loops.queues import depth_limit, enqueue, trim
+from swimnomad.sim.model.loops.schedule import log
+from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.views import (
+    cell_of,
+    clear_cell,
+    note_gone,
+    reap_timeout,
+    set_status,
+    take_slot,
+)
+
+
+@loop
+def witness(pool: Pool, member: int, ltime: int) -> None:
+    """Advance a member's Lamport clock for intents past a time that it has seen."""
+    its = pool.members[member]
+    its.clock = max(its.clock, ltime + 1)
+
+
+@loop
+def apply_join(pool: Pool, member: int, slot: int, ltime: int, kind: int) -> bool:
+    """Apply a `JOIN_INTENT` or an `IMPLIED_JOIN`, and return whether it was new."""
+    witness(pool, member, ltime)
+    cell = cell_of(pool, member, slot)
+    is_explicit_tie = ltime == cell.ltime and kind == JOIN_INTENT
+    wins_tie = is_explicit_tie and cell.status == LISTED_LEAVING and pool.settings.is_safe
+    if ltime <= cell.ltime and not wins_tie:
+        if is_explicit_tie and cell.intent == IMPLIED_JOIN:
+            cell.intent = JOIN_INTENT
+        return False
+    cell.ltime, cell.intent = ltime, kind
+    if cell.status == LISTED_LEAVING:
+        set_status(pool, member, slot, LISTED_ALIVE)
+    return True
+
+
+@loop
+def apply_leave(pool: Pool, member: int, slot: int, ltime: int, is_implied: bool) -> bool:
+    """Apply a leave intent, and return whether it was new. A member refutes one about itself."""
+    witness(pool, member, ltime)
+    cell, its = cell_of(pool, member, slot), pool.members[member]
+    is_safe_tie = ltime == cell.ltime and pool.settings.is_safe and cell.status != NOT_LISTED
+    if pool.subjects[slot].number == member and its.leave_phase == NOT_LEAVING:
+        if ltime > cell.ltime or is_safe_tie:
+            contradict(pool, member, slot)
+        return False
+    was_overtaken = is_safe_tie and cell.intent == IMPLIED_JOIN and not is_implied
+    if ltime <= cell.ltime and not was_overtaken:
+        return False
+    cell.ltime, cell.intent = ltime, LEAVE_INTENT
+    if cell.status == LISTED_FAILED:
+        set_status(pool, member, slot, LISTED_LEFT)
+    elif cell.status == LISTED_ALIVE:
+        set_status(pool, member, slot, LISTED_LEAVING)
+    return True
+
+
+@loop
+def on_intent(pool: Pool, member: int, kind: int, slot: int, ltime: int) -> None:
+    """Apply a gossiped intent, and rebroadcast it if it is new."""
+    is_own = pool.subjects[slot].number == member
+    if kind == JOIN_INTENT:
+        is_new = apply_join(pool, member, slot, ltime, kind)
+    elif is_own and pool.settings.is_safe and pool.members[member].leave_phase != NOT_LEAVING:
+        witness(pool, member, ltime)
+        is_new = False
+    else:
+        is_new = apply_leave(pool, member, slot, ltime, False)
+    if is_new:
+        enqueue(pool, member, kind, slot, ltime, 0)
+
+
+@loop
+def merge_status(pool: Pool, member: int, slot: int, status: int, ltime: int) -> None:
+    """Apply the intent that a status in a push/pull implies. It is not rebroadcast.
+
+    With the safe rules, a member that may be listed as leaving by mistake is sent a newer leave,
+    which it refutes.
+    """
+    cell, subject = cell_of(pool, member, slot), pool.subjects[slot].number
+    if status == LISTED_LEFT:
+        was_alive = cell.status == LISTED_ALIVE
+        is_doubtful = apply_leave(pool, member, slot, ltime + 1, True) and was_alive
+    else:
+        is_new = apply_join(pool, member, slot, ltime, IMPLIED_JOIN)
+        is_doubtful = cell.status == LISTED_LEAVING and cell.ltime == ltime
+        is_alive = pool.members[member].leave_phase == NOT_LEAVING
+        if is_new and subject == member and is_alive and pool.settings.is_safe:
+            contradict(pool, member, slot)
+    if is_doubtful and subject != member and pool.settings.is_safe:
+        send_message(pool, pool.state.now, member, subject, LEAVE_INTENT, slot, cell.ltime + 1)
+
+
+@loop
+def broadcast_join(pool: Pool, member: int, slot: int) -> None:
+    """Broadcast a member's own join intent."""
+    ltime = pool.members[member].clock
+    apply_join(pool, member, slot, ltime, JOIN_INTENT)
+    enqueue(pool, member, JOIN_INTENT, slot, ltime, 0)
+
+
+@loop
+def contradict(pool: Pool, member: int, slot: int) -> None:
+    """Refute a leave intent about a member with a newer join."""
+    pool.members[member].clock += pool.settings.is_safe
+    broadcast_join(pool, member, slot)
+
+
+@loop
+def reap(pool: Pool, member: int) -> None:
+    """Remove the members that have been gone for too long from a member's Serf table."""
+    for slot in range(pool.state.slots_end):
+        cell, subject = cell_of(pool, member, slot), pool.subjects[slot]
+        if not subject.is_used or subject.size > 0 or cell.status < LISTED_FAILED:
+            continue
+        if pool.state.now - cell.since > reap_timeout(pool, cell.status):
+            set_status(pool, member, slot, NOT_LISTED)
+            cell.ltime, cell.intent = 0, JOIN_INTENT
+        else:
+            note_gone(pool, member, slot)
+
+
+@loop
+def check_queues(pool: Pool, member: int) -> None:
+    """Trim a member's intents and user events to Serf's limit."""
+    for queue in range(INTENTS, EVENTS + 1):
+        trim(pool, member, queue, depth_limit(pool, pool.members[member]))
+
+
+@loop
+def receive_user_event(pool: Pool, member: int, slot: int) -> bool:
+    """Deliver a user event unless it is a duplicate or too old, and return whether it was new."""
+    cell, subject, its = cell_of(pool, member, slot), pool.subjects[slot], pool.members[member]
+    its.event_clock = max(its.event_clock, subject.ltime + 1)
+    if cell.status != NOT_RECEIVED:
+        return False
+    if subject.ltime < max(its.event_floor, its.event_clock - pool.settings.event_buffer):
+        cell.status = DISCARDED
+        return False
+    cell.status, its.newest_event = RECEIVED, max(its.newest_event, subject.ltime)
+    log(pool, DELIVERED, member, subject.number, subject.ltime)
+    return True
+
+
+@loop
+def send_user_event(pool: Pool, member: int, number: int, size: int) -> None:
+    """Broadcast a user event. Another member may have sent an identical one."""
+    state, slot = pool.state, 0
+    while slot < state.slots_end:
+        subject = pool.subjects[slot]
+        if subject.is_used and subject.size > 0 and subject.number == number:
+            break
+        slot += 1
+    else:
+        slot = take_slot(pool, number)
+        for observer in range(state.count):
+            clear_cell(cell_of(pool, observer, slot))
+    subject = pool.subjects[slot]
+    subject.size, subject.ltime = size, pool.members[member].event_clock
+    state.newest_event = max(state.newest_event, subject.ltime)
+    receive_user_event(pool, member, slot)
+    enqueue(pool, member, USER_EVENT, slot, 0, 0)

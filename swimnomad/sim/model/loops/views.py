@@ -1,0 +1,211 @@
+"""Reads and changes the members' views, and gives a slot to a member whose views may differ."""
+
+from __future__ import annotations
+
+from swimnomad.sim.model.loops.layout import (
+    ALIVE,
+    DEAD,
+    JOIN_INTENT,
+    LISTED_FAILED,
+    NEVER,
+    NO_SLOT,
+    NOT_LISTED,
+    NOT_QUEUED,
+    REAP_TIMER,
+    RECONNECT_TIMER,
+    SAMPLES_AHEAD,
+    STATE,
+    STATE_BITS,
+    STATUS_CHANGED,
+    STOPPED,
+    SUSPECT,
+    UNKNOWN,
+    Cell,
+    Pool,
+    Rules,
+)
+from swimnomad.sim.model.loops.schedule import log, random_word, set_tick
+from swimnomad.sim.model.loops.structs import loop, prefetch
+
+DRAWS_MIN = 64
+"""The attempts of a random selection in a small pool, where the core shuffles its table instead."""
+
+
+@loop
+def cell_of(pool: Pool, observer: int, slot: int) -> Cell:
+    """Return an observer's cell for a slot."""
+    return pool.cells[observer * pool.state.slots + slot]
+
+
+@loop
+def rules_for(pool: Pool, size: int) -> Rules:
+    """Return the limits and timeouts of a member whose table has this size."""
+    return pool.rules[pool.rules_by_size[size]]
+
+
+@loop
+def state_of(pool: Pool, observer: int, member: int) -> int:
+    """Return the state in which an observer has a member.
+
+    A member that has settled as dead is `UNKNOWN`, because it is no longer probed or sent gossip.
+    """
+    peer = pool.peers[member]
+    if peer.slot != NO_SLOT:
+        rank = cell_of(pool, observer, peer.slot).rank
+        return rank & STATE if rank else UNKNOWN
+    return ALIVE if peer.life != STOPPED and pool.members[observer].has_roster else UNKNOWN
+
+
+@loop
+def settled_status(pool: Pool, observer: int, member: int) -> int:
+    """Return the status with which an observer lists a member that has no slot."""
+    settled, its = pool.members[member].settled, pool.members[observer]
+    is_live = pool.peers[member].life != STOPPED
+    is_listed = its.has_roster if is_live else its.boot <= settled.last_boot
+    return settled.status if is_listed else NOT_LISTED
+
+
+@loop
+def rank_of(pool: Pool, observer: int, member: int) -> int:
+    """Return an observer's view of a member in the gossip layer."""
+    peer, settled, its = pool.peers[member], pool.members[member].settled, pool.members[observer]
+    if peer.slot != NO_SLOT:
+        return cell_of(pool, observer, peer.slot).rank
+    if peer.life != STOPPED:
+        return settled.rank if its.has_roster else 0
+    is_forgotten = its.pass_started - settled.since > pool.settings.gossip_to_the_dead_time
+    return 0 if is_forgotten or its.boot > settled.last_boot else settled.rank
+
+
+@loop
+def clear_cell(cell: Cell) -> None:
+    """Make a cell that of an observer that has never heard of the subject."""
+    cell.rank = cell.ltime = cell.own_number = 0
+    cell.status, cell.intent, cell.queued = NOT_LISTED, JOIN_INTENT, NOT_QUEUED
+
+
+@loop
+def take_slot(pool: Pool, number: int) -> int:
+    """Return the lowest free slot, for the member or user event with this number."""
+    state, slot = pool.state, 0
+    while pool.subjects[slot].is_used:
+        slot += 1
+    state.slots_used += 1
+    state.slots_end = max(state.slots_end, slot + 1)
+    if state.slots_used == state.slots:
+        state.must_return = True
+    subject = pool.subjects[slot]
+    subject.is_used, subject.number, subject.accusers, subject.size = True, number, 0, 0
+    subject.changed, subject.checked, subject.first_gone = state.now, -NEVER, NEVER
+    for status in range(5):
+        subject.listed[status] = 0
+    return slot
+
+
+@loop
+def track(pool: Pool, member: int) -> int:
+    """Return a member's slot. If it has none, take one and fill its cells with the settled view."""
+    if pool.peers[member].slot != NO_SLOT:
+        return pool.peers[member].slot
+    slot, settled = take_slot(pool, member), pool.members[member].settled
+    for observer in range(pool.state.count):
+        cell = cell_of(pool, observer, slot)
+        clear_cell(cell)
+        cell.status = settled_status(pool, observer, member)
+        if pool.peers[observer].life != STOPPED:
+            cell.rank, cell.since = rank_of(pool, observer, member), settled.since
+            cell.ltime = settled.ltime if cell.status != NOT_LISTED else 0
+            pool.subjects[slot].listed[cell.status] += 1
+            if cell.status >= LISTED_FAILED:
+                note_gone(pool, observer, slot)
+    pool.peers[member].slot = slot
+    pool.state.settled_live -= pool.peers[member].life != STOPPED
+    return slot
+
+
+@loop
+def count_status(
+    pool: Pool, observer: int, member: int, before: int, after: int, rank: int
+) -> None:
+    """Update an observer's totals for a changed status, and log the change."""
+    its = pool.members[observer]
+    its.statuses[before] -= 1
+    its.statuses[after] += 1
+    its.listed += int(before == NOT_LISTED) - int(after == NOT_LISTED)
+    row = log(pool, STATUS_CHANGED, observer, member, rank >> STATE_BITS)
+    row.before, row.after = before, after
+
+
+@loop
+def set_status(pool: Pool, observer: int, slot: int, status: int) -> None:
+    """Change the status with which an observer's Serf lists a member."""
+    cell, subject = cell_of(pool, observer, slot), pool.subjects[slot]
+    if cell.status == status:
+        return
+    count_status(pool, observer, subject.number, cell.status, status, cell.rank)
+    subject.listed[cell.status] -= 1
+    subject.listed[status] += 1
+    cell.status, subject.changed = status, pool.state.now
+    if status >= LISTED_FAILED:
+        note_gone(pool, observer, slot)
+
+
+@loop
+def reap_timeout(pool: Pool, status: int) -> float:
+    """Return the seconds for which Serf keeps a member that has failed or left."""
+    settings = pool.settings
+    return settings.reconnect_timeout if status == LISTED_FAILED else settings.tombstone_timeout
+
+
+@loop
+def note_gone(pool: Pool, observer: int, slot: int) -> None:
+    """Set the timers that reap a member that has failed or left, and that reconnect to it."""
+    cell, subject, settings = cell_of(pool, observer, slot), pool.subjects[slot], pool.settings
+    subject.first_gone = min(subject.first_gone, cell.since)
+    expiry = max(cell.since + reap_timeout(pool, cell.status), pool.state.now)
+    set_tick(pool, observer, REAP_TIMER, settings.reap_interval, expiry)
+    if cell.status == LISTED_FAILED:
+        set_tick(pool, observer, RECONNECT_TIMER, settings.reconnect_interval, pool.state.now)
+
+
+@loop
+def gets_gossip(pool: Pool, observer: int, member: int, state: int) -> bool:
+    """Return whether an observer gossips to a member. One that is newly dead may refute."""
+    if state != DEAD:
+        return state <= SUSPECT
+    since = cell_of(pool, observer, pool.peers[member].slot).since
+    return pool.state.now - since <= pool.settings.gossip_to_the_dead_time
+
+
+@loop
+def random_member(pool: Pool) -> int:
+    """Return a random member. It was sampled a few calls ago, so that its data is in the cache."""
+    state = pool.state
+    place = state.next_sample = (state.next_sample + 1) & SAMPLES_AHEAD - 1
+    word, state.samples[place] = state.samples[place], random_word(pool)
+    later = state.samples[place] * state.count >> 32
+    prefetch(pool.peers[later])
+    prefetch(cell_of(pool, later, 0))
+    return word * state.count >> 32
+
+
+@loop
+def select_random(pool: Pool, observer: int, wanted: int, besides: int, for_gossip: bool) -> int:
+    """Put up to `wanted` distinct peers into `State.picked`, and return their number.
+
+    They are alive or, `for_gossip`, any that get gossip. See `protocol/swim/selection.py`.
+    """
+    picked, count, found = pool.state.picked, pool.state.count, 0
+    wanted = min(wanted, pool.members[observer].known - 1)
+    for _ in range(max(3 * count, DRAWS_MIN)):
+        if found >= wanted:
+            break
+        member = random_member(pool)
+        state = state_of(pool, observer, member)
+        is_fit = gets_gossip(pool, observer, member, state) if for_gossip else state == ALIVE
+        for earlier in range(found):
+            is_fit = is_fit and picked[earlier] != member
+        if is_fit and member != observer and member != besides:
+            picked[found] = member
+            found += 1
+    return found

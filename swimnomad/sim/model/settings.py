@@ -1,0 +1,119 @@
+"""Writes the settings of a pool, and the rules that follow from them, into its tables.
+
+Every limit and timeout is computed by the protocol core's own functions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cache, partial
+from typing import Literal, NamedTuple
+
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.swim.broadcasts import retransmit_limit
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.pushpull import push_pull_interval
+from swimnomad.protocol.swim.suspicion import Suspicion, confirmations_needed
+from swimnomad.protocol.wire.compound import HEADER_BYTES, PART_OVERHEAD_BYTES
+from swimnomad.sim.model.loops.layout import GOSSIP_TICKER, PROBE_TICKER, Settings
+from swimnomad.sim.model.tables import Tables
+
+SWEEPS_PER_PROBE = 4
+
+
+class MessageSizes(NamedTuple):
+    """Size in bytes of each message type. The model only sums these and encodes nothing.
+
+    The defaults assume ten-character names, 64 bytes of metadata and no compression.
+    """
+
+    ping: int = 78
+    ack: int = 18
+    indirect_ping: int = 104
+    gossip: tuple[float, ...] = (131, 47, 36, 29)
+    """The mean sizes of an alive message, a suspect or dead message, a leave and a join intent."""
+    packed: tuple[float, ...] | None = None
+    """What each further one of those adds to a compressed packet; None without compression."""
+    compression_overhead: int = 0
+    encryption_overhead: int = 0
+    record: float = 137.0
+    """Size of one member's entry in a push/pull."""
+    ack_payload: int = 0
+    """Bytes to add for each ping that is answered over UDP."""
+
+
+class JoinRules(NamedTuple):
+    """How a product joins; see `Product`."""
+
+    retry: float = 2.0
+    ignores_old_events: Literal["always", "while-alone", "never"] = "never"
+
+
+class _Rules(NamedTuple):
+    retransmit_limit: int
+    push_pull_interval: float
+    suspicion_timeouts: tuple[float, ...]
+
+
+def store_settings(
+    tables: Tables, serf: SerfConfig, sizes: MessageSizes, joins: JoinRules, *, has_serf: bool
+) -> None:
+    """Fill the `Settings` and the `Rules` of a pool whose capacity is set."""
+    settings, swim = tables.pool.settings, serf.swim
+    for name in Settings.__annotations__:
+        for source in (swim, serf):
+            if name in source.__struct_fields__:
+                setattr(settings, name, getattr(source, name))
+    settings.is_safe, settings.has_serf = swim.compat == "safe", has_serf
+    settings.join_retry = joins.retry
+    settings.ignores_old_events = joins.ignores_old_events == "always"
+    settings.ignores_old_events_if_alone = joins.ignores_old_events == "while-alone"
+    settings.sweep_interval = (swim.probe_interval or 1.0) / SWEEPS_PER_PROBE
+    tickers = tables.pool.state.tickers
+    tickers[GOSSIP_TICKER].interval = swim.gossip_interval if swim.gossip_nodes else 0.0
+    tickers[PROBE_TICKER].interval = swim.probe_interval
+    _store_sizes(settings, swim, sizes)
+    _store_rules(tables, swim)
+
+
+def _store_sizes(settings: Settings, swim: SwimConfig, sizes: MessageSizes) -> None:
+    settings.packet_overhead = sizes.encryption_overhead
+    settings.packet_space = swim.packet_bytes_max - HEADER_BYTES - sizes.encryption_overhead
+    settings.ping_bytes, settings.indirect_ping_bytes = sizes.ping, sizes.indirect_ping
+    settings.ack_bytes, settings.direct_ack_bytes = sizes.ack, sizes.ack + sizes.ack_payload
+    settings.record_bytes = sizes.record
+    settings.compression_overhead = sizes.compression_overhead
+    for kind, size in enumerate(sizes.gossip):
+        settings.message_bytes[kind] = size + PART_OVERHEAD_BYTES
+        packed = size + PART_OVERHEAD_BYTES if sizes.packed is None else sizes.packed[kind]
+        settings.packed_bytes[kind] = packed
+
+
+def _store_rules(tables: Tables, swim: SwimConfig) -> None:
+    capacity = tables.pool.settings.capacity
+    rules_at = cache(partial(_rules_at, swim))
+
+    def changes(low: int, high: int) -> Iterator[int]:
+        """Yield the sizes after `low` at which the rules change. They never change back."""
+        if rules_at(low) != rules_at(high):
+            middle = (low + high) // 2
+            yield from (*changes(low, middle), *changes(middle, high)) if middle > low else (high,)
+
+    firsts = [1, *changes(1, capacity)]
+    by_size = tables.allocate("rules_by_size", capacity + 1)
+    by_size[firsts[1:]] = 1
+    by_size.cumsum(out=by_size)
+    tables.allocate("rules", len(firsts))
+    for stored, rules in zip(tables.pool.rules, map(rules_at, firsts), strict=True):
+        stored.retransmit_limit, stored.push_pull_interval, timeouts = rules
+        stored.confirmations = len(timeouts) - 1
+        stored.suspicion_timeouts[: len(timeouts)] = timeouts
+
+
+def _rules_at(swim: SwimConfig, size: int) -> _Rules:
+    confirmations = range(confirmations_needed(swim, size) + 1)
+    return _Rules(
+        max(retransmit_limit(swim.retransmit_mult, size), 1),
+        push_pull_interval(swim.push_pull_interval, size),
+        tuple(map(Suspicion(swim, size, None, 0.0).deadline_with, confirmations)),
+    )

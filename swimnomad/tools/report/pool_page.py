@@ -1,0 +1,154 @@
+"""The report of a run on the model, which charts the whole pool instead of each node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from xml.etree.ElementTree import Element
+
+import msgspec
+
+from swimnomad.base.prose import plural
+from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.report.contents import figures_in
+from swimnomad.tools.report.epidemic import spread_charts
+from swimnomad.tools.report.line_chart import Axis, line_chart
+from swimnomad.tools.report.markup import document, table, tag
+from swimnomad.tools.report.record import CheckLine, PoolLine, RunRecord, StepLine
+
+STEPS_MAX = 50
+"""Maximum number of steps in the table."""
+VALUE_MAX = 1e15
+"""Limit on the values of a chart, since a record may come from anywhere."""
+_QUEUE_COLOURS = {"broadcasts": 2, "intents": 0, "events": 4}
+_STATUS_COLOURS = {"alive": 2, "leaving": 1, "failed": 3, "left": 5}
+_Values = Mapping[str, tuple[int, Sequence[float]]]
+"""The colour of each line, and its value in each sample."""
+
+
+def pool_page(record: RunRecord, style: str) -> str:
+    """Return the HTML report for a run on the model."""
+    header, fields = record.header, (record.ending and record.ending.result) or {}
+    result = None
+    with suppress(msgspec.ValidationError):
+        result = msgspec.convert(fields, Result)
+    title = header.scenario or "Unnamed run"
+    about = f"{plural(header.nodes, 'node')} on the model, seed {header.seed}"
+    figures = (tag("div", tag("dt", name), tag("dd", text)) for name, text in figures_in(fields))
+    return document(
+        title,
+        style,
+        tag(
+            "section",
+            tag("h1", title),
+            tag("p", f"{header.description} {about}.".strip(), class_="faint"),
+            _summary(result) if result else tag("p", "The run has no result.", class_="bad"),
+        ),
+        _section("Charts", tag("div", *_charts(record), *spread_charts(fields), class_="charts")),
+        _section("Figures", tag("dl", *figures)),
+        _section("Queues", _queues(result) if result else None),
+        _section("Checks", _checks(record)),
+        _section("Steps", *_steps(record)),
+    )
+
+
+def _section(title: str, *parts: Element | None) -> Element | None:
+    if all(part is None or not len(part) for part in parts):
+        return None
+    return tag("section", tag("h2", title), *parts, id=title.lower())
+
+
+def _summary(result: Result) -> Element:
+    facts = ((tag("dt", label), tag("dd", text)) for label, text in (result.facts or {}).items())
+    verdict = tag("b", "Passed" if result.passed else "Failed")
+    return tag(
+        "div",
+        tag("p", result.headline, class_="headline"),
+        tag("dl", *(element for pair in facts for element in pair)),
+        tag("p", " ".join(result.notes), class_="faint"),
+        tag("p", verdict, class_="good" if result.passed else "bad") if result.checks else None,
+        class_="result-summary",
+        id="summary",
+    )
+
+
+def _charts(record: RunRecord) -> Iterator[Element]:
+    samples = [line for line in record.lines if isinstance(line, PoolLine)]
+    times = [_bounded(sample.time) for sample in samples]
+    if not any(times):
+        return
+    across = Axis.up_to(max(times), 6, show_seconds)
+    steps = [line.time for line in record.lines if isinstance(line, StepLine)]
+    marks = [time for time in steps if 0 <= time <= across.ticks[-1]]
+
+    def chart(caption: str, lines: _Values, least: float, show: Callable[[float], str]) -> Element:
+        bounded = {label: list(map(_bounded, values)) for label, (_, values) in lines.items()}
+        most = max([least, *map(max, bounded.values())])
+        points = {
+            label: (colour, list(zip(times, bounded[label], strict=True)))
+            for label, (colour, _) in lines.items()
+        }
+        return line_chart(caption, points, across, Axis.up_to(most, 4, show), marks)
+
+    count = "{:,.0f}".format
+    depths = _lines([sample.depths for sample in samples], _QUEUE_COLOURS)
+    yield chart("Messages in the deepest queue of any node", depths, 4, count)
+    statuses = _lines([sample.statuses for sample in samples], _STATUS_COLOURS)
+    yield chart("Members by status, in the list of an average node", statuses, 4, count)
+    stale = {"": (3, [100 * sample.stale for sample in samples])}
+    yield chart("Stale entries in the member lists", stale, 0.0004, "{:g}%".format)
+    sent = {"": (0, [sample.bytes / 1000 for sample in samples])}
+    yield chart("Traffic that each node sends", sent, 0.1, "{:,g} kB/s".format)
+
+
+def _lines(samples: Sequence[Mapping[str, float]], colours: Mapping[str, int]) -> _Values:
+    """Return the lines whose values are not all 0."""
+    lines = {name: [sample.get(name, 0) for sample in samples] for name in colours}
+    return {name: (colours[name], values) for name, values in lines.items() if any(values)}
+
+
+def _bounded(value: float) -> float:
+    return min(value, VALUE_MAX) if value > 1 / VALUE_MAX else 0.0
+
+
+def _queues(result: Result) -> Element | None:
+    rows = [
+        (
+            name,
+            f"{queue.peak:,}",
+            "not drained" if queue.drained_s is None else show_seconds(queue.drained_s),
+            f"{queue.dropped or 0:,}",
+        )
+        for name, queue in msgspec.structs.asdict(result.queues).items()
+        if queue.peak
+    ]
+    return (
+        table(("Queue", "Peak", "Drained after the last step", "Dropped"), rows) if rows else None
+    )
+
+
+def _checks(record: RunRecord) -> Element | None:
+    rows = [
+        (
+            tag("b", "PASS" if line.passed else "FAIL", class_="good" if line.passed else "bad"),
+            line.name,
+            show_seconds(line.time),
+            line.measured if line.passed else f"{line.measured}; expected: {line.expected}",
+        )
+        for line in record.lines
+        if isinstance(line, CheckLine)
+    ]
+    return table(("Result", "Check", "Time", "Measured"), rows) if rows else None
+
+
+def _steps(record: RunRecord) -> Iterator[Element]:
+    steps = sorted(
+        (line for line in record.lines if isinstance(line, StepLine)), key=lambda line: line.time
+    )
+    if steps:
+        yield table(
+            ("Time", "Step"), [(show_seconds(one.time), one.text) for one in steps[:STEPS_MAX]]
+        )
+        more = f" The record has {len(steps) - STEPS_MAX:,} more." if steps[STEPS_MAX:] else ""
+        yield tag("p", f"The marks below the charts are the starts of steps.{more}", class_="faint")

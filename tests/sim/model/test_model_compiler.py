@@ -1,0 +1,81 @@
+"""The model gives the same results compiled and uncompiled, and caches its machine code."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+import pytest
+from msgspec.structs import replace
+
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import RunOptions, run_scenario
+from swimnomad.sim.model import compiler
+from swimnomad.sim.model.loops import network
+
+EVERYTHING = """
+cluster:
+  zones: {a: 7, b: 7}
+  product: PRODUCT
+  overrides: {retransmit_mult: 2}
+network:
+  loss: 3%
+  latency: {lognormal: [2ms, 0.5]}
+  links: [{between: [a, b], latency: {pareto: [5ms, 2]}}]
+  stalls: {every: 15s, for: 2s, of: one, packets: late}
+steps:
+  - {at: 2s, pause: {target: a-1, for: 45s}}
+  - {leave: random 2 of b, background: true, id: gone}
+  - start: 3
+  - {after: 1s, partition: {side: a-2, for: 10s}}
+  - latency: {target: a-3, delay: {normal: [300ms, 200ms]}, for: 8s}
+  - {after: 10s, restart: of gone}
+  - replace: {target: a-4, how: kill}
+duration: 90s
+"""
+RUN = sys.executable, "-m", "swimnomad", "run", "kill-one", "--on", "model"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("product", ["swimnomad", "consul", "loki"])
+def test_seed_gives_the_same_result_compiled_and_uncompiled(product, monkeypatch):
+    scenario, results = load_text(EVERYTHING.replace("PRODUCT", product), "model"), []
+    for is_disabled in "01":
+        monkeypatch.setenv("NUMBA_DISABLE_JIT", is_disabled)
+        assert (compiler.compiled_loops() is None) == (is_disabled == "1")
+        results.append(replace(run_scenario(scenario, 1, RunOptions(on="model")), wall_seconds=0))
+    assert results[0] == results[1]
+    assert results[0].flap_episodes
+
+
+def test_quick_tests_compile_nothing():
+    assert compiler.compiled_loops() is None
+
+
+def test_model_runs_with_a_warning_if_numba_is_missing(tmp_path):
+    (tmp_path / "numba.py").write_text("raise ImportError('no wheel')")
+    path = os.pathsep.join([str(tmp_path), *filter(None, [os.environ.get("PYTHONPATH")])])
+    environment = {**os.environ, "PYTHONPATH": path, "NUMBA_DISABLE_JIT": "0"}
+    done = subprocess.run(RUN, env=environment, capture_output=True, text=True, timeout=120)
+    assert done.returncode == 0, done.stderr
+    assert done.stderr.startswith("warning: the model runs uncompiled, because Numba cannot be")
+
+
+@pytest.mark.long
+def test_first_use_says_that_it_compiles_and_the_second_uses_the_cache(tmp_path):
+    environment = {**os.environ, "NUMBA_CACHE_DIR": "", "XDG_CACHE_HOME": str(tmp_path)}
+    first, second = (
+        subprocess.run(RUN, env=environment, capture_output=True, text=True, check=True)
+        for _ in range(2)
+    )
+    assert first.stderr.startswith("compiling the model")
+    assert second.stderr == ""
+    assert len(list((tmp_path / "swimnomad" / "model").rglob("*.nbc"))) == 1
+
+
+@pytest.mark.slow
+def test_cache_is_not_used_after_a_constant_of_the_core_has_changed(monkeypatch):
+    before = compiler._digest()
+    monkeypatch.setattr(network, "SYN_TIMEOUT", 3.0)
+    assert compiler._digest() != before

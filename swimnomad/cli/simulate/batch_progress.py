@@ -13,7 +13,7 @@ from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.interrupts import endings_as_interrupts
 from swimnomad.cli.common.progress import RunProgress, run_progress
-from swimnomad.tools.batch.forecast import Forecast, show_estimate
+from swimnomad.scenario.forecast import Forecast, show_estimate
 
 SILENCE_MAX = 20.0
 """Seconds after which a status line is printed, unless there is a progress bar."""

@@ -20,8 +20,8 @@ from swimnomad.cli.simulate.run_summary import (
     seed_lines,
     summary_lines,
 )
+from swimnomad.scenario.forecast import Forecast
 from swimnomad.scenario.steps.rollout import rollout_of
-from swimnomad.tools.batch.forecast import Forecast
 
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.scenario_file import ScenarioFile

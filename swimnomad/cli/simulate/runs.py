@@ -89,8 +89,8 @@ class Runs:
         """Run one scenario with one seed and return the exit status."""
         from swimnomad.cli.common.output import console
         from swimnomad.cli.common.progress import run_progress
+        from swimnomad.scenario.forecast import advice_before_run, is_quick_on_sim
         from swimnomad.scenario.results.terminal import print_report
-        from swimnomad.tools.batch.forecast import advice_before_run, is_quick_on_sim
 
         ((file, scenario),) = self.scenarios.items()
         is_quick = self.backend == "sim" and is_quick_on_sim(scenario)
@@ -120,7 +120,7 @@ class Runs:
         import msgspec
 
         from swimnomad.cli.simulate.run_many import Case, ManyRuns
-        from swimnomad.tools.batch.forecast import Forecast, run_cost, speed_hints
+        from swimnomad.scenario.forecast import Forecast, run_cost, speed_hints
         from swimnomad.tools.engines import core_count
 
         echo_notes(max(self.scenarios.values(), key=lambda scenario: len(scenario.notes)))

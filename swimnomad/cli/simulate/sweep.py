@@ -121,7 +121,7 @@ def command(
     Exit status: 0 if all runs finish, 1 otherwise, 2 for invalid usage or an invalid file.
     """
     from swimnomad.cli.simulate.sweep_output import SweepFiles
-    from swimnomad.tools.batch.forecast import speed_hints
+    from swimnomad.scenario.forecast import speed_hints
     from swimnomad.tools.sweep.grid import choose_grid
     from swimnomad.tools.sweep.sweep import Sweep
 

@@ -12,8 +12,8 @@ from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
 from swimnomad.cli.simulate.batch_progress import batch_progress
 from swimnomad.cli.simulate.tune_files import write_scenarios
 from swimnomad.scenario.files.like import RolledWorkload
+from swimnomad.scenario.forecast import run_cost, show_estimate
 from swimnomad.scenario.steps.base.kinds import Scenario
-from swimnomad.tools.batch.forecast import run_cost, show_estimate
 from swimnomad.tools.engines import Engine
 from swimnomad.tools.tune.rollout_advice import RolloutAdvice, advise, rollout_page, trial_rows
 from swimnomad.tools.tune.rollout_changes import WorkloadChanges

@@ -22,7 +22,7 @@ from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.steps.base.kinds import Scenario
-from swimnomad.sim.model.limits import CELL_BYTES, MEMBER_BYTES, MEMBERS_MAX, SLOTS_MAX
+from swimnomad.sim.model_limits import CELL_BYTES, MEMBER_BYTES, MEMBERS_MAX, SLOTS_MAX
 from swimnomad.sim.world import World
 
 SMALL = 200

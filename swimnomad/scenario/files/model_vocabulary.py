@@ -16,7 +16,7 @@ from swimnomad.scenario.steps.base.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.steps.boots import BootStep
 from swimnomad.scenario.steps.links import LatencyStep, LossStep
 from swimnomad.scenario.steps.loops import LoopStep, RollingStep
-from swimnomad.sim.model.limits import check_settings
+from swimnomad.sim.model_limits import check_settings
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 STEP_WORDS = (

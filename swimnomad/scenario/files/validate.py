@@ -23,7 +23,6 @@ from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.attaching import network_refusals, refusals
 from swimnomad.scenario.files.capacity import capacity_problems, model_capacity_problems
-from swimnomad.scenario.files.model_vocabulary import model_problems
 from swimnomad.scenario.files.programs import programs_of
 from swimnomad.scenario.files.validate_programs import (
     name_problems,
@@ -84,6 +83,8 @@ def problems(scenario: Scenario, on: str) -> Problems:
         yield from _local(wrong_size)
         return  # The other rules list all nodes.
     if on == "model":
+        from swimnomad.scenario.files.model_vocabulary import model_problems
+
         yield from model_problems(scenario)
         yield from model_capacity_problems(scenario)
     if on == "sim":

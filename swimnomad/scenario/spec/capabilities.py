@@ -12,7 +12,7 @@ from pkgutil import resolve_name
 from swimnomad.base.names import Value
 from swimnomad.base.prose import listed
 from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX, NODES_MAX
-from swimnomad.sim.model.limits import MEMBERS_MAX, MEMBERS_MIN
+from swimnomad.sim.model_limits import MEMBERS_MAX, MEMBERS_MIN
 
 
 class Capabilities(Value, frozen=True, kw_only=True):

@@ -28,7 +28,7 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.settings import override_problems
 from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_host_name, is_name, is_random, matching
-from swimnomad.sim.model.limits import MEMBERS_MAX
+from swimnomad.sim.model_limits import MEMBERS_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 

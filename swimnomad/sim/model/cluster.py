@@ -18,7 +18,6 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.sim.model.arrays import Ints, Mask, Records
 from swimnomad.sim.model.compiler import compiled_loops
-from swimnomad.sim.model.limits import MEMBERS_MAX, MEMBERS_MIN, check_settings
 from swimnomad.sim.model.lists import ModelLists
 from swimnomad.sim.model.loops import dispatch, layout
 from swimnomad.sim.model.loops.lifecycle import FIRST_RANK
@@ -27,6 +26,7 @@ from swimnomad.sim.model.loops.views import rules_for
 from swimnomad.sim.model.network import LOCAL_LINK, ModelLink, ModelNetwork, Topology
 from swimnomad.sim.model.settings import JoinRules, MessageSizes, store_settings
 from swimnomad.sim.model.tables import Tables
+from swimnomad.sim.model_limits import MEMBERS_MAX, MEMBERS_MIN, check_settings
 from swimnomad.sim.tcp_packets import TcpSettings
 
 BLOCKS = 1024

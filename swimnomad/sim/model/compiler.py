@@ -17,9 +17,9 @@ from functools import cache
 from pathlib import Path
 
 from swimnomad.base.cache_directory import cache_directory
-from swimnomad.sim.model.limits import is_compiler_disabled
 from swimnomad.sim.model.loops import dispatch
 from swimnomad.sim.model.loops.structs import LOOPS
+from swimnomad.sim.model_limits import is_compiler_disabled
 
 Compiled = Callable[[int, float], bool]
 """`dispatch.advance`, with the address of the `Pool`."""

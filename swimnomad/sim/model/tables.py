@@ -10,10 +10,10 @@ from typing import Any, cast
 import numpy as np
 
 from swimnomad.sim.model.arrays import Records
-from swimnomad.sim.model.limits import SLOTS_MAX, TooManySubjects
 from swimnomad.sim.model.loops.layout import ACCUSATION, MESSAGE_TYPES, Pool
 from swimnomad.sim.model.loops.queues import SPARE_ENTRIES
 from swimnomad.sim.model.loops.schedule import LOG_ROWS
+from swimnomad.sim.model_limits import SLOTS_MAX, TooManySubjects
 
 GROWTH = 1.5
 HEAP_MIN = 1024

@@ -35,7 +35,7 @@ from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import comma_advice, duration_seconds
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.kinds import Scenario
-from swimnomad.sim.model.limits import MEMBERS_MAX
+from swimnomad.sim.model_limits import MEMBERS_MAX
 
 if TYPE_CHECKING:
     from swimnomad.scenario.files.like import Likeness

@@ -11,10 +11,10 @@ from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.sim.model import tables
 from swimnomad.sim.model.crash import crash_one
-from swimnomad.sim.model.limits import TooManySubjects
 from swimnomad.sim.model.loops import layout
 from swimnomad.sim.model.loops.layout import LISTED_ALIVE, LISTED_FAILED, LISTED_LEFT
 from swimnomad.sim.model.network import LOCAL_LINK, ModelLink
+from swimnomad.sim.model_limits import TooManySubjects
 from tests.sim.model.clusters import block, cluster_of, count_listed, incarnations, logged
 
 

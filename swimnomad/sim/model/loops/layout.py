@@ -14,8 +14,8 @@ from __future__ import annotations
 import math
 from typing import Annotated
 
-from swimnomad.sim.model.limits import CONFIRMATIONS_MAX, PEERS_MAX
 from swimnomad.sim.model.loops.structs import Int8, Int16, Int32, Struct, struct
+from swimnomad.sim.model_limits import CONFIRMATIONS_MAX, PEERS_MAX
 
 NEVER = math.inf
 NO_SLOT = NO_MEMBER = -1

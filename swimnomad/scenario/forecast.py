@@ -19,7 +19,7 @@ from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
 from swimnomad.scenario.steps.links import LossStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.rollout import RolloutStep
-from swimnomad.sim.model.limits import is_compiled
+from swimnomad.sim.model_limits import is_compiled
 
 GOSSIP_COST = 1e-4
 """CPU seconds for one node and one simulated second."""

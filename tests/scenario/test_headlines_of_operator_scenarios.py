@@ -68,7 +68,8 @@ def test_outdated_address_is_reported():
 
 @pytest.mark.slow
 def test_graceful_leaves_seen_as_failures_are_reported():
-    result = run(text_of("rolling"))
+    # With the safe rules, this is too rare for one seed to show it.
+    result = run(text_of("rolling").replace("profile: lan", "profile: lan, compat: upstream"))
     flaps = result.flap_episodes
     assert {flap.fault for flap in flaps} == {"leave"}
     nodes = re.match(r"(.*) were marked failed .* despite a graceful leave", result.headline)[1]

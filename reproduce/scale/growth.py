@@ -51,4 +51,4 @@ def _cells(members: int, seeds: int) -> Iterator[str]:
     datagrams = LAN.gossip_nodes / LAN.gossip_interval + 2 / LAN.probe_interval
     room = datagrams * (LAN.packet_bytes_max // sizes.gossip[ALIVE_MESSAGE])
     yield f"{room / retransmit_limit(LAN.retransmit_mult, members):.1f}"
-    yield f"{median(seconds):.2f} s"
+    yield f"{median(seconds):.2f} s" if median(seconds) >= 0.005 else "under 0.01 s"

@@ -181,7 +181,8 @@ NOMAD = Product(
     earlier=(
         Earlier(before="1.9", agent_defaults={"raft_prevote_disabled": True}),
         Earlier(before="1.5", fixed={"rejoin_after_leave": True}),  # hashicorp/nomad#15552
-        Earlier(before="1.4", keeps_raft_stats=False),  # hashicorp/nomad#14441
+        # hashicorp/nomad#14441
+        Earlier(before="1.4", keeps_raft_stats=False, removes_dead_singly=False),
         Earlier(before="1.3", agent_defaults={"raft_protocol": 2}),
     ),
     oldest_version="1.0",

@@ -54,6 +54,8 @@ class Earlier(Value, frozen=True, kw_only=True):
     """False if these versions never transfer leadership on a graceful leave."""
     keeps_raft_stats: bool = True
     """False if their Autopilot calls a server unhealthy as soon as it does not respond."""
+    removes_dead_singly: bool = True
+    """False if their Autopilot removes all dead voters or none, as before raft-autopilot."""
 
 
 def version_in(text: str) -> str:
@@ -321,6 +323,10 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         """Return `keeps_raft_stats` for a version."""
         earlier = self.differences(version)
         return self.keeps_raft_stats and all(one.keeps_raft_stats for one in earlier)
+
+    def removes_dead_singly(self, version: str = "") -> bool:
+        """Return whether a version's Autopilot removes dead voters one at a time."""
+        return all(one.removes_dead_singly for one in self.differences(version))
 
     def differences(self, version: str) -> list[Earlier]:
         """Return how a version differs from the current release."""

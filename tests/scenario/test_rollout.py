@@ -136,6 +136,40 @@ def test_min_quorum_keeps_dead_servers_as_voters(min_quorum, has_leader):
     assert run_scenario(load_text(text), 1, NO_JOURNAL).passed is has_leader
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("product", "has_leader"),
+    [
+        ("nomad", True),
+        ("consul", True),
+        ("swimnomad, cleanup: true", True),
+        ("nomad, version: 1.3.5", False),
+        ("consul, version: 1.8.5", False),
+    ],
+)
+def test_autopilot_removes_dead_voters_down_to_min_quorum(product, has_leader):
+    """Real Nomad 1.11.3 kept its leader. Versions without raft-autopilot remove all or none."""
+    text = f"""
+    cluster: {{servers: 5, product: {product}, start: ready, overrides: {{min_quorum: 5}}}}
+    steps:
+      - kill: [node-4, node-5]
+      - {{after: 100s, start: {{target: node-6, server: true}}}}
+      - {{after: 50s, kill: node-6}}
+    expect: [{{leader: , at: 3m}}]
+    """
+    assert run_scenario(load_text(text), 1, NO_JOURNAL).passed is has_leader
+
+
+def test_dead_majority_stays_failed():
+    """region-14"""
+    text = """
+    cluster: {servers: 3, cleanup: true, start: ready}
+    steps: [{kill: [node-2, node-3]}]
+    expect: [{status: {of: [node-2, node-3], as: failed}, at: 1m}]
+    """
+    assert run_scenario(load_text(text), 1, NO_JOURNAL).passed
+
+
 @pytest.mark.parametrize(
     ("cluster", "arguments", "problem"),
     [

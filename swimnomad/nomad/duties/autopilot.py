@@ -1,6 +1,7 @@
 """Autopilot: dead server cleanup, server health, and promotion of new servers.
 
-Source: Nomad v1.0.4, its vendored copy of Consul's autopilot.
+Source: Nomad v1.0.4, its vendored copy of Consul's autopilot; for the cleanup,
+hashicorp/raft-autopilot v0.1.6, reconcile.go, pruneDeadServers.
 """
 
 from __future__ import annotations
@@ -18,14 +19,14 @@ from swimnomad.nomad.api.status import RaftStats
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.view import ServerView
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
-from swimnomad.nomad.server_core.identity import entry_at, entry_of, is_owner, relation
+from swimnomad.nomad.server_core.identity import entry_at, entry_of, is_owner, raft_id, relation
 from swimnomad.protocol.serf.events import Status
 
 
 class CleanUp(NamedTuple):
     """Failed members to force-leave and stale peers to remove.
 
-    `refused` is the number of dead servers if there are too many to remove safely.
+    `refused` is the number of dead voters that cannot be removed safely.
     """
 
     force_leave: tuple[str, ...] = ()
@@ -53,15 +54,26 @@ def clean_up(
         remaining = voters - sum(peer.is_voter for peer in stale)
         return CleanUp(remove=stale) if remaining >= config.min_quorum else CleanUp()
     # Non-voters, including servers that never became peers, are always safe to remove.
-    nonvoters = {
-        server.name
-        for server in failed
-        if not any(relation(server, peer) and peer.is_voter for peer in peers)
-    }
-    dead = len(failed) - len(nonvoters) + len(stale)
-    if dead <= (voters - 1) // 2 and voters - dead >= config.min_quorum:
-        return CleanUp(tuple(server.name for server in failed), stale)
-    return CleanUp(tuple(sorted(nonvoters)), (), dead)
+    voting = [
+        server
+        for server in servers.values()
+        if any(relation(server, peer) and peer.is_voter for peer in peers)
+    ]
+    dead = [
+        *sorted((peer for peer in stale if peer.is_voter), key=lambda peer: peer.id),
+        *sorted((server for server in voting if server.status is Status.FAILED), key=raft_id),
+    ]
+    # The removal of a voter that has left may still be waiting.
+    left = sum(server.status is Status.LEFT for server in voting)
+    limit = max(0, min((voters - 1) // 2, voters - left - config.min_quorum))
+    if len(dead) > limit and not view.removes_dead_singly:
+        limit = 0
+    kept = dead[limit:]
+    return CleanUp(
+        tuple(server.name for server in failed if server not in kept),
+        tuple(peer for peer in stale if peer not in kept),
+        len(kept),
+    )
 
 
 class _Seen(Value, frozen=True):

@@ -257,7 +257,9 @@ class DutyNode:
     def _autopilot(self, now: float) -> None:
         found = clean_up(self._view, self._config, removes_unknown=self._removes_unknown)
         if found.refused:
-            text = f"Failed to remove dead servers: too many are dead: {found.refused}"
+            text = (
+                f"Failed to remove dead servers: too few voters would be left: kept={found.refused}"
+            )
             self._effects.append(duty.Log("debug", text))
         for name in found.force_leave:
             text = f"Attempting removal of failed server node: name={name}"

@@ -32,6 +32,8 @@ class ServerView:
     of protocol by removing a voter, and leave a moved server's old address to Autopilot."""
     keeps_stats = False
     """Whether a server that does not respond keeps the Raft statistics that it last reported."""
+    removes_dead_singly = True
+    """Whether Autopilot removes as many dead voters as it safely can, instead of all or none."""
     updates_addresses = True
     """Whether a moved server keeps its vote under Raft protocol 3. Nomad adds it again."""
 

@@ -180,6 +180,7 @@ class SimServer(ConsensusView):
         self._view = ServerView(core, self, self.state, cluster_id)
         self._view.is_upstream = place.settings.is_upstream
         self._view.keeps_stats = place.settings.keeps_stats
+        self._view.removes_dead_singly = place.settings.removes_dead_singly
         self._view.updates_addresses = place.settings.follows_addresses
         rng = random.Random(f"{seed}/duties")
         autopilot = place.settings.autopilot

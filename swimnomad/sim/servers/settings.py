@@ -38,6 +38,7 @@ class RaftSettings(Value, frozen=True):
     migrates_ids: bool = False
     removes_unknown: bool = False
     keeps_stats: bool = False
+    removes_dead_singly: bool = True
 
     def config(self, address: Address, server_id: str = "") -> RaftConfig:
         """Return the Raft configuration for a server; its ID defaults to its address.

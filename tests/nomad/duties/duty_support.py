@@ -79,6 +79,7 @@ class FakeView:
     """A `ServerView` filled by the test; members may belong to any region."""
 
     is_upstream, updates_addresses, keeps_stats = False, True, False
+    removes_dead_singly = True
     members: dict[str, Member] = field(default_factory=dict)
     peers: tuple[RaftPeer, ...] = ()
     raft: RaftStatus = field(default_factory=RaftStatus)

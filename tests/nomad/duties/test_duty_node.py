@@ -12,6 +12,7 @@ from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.api.status import RaftStats
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.duties.admission import ASKED_MAX
+from swimnomad.nomad.duties.autopilot import clean_up
 from swimnomad.nomad.duties.messages import (
     AskIdentity,
     AskStats,
@@ -304,17 +305,32 @@ def test_one_failed_server_of_three_is_removed_within_ten_seconds() -> None:
     assert changes(found.announce(MemberLeft(member(2, Status.LEFT)))) == [("remove", peer(2))]
 
 
-@pytest.mark.parametrize(
-    ("dead", "voters"), [((2,), (1, 2)), ((2, 3), (1, 2, 3)), ((2, 3), (1, 2, 3, 4))]
-)
-def test_cleanup_never_endangers_quorum(dead: tuple[int, ...], voters: tuple[int, ...]) -> None:
-    """region-14"""
-    found = world(*map(member, voters), peers=tuple(map(peer, voters)), leads=True)
-    for number in dead:
+def failing(voters: int, dead: int, min_quorum: int = 0):
+    numbers = range(1, voters + 1)
+    found = world(*map(member, numbers), peers=tuple(map(peer, numbers)), leads=True)
+    apply(found.view.state, SetAutopilot(AutopilotConfig(min_quorum=min_quorum)))
+    for number in range(2, dead + 2):
         found.announce(MemberFailed(member(number, Status.FAILED)))
+    return found
+
+
+@pytest.mark.parametrize(
+    ("voters", "dead", "min_quorum", "removed"),
+    [(2, 1, 0, 0), (3, 2, 0, 1), (4, 2, 0, 1), (6, 2, 5, 1), (7, 3, 5, 2), (5, 2, 5, 0)],
+)
+@pytest.mark.parametrize("is_singly", [True, False])
+def test_cleanup_never_endangers_quorum(voters, dead, min_quorum, removed, is_singly) -> None:
+    found = failing(voters, dead, min_quorum)
+    found.view.removes_dead_singly = is_singly
     effects = found.pass_time(3 * AUTOPILOT_INTERVAL)
-    assert not only(ForceLeave, effects)
+    assert len(set(only(ForceLeave, effects))) == (removed if is_singly else 0)
     assert any("Failed to remove dead servers" in log.message for log in only(Log, effects))
+
+
+def test_min_quorum_does_not_count_a_voter_whose_removal_is_waiting() -> None:
+    found = failing(6, 2, min_quorum=5)
+    found.view.put(member(2, Status.LEFT))
+    assert not clean_up(found.view, AutopilotConfig(min_quorum=5)).force_leave
 
 
 def test_two_failed_servers_of_five_are_removed() -> None:

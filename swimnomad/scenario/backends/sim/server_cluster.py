@@ -52,6 +52,7 @@ def raft_settings(cluster: ScenarioCluster, values: Mapping[str, Any]) -> RaftSe
         values["migrate_raft_ids"],
         values["remove_unknown_peers"],
         cluster.definition.keeps_stats(cluster.version),
+        cluster.definition.removes_dead_singly(cluster.version),
     )
 
 

@@ -29,6 +29,7 @@ from swimnomad.journal.versions import (
     BEFORE_MARKS,
     is_before_marks,
     line_before_marks,
+    restore_raft_rules,
     restore_rules,
     writer_of,
 )
@@ -165,6 +166,7 @@ class _Node:
     def _boot_raft(self, fields: Mapping[str, Any]) -> None:
         recipe, is_early = read_struct(RaftRecipe, fields), is_before_marks(fields)
         self.raft.core = make_raft_node(recipe, recalls=not is_early)
+        restore_raft_rules(self.raft.core, self.format)
         if is_early:
             self.written_by = BEFORE_MARKS
             self.raft.line_of = line_before_marks

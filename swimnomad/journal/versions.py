@@ -10,7 +10,8 @@ format 7                   a packet's messages are handled in memberlist's order
                            push/pull is sent to its member, a node that is leaving ignores such a
                            leave, and a leave wins a tie with a join from a push/pull; with
                            `compat: upstream`, a refutation replaces no alive message, and a node
-                           that is leaving can change its tags
+                           that is leaving can change its tags; in a first election, an empty
+                           server's vote counts only if the server is older than the bootstrap
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from swimnomad.journal.writer import FORMAT, line_of_raft_effect
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.raft.effects import Emit
 from swimnomad.protocol.raft.events import ElectionAborted, VoteFailed
+from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.node import SwimNode
@@ -31,6 +33,7 @@ OLDEST_FORMAT = 2
 LAST_WITH_FIXED_RECONNECTS = 3
 LAST_WITH_LATE_JOIN_INTENTS = 4
 LAST_WITH_SENDER_ORDER = 6
+LAST_WITH_ANY_FIRST_ELECTION = 6
 BEFORE_MARKS = "0.1.0 at commit 08ce260"
 _FORMAT_2 = "0.1.0 at commit c984ef2 or earlier"
 _VERSION_CHARACTERS_MAX = 100
@@ -69,6 +72,12 @@ def restore_rules(core: Core, journal_format: int) -> None:
     if isinstance(core, SwimNode):
         core.inbox.reorders_messages = False
         core.membership.refutation_replaces_alive = True
+
+
+def restore_raft_rules(node: RaftNode, journal_format: int) -> None:
+    """Make a new Raft core follow the rules of the version that wrote this format."""
+    if journal_format <= LAST_WITH_ANY_FIRST_ELECTION:
+        node.trust_any_first_election()
 
 
 def is_before_marks(raft_recipe: Mapping[str, Any]) -> bool:

@@ -31,6 +31,7 @@ from swimnomad.nomad.duties.messages import (
 from swimnomad.nomad.duties.view import Moment, peer_of, uses_uuids
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.nomad.server_core.identity import are_copies
+from swimnomad.protocol.raft.inputs import PrepareBootstrap
 from swimnomad.protocol.serf.events import Status
 
 PAUSE = 1.0
@@ -150,7 +151,9 @@ class Bootstrapping:
     def _ask(self) -> list[DutyEffect]:
         self._number = self._next_number()
         self._tries = min(self._tries + 1, 10)
-        return [AskPeers(self._number, tuple(self._asking.values()))]
+        servers = tuple(self._asking.values())
+        addresses = frozenset(str(server.address) for server in servers)
+        return [PrepareBootstrap(addresses), AskPeers(self._number, servers)]
 
     def _bootstrap(self, servers: Mapping[str, Server]) -> list[DutyEffect]:
         by_uuid = uses_uuids(servers.values())

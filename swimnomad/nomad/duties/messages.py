@@ -19,7 +19,7 @@ from swimnomad.nomad.api.status import RaftStats, ServerIdentity
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.nomad.state.commands import Command, Refused
-from swimnomad.protocol.raft.inputs import StandAside, TakePart
+from swimnomad.protocol.raft.inputs import PrepareBootstrap, StandAside, TakePart
 from swimnomad.protocol.serf.events import MemberEvent
 
 IDENTITY_TIME: Final = 2.0
@@ -259,6 +259,7 @@ DutyEffect = (
     | StandAside
     | TakePart
     | AskPeers
+    | PrepareBootstrap
     | BootstrapRaft
     | AskStats
     | AskRegion

@@ -124,7 +124,7 @@ def recipient_of(send: Send, node: RaftNode, region: str) -> Recipient:
         return Recipient(region)
     needs_all = len(node.configuration.voters) <= 2
     if isinstance(send.request, PreVote | RequestVote):
-        # Except in the first election, an empty server's vote counts only if all voters agree.
+        # A successor must not help a candidate that has missed everything since its bootstrap.
         return Recipient(region, server.id, not needs_all and send.request.last_index <= 1)
     return Recipient(region, server.id, not (needs_all or node.has_needed_all_votes))
 

@@ -87,8 +87,8 @@ class Changes:
             return BUSY
         return TERM_NOT_COMMITTED if context.commit_index < context.term_start else None
 
-    def bootstrap(self, command: Bootstrap) -> None:
-        """Write the first configuration as entry 1 of term 1."""
+    def bootstrap(self, command: Bootstrap) -> bool:
+        """Write the first configuration as entry 1 of term 1. Return whether that was possible."""
         context = self._context
         problem: str | None = None
         if context.aside:
@@ -101,9 +101,10 @@ class Changes:
             problem = problem_of(command.configuration, context.config.servers_max)
         if problem is not None:
             context.fail(command.operation, problem)
-            return
+            return False
         context.set_term(1, None)
         kind = EntryKind.CONFIGURATION
         context.append([LogEntry(1, 1, kind, configuration=command.configuration)])
         context.write_entries()
         context.emit(ProposalDone(command.operation, 1))
+        return True

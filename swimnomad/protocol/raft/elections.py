@@ -69,6 +69,9 @@ COPIED_LOG = "this server's log is a copy of another server's"
 CONDITIONAL_VOTE = (
     "the voter may have lost entries, so its vote counts only in a unanimous election"
 )
+FIRST_ELECTION = (
+    "this server has restarted without ever receiving a leader's log, so it needs all votes"
+)
 
 
 class Elections:
@@ -112,6 +115,7 @@ class Elections:
         if context.state is State.FOLLOWER and (term, leader) == (context.term, context.leader):
             return
         self._to_follower(term, leader, f"{leader} is the leader in term {term}")
+        self._memory.on_leader(term, leader)
         self.on_leader(leader)
 
     def step_down(self, reason: str) -> None:
@@ -198,6 +202,9 @@ class Elections:
                 context.emit(VoteFailed(sent.to, context.term, f"no answer within {seconds:.1f} s"))
             for voter in self._votes_if_unanimous:
                 context.emit(VoteFailed(voter, context.term, CONDITIONAL_VOTE))
+            if self._memory.needs_all_votes:
+                for voter in self._votes:
+                    context.emit(VoteFailed(voter, context.term, FIRST_ELECTION))
 
     def _campaign(self) -> None:
         context = self._context
@@ -226,8 +233,7 @@ class Elections:
         wait = context.randomize(context.config.election_timeout)
         context.set_timer(ElectionTimeout(), context.now + wait)
         last, last_term = context.log.last_index, context.last_term
-        if last == 1:
-            self._memory.on_first_election()
+        self._memory.on_campaign()
         request: PreVote | RequestVote
         if state is State.PRE_CANDIDATE:
             request = PreVote(context.term + 1, own, last, last_term)
@@ -251,7 +257,8 @@ class Elections:
             else:
                 granted += server.address in votes
                 agreeing += server.address in votes or server.address in partial
-        return granted >= known.quorum, agreeing == len(known.voters)
+        has_quorum = granted >= known.quorum and not self._memory.needs_all_votes
+        return has_quorum, agreeing == len(known.voters)
 
     def _count(self) -> None:
         context = self._context
@@ -357,16 +364,12 @@ class Elections:
             reason = self._stale_log_reason(request)
         if reason:
             context.emit(VoteDenied(candidate, request.term, reason))
-        else:
-            context.set_term(request.term, candidate)
-            self._timer_reset_at = context.now
-            if request.last_index == 1:
-                self._memory.on_first_election()
-        has_vote, is_log_trusted = not reason, self._memory.is_log_trusted
-        reply = RequestVoteReply(
-            context.term, has_vote and is_log_trusted, has_vote and not is_log_trusted
-        )
-        context.answer(ticket, reply)
+            context.answer(ticket, RequestVoteReply(context.term, False))
+            return
+        context.set_term(request.term, candidate)
+        self._timer_reset_at = context.now
+        is_full_vote = self._memory.note_vote(request)
+        context.answer(ticket, RequestVoteReply(context.term, is_full_vote, not is_full_vote))
 
     def on_timeout_now(self, ticket: Ticket, request: TimeoutNow, source: str) -> None:
         """Start an election immediately, as the target of a leadership transfer."""

@@ -126,6 +126,15 @@ class TransferLeadership(Value, frozen=True):
     target: ServerId | None = None
 
 
+class PrepareBootstrap(Value, frozen=True):
+    """Contact these servers, so that their votes count in the first election; see `memory`.
+
+    Give this input before checking that none of the servers has Raft state.
+    """
+
+    addresses: frozenset[ServerAddress]
+
+
 class Bootstrap(Value, frozen=True):
     """Write the initial configuration. Valid only on a server with no existing state."""
 
@@ -214,6 +223,7 @@ RaftInput = (
     | RemoveServer
     | PromoteServer
     | TransferLeadership
+    | PrepareBootstrap
     | Bootstrap
     | Introduce
     | StandAside

@@ -20,8 +20,16 @@ Marks are also stored on disk, so that they survive a restart of all servers. No
 write, because a stale mark is still correct.
 
 Marks lag, and a new node ID has none. So a server that starts with an empty log votes this way in
-any case until a leader has brought it up to date, even after restarts. The exception is a region's
-first election, before which nothing can have been acknowledged.
+any case until a leader has brought it up to date, even after restarts.
+
+A region's first election needs an exception, because most of its voters have an empty log. The
+candidate's log does not prove that an election is the first: the candidate may have been cut off
+ever since it bootstrapped. A voter must therefore show that it is older than that bootstrap:
+
+* A server sends `Recall` before it bootstraps, and the same process never sends it afterwards.
+* An empty server that has received `Recall` from the candidate gives a full vote.
+* A candidate that has restarted since its bootstrap may have sent `Recall` again, so it needs the
+  votes of all servers.
 
 A server that finds another running with its ID has a copy of that server's log (`distrust_log`).
 The original has moved on since, so the copy is treated as having lost entries, even after restarts.
@@ -39,7 +47,7 @@ from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.effects import Remember
 from swimnomad.protocol.raft.events import CaughtUp, EntriesLost
 from swimnomad.protocol.raft.inputs import Failure, Ticket
-from swimnomad.protocol.raft.messages import Mark, Recall, RecallReply
+from swimnomad.protocol.raft.messages import Mark, Recall, RecallReply, RequestVote
 from swimnomad.protocol.raft.replication import Followers
 from swimnomad.protocol.raft.servers import ServerAddress, ServerId
 from swimnomad.protocol.raft.stats import State
@@ -67,6 +75,8 @@ class Memory:
         emptied: The mark flagging the log as incomplete since it started empty, or None.
         settled_index: An index that covers everything committed before this server started,
             or 0 if not yet known.
+        guards_first_election: Whether the rules for a region's first election apply. Without them,
+            any election of a candidate with only the bootstrap entry is taken for the first.
     """
 
     def __init__(
@@ -92,13 +102,17 @@ class Memory:
         self._is_settled = not recalls
         self.settled_index = 0
         self.has_lost_entries = False
+        self.guards_first_election = bool(context.config.guards_identity)
+        self._has_bootstrapped = False
+        self._recalled_by: set[ServerAddress] = set()
+        self._first_vote: tuple[int, ServerAddress] | None = None
 
     @property
     def is_log_trusted(self) -> bool:
         """Whether this server is believed to still have every entry it acknowledged."""
         if self.emptied is not None:
             return False
-        if self._is_settled or self.has_lost_entries:
+        if self._is_settled or self.has_lost_entries or self._has_bootstrapped:
             return not self.has_lost_entries
         # A server with no state knows no peers to ask until one contacts it.
         is_waiting = bool(self._awaited) and self._context.now < self._awaited_until
@@ -144,7 +158,7 @@ class Memory:
 
     def _ask(self, address: ServerAddress) -> None:
         context, asked = self._context, self._asked
-        if address in asked or len(asked) >= context.config.servers_max:
+        if self._has_bootstrapped or address in asked or len(asked) >= context.config.servers_max:
             return
         asked.add(address)
         self._awaited.add(address)
@@ -172,6 +186,8 @@ class Memory:
         Unknown senders also get a reply, because a server that returns at a new address must learn
         what it had acknowledged. Their marks are ignored.
         """
+        if self.emptied and len(self._recalled_by) < self._context.config.servers_max:
+            self._recalled_by.add(request.server)
         if not is_unknown_sender:
             self._supports_recall[request.server] = True
             self._merge_marks(request.marks)
@@ -221,12 +237,6 @@ class Memory:
         self._store_marks()
         self._compare(self.copied)
 
-    def on_first_election(self) -> None:
-        """Trust a log that started empty, unless a peer remembers committed entries."""
-        if self.emptied and not self._marks:
-            self.emptied = None
-            self._store_marks()
-
     def note_early_commit(self) -> None:
         """Store our own mark without waiting for the leader's; see `EARLY_ENTRIES`."""
         context, index = self._context, self._context.commit_index
@@ -255,6 +265,54 @@ class Memory:
         if self.has_lost_entries:
             self.has_lost_entries = False
             self._context.emit(CaughtUp(self._context.commit_index))
+
+    # --- the first election -----------------------------------------------------------------------
+
+    @property
+    def needs_all_votes(self) -> bool:
+        """Whether this server has only the bootstrap entry, and an earlier process wrote it."""
+        is_first = self.guards_first_election and self._context.log.last_index == 1
+        return is_first and not self._has_bootstrapped
+
+    def prepare_bootstrap(self, addresses: Iterable[ServerAddress]) -> None:
+        """Send `Recall` to the servers that this one is about to bootstrap with."""
+        context = self._context
+        if self.guards_first_election and not context.log.last_index:
+            for address in sorted(addresses)[: context.config.servers_max]:
+                if address != context.config.address:
+                    self._send(address, ())
+
+    def on_bootstrap(self) -> None:
+        """Record that this process has written the first configuration."""
+        if self.guards_first_election:
+            self._has_bootstrapped = True
+            self._trust_empty_start()
+
+    def on_campaign(self) -> None:
+        """Record that this server is asking for votes."""
+        if not self.guards_first_election and self._context.log.last_index == 1:
+            self._trust_empty_start()
+
+    def note_vote(self, request: RequestVote) -> bool:
+        """Record a vote, and return whether it counts even if the election is not unanimous."""
+        if request.last_index != 1 or not self.emptied or self._marks:
+            return self.is_log_trusted
+        if not self.guards_first_election:
+            self._trust_empty_start()
+            return self.is_log_trusted
+        self._first_vote = (request.term, request.candidate)
+        return request.candidate in self._recalled_by
+
+    def on_leader(self, term: int, leader: ServerAddress) -> None:
+        """Record a new leader. If it has won the first election, no entry can have been lost."""
+        if (term, leader) == self._first_vote:
+            self._trust_empty_start()
+
+    def _trust_empty_start(self) -> None:
+        """Trust a log that started empty, unless a peer remembers committed entries."""
+        if self.emptied and not self._marks:
+            self.emptied = None
+            self._store_marks()
 
     # --- leading ----------------------------------------------------------------------------------
 

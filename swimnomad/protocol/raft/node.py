@@ -108,6 +108,7 @@ _Command = (
     | inputs.RemoveServer
     | inputs.PromoteServer
     | inputs.TransferLeadership
+    | inputs.PrepareBootstrap
     | inputs.Bootstrap
     | inputs.Introduce
 )
@@ -165,6 +166,10 @@ class RaftNode:
         self._snapshots = Snapshots(context, self._elections, self._proposals)
         self._changes = Changes(context, self._replication, self._proposals)
         self._is_started = False
+
+    def trust_any_first_election(self) -> None:
+        """Turn off `Memory.guards_first_election`, to replay a journal that predates it."""
+        self._memory.guards_first_election = False
 
     # --- for observers ----------------------------------------------------------------------------
 
@@ -355,8 +360,11 @@ class RaftNode:
                 self._changes.start(command)
             case inputs.TransferLeadership():
                 self._transfer.start(command)
+            case inputs.PrepareBootstrap(addresses):
+                self._memory.prepare_bootstrap(addresses)
             case inputs.Bootstrap():
-                self._changes.bootstrap(command)
+                if self._changes.bootstrap(command):
+                    self._memory.on_bootstrap()
                 self._memory.ask()
             case inputs.Introduce(addresses, foreign):
                 most = self._context.config.introduced_max

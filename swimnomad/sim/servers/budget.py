@@ -43,6 +43,7 @@ class _Machine:
     has_new_id: bool = False
     is_original: bool = False
     """Whether it started without a log, and has kept its disk and its ID since."""
+    has_restarted: bool = False
 
     @property
     def may_lag(self) -> bool:
@@ -73,7 +74,7 @@ class FaultBudget:
             machine.impostor = "a copy of another server's disk" if has_log else ""
             machine.is_original = not has_log
             return
-        was = before.server.node.config
+        was, machine.has_restarted = before.server.node.config, True
         machine.has_new_id = self._id_of(was.id) != own or before.may_lag
         is_same = before.disk_number == disk.number and self._id_of(was.id) == own
         machine.is_original = before.is_original and is_same
@@ -84,7 +85,8 @@ class FaultBudget:
             machine.impostor = "another voter's address" if has_log else ""
         elif not before.server.status.settled_index:
             machine.impostor = before.impostor
-        if (before.disk_number, was.id, was.address) != (disk.number, config.id, config.address):
+        has_changed = not is_same or (was.id, was.address) != (config.id, config.address)
+        if has_changed or not self._history.committed:
             self.note_loss()
 
     def note_retired(self, name: str) -> None:
@@ -97,6 +99,8 @@ class FaultBudget:
         if type(message) is RequestVote and message.last_index == 1:
             self._review_bootstrap()
         machine = self._machines.get(name)
+        if machine is not None and type(message) is RequestVote:
+            self._review_candidate(machine)
         if machine is None or not machine.impostor or machine.is_flagged:
             return
         is_vote = type(message) is RequestVote or (
@@ -130,6 +134,9 @@ class FaultBudget:
         intact = self._ids(filter(self._is_intact, machines))
         originals = self._ids(one for one in machines if one.is_original)
         lagging = self._ids(one for one in machines if one.may_lag)
+        if not self._history.committed:
+            # After a restart, a candidate in the first election needs all votes.
+            lagging |= self._ids(one for one in machines if one.has_restarted)
         moved = self._unrecognizable()
         for peers in self._history.current_configurations():
             voters = self._voters(peers)
@@ -153,6 +160,18 @@ class FaultBudget:
         }
         configs = (node.config for node in nodes)
         return {one.id for one in configs if listed.get(one.id, one.address) != one.address}
+
+    def _review_candidate(self, candidate: _Machine) -> None:
+        """Notice a candidate whose outdated peers have all lost their disks."""
+        peers = candidate.server.node.configuration
+        if self._voters(peers) in map(self._voters, self._history.current_configurations()):
+            return
+        others = [one for one in self._machines.values() if one is not candidate]
+        emptied = {one.server.node.config.address for one in others if not self._is_intact(one)}
+        own = candidate.server.node.config.id
+        if all(voter.address in emptied for voter in peers.voters if voter.id != own):
+            name = candidate.server.name
+            self._exceed(f"all other voters that {name} knew had lost their logs", risks_data=True)
 
     def _review_bootstrap(self) -> None:
         for one, other in combinations(self._history.bootstraps, 2):

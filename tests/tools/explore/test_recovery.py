@@ -74,12 +74,6 @@ def test_schedule_that_once_failed_passes(path):
     assert run_scenario(load_scenario(path), seed, NO_JOURNAL).passed
 
 
-def test_second_election_among_voters_without_a_log_is_reported():
-    """No server can tell it from the region's first: see docs/explanation/server-design.md."""
-    scenario = load_scenario(FOUND.with_name("second-first-election.yaml"))
-    assert "election-safety" in run_trial(scenario, 69812).failure.text
-
-
 @pytest.mark.parametrize("seed", range(6))
 def test_bootstrap_is_within_the_promise(seed):
     cluster = "nodes: 5, raft: true, raft-protocol: 3"

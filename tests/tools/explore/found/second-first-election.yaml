@@ -1,4 +1,4 @@
-# Three of seven bootstrap voters never get the log, and a fourth loses its disk. They elect again.
+# Three of seven bootstrap voters never got the log, and a fourth lost its disk. They elected again.
 # Run it with --seed 69812.
 name: explore-recovery
 cluster:

@@ -163,8 +163,19 @@ _MOVED = {
     "swimnomad.report": "swimnomad.tools.report",
     "swimnomad.report.reader": "swimnomad.tools.report.reader",
     "swimnomad.report.record": "swimnomad.tools.report.record",
+    # These were not documented, but they are in pickles of the public objects.
+    "swimnomad.tools.scripting": "swimnomad.scripting",
+    "swimnomad.tools.scripting.arguments": "swimnomad.scripting.arguments",
+    "swimnomad.tools.scripting.driver": "swimnomad.scripting.driver",
+    "swimnomad.tools.scripting.session": "swimnomad.scripting.session",
+    "swimnomad.tools.scripting.sweeping": "swimnomad.scripting.sweeping",
+    "swimnomad.scenario.runtime": "swimnomad.scenario.running",
+    "swimnomad.scenario.runtime.close_calls": "swimnomad.scenario.facts.failures",
+    "swimnomad.scenario.runtime.flaps": "swimnomad.scenario.facts.flaps",
+    "swimnomad.scenario.runtime.kinds": "swimnomad.scenario.steps.base.kinds",
+    "swimnomad.scenario.runtime.result": "swimnomad.scenario.results.result",
 }
-"""Documented import paths of earlier releases, each with its current module."""
+"""Import paths of earlier releases, each with its current module."""
 
 
 class _MovedModules:

@@ -9,10 +9,11 @@ from __future__ import annotations
 import json
 import keyword
 import re
+import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple, NoReturn, TypeAlias, TypedDict
+from typing import NamedTuple, TypeAlias, TypedDict
 
 import yaml
 
@@ -44,12 +45,15 @@ class CheckSpec:
     name: str
     arguments: Mapping[str, object]
 
-    def __bool__(self) -> NoReturn:
-        # Otherwise `assert checks.converged()` would always pass.
+    def __bool__(self) -> bool:
+        # `assert checks.converged()` always passes, but `check or default` must keep working.
         check = f"checks.{python_name(self.name)}({'…' if given(self.arguments) else ''})"
-        raise TypeError(
-            f"{check} only describes a check; to evaluate it, call cluster.expect({check})"
+        text = (
+            f"{check} only describes a check, and is always true; to evaluate it, call"
+            f" cluster.expect({check}), and to see whether it was given, compare it with None"
         )
+        warnings.warn(text, stacklevel=2)
+        return True
 
 
 class StepOptions(TypedDict, total=False):

@@ -10,7 +10,7 @@ import operator
 import os
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, get_args
+from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, cast, get_args
 
 import msgspec
 
@@ -33,6 +33,7 @@ from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.events import EventKind, EventRecord
 from swimnomad.scripting.generated.options import ClusterOptions, cluster_section
 from swimnomad.scripting.generated.steps import StepMethods
+from swimnomad.scripting.node_states import NodeStates
 from swimnomad.scripting.opening import (
     UNNAMED_APP,
     attach_to_cluster,
@@ -66,24 +67,6 @@ _ATTACH_KEYWORDS = ("key_file", "datacenter", "keep_faults", "allow_remote_engin
 _PORT_KEYWORDS = ("listen", "join", "tags")
 FRAME_HEIGHT = 760
 """Height of the report in a notebook, in pixels."""
-
-
-class _States(dict[str, Life]):
-    """The state of each member. A lookup also takes the other names of any node."""
-
-    def __init__(self, states: Mapping[str, Life], find: Callable[[str], NodeInfo]) -> None:
-        super().__init__(states)
-        self._find = find
-
-    def __missing__(self, name: str) -> Life:
-        try:
-            node = self._find(name)
-        except UsageError:
-            raise KeyError(name) from None
-        return self.get(node.name, node.state)
-
-    def __reduce__(self) -> tuple[type, tuple[object, ...]]:
-        return dict, (dict(self),)  # The cluster cannot be copied.
 
 
 class Cluster(StepMethods[StepResult]):
@@ -188,12 +171,23 @@ class Cluster(StepMethods[StepResult]):
     @property
     def nodes(self) -> dict[str, Life]:
         """The true state of each node's process: `running`, `paused`, `killed` or `left`."""
-        return _States(self._driver.read(Playback.lives), self.node)
+        return NodeStates(self._driver.read(Playback.lives), self._find_node)
 
     @property
     def leader(self) -> str:
         """The name of the leader, of the first region that has one. Empty if there is none."""
+        # Scripts and subclasses that predate this property may have an attribute of that name.
+        if "leader" in vars(self):
+            return cast("str", vars(self)["leader"])
         return next((roles.leader for roles in self._driver.roles().values()), "")
+
+    @leader.setter
+    def leader(self, value: str) -> None:
+        vars(self)["leader"] = value
+
+    @leader.deleter
+    def leader(self) -> None:
+        vars(self).pop("leader", None)
 
     def node(self, name: str) -> NodeInfo:
         """Return a node's names, address and state.
@@ -203,8 +197,7 @@ class Cluster(StepMethods[StepResult]):
         Raises:
             UsageError: If there is no such node.
         """
-        name = self._driver.node_named(name)
-        return self._driver.read(Playback.nodes)[name]
+        return self._find_node(name)
 
     def run(
         self,
@@ -426,6 +419,10 @@ class Cluster(StepMethods[StepResult]):
         style = f"width: 100%; height: {FRAME_HEIGHT}px; border: 0"
         page = html.escape(self._page())
         return f'<iframe title="Report" sandbox="allow-scripts" style="{style}" srcdoc="{page}"></iframe>'  # noqa: E501
+
+    def _find_node(self, name: str) -> NodeInfo:
+        name = self._driver.node_named(name)
+        return self._driver.read(Playback.nodes)[name]
 
     def _step(self, spec: StepSpec) -> StepResult:
         with self._driver.lock:

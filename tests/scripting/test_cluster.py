@@ -198,11 +198,6 @@ def test_remote_engine_requires_allow_remote_engine(monkeypatch, tmp_path):
         Cluster(attach=tmp_path, allow_remote_engine=True)
 
 
-def test_check_has_no_truth_value():
-    with pytest.raises(TypeError, match=r"call cluster\.expect\(checks\.converged\(\)\)"):
-        assert checks.converged()
-
-
 def test_traceback_shows_the_public_name_of_a_failure():
     with Cluster(2) as cluster, pytest.raises(ExpectationFailed) as raised:
         cluster.expect(checks.status("s2", "failed"))

@@ -88,6 +88,7 @@ nav:
       - reference/reports.md
       - reference/records.md
       - reference/journals.md
+      - reference/packets.md
       - reference/settings.md
       - reference/addresses.md
       - reference/metrics.md

@@ -19,7 +19,12 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parent.parent
-PAGES = ("README.md", "docs/tutorial-flaps.md", "docs/how-to/rolling-restart.md")
+PAGES = (
+    "README.md",
+    "docs/tutorial-flaps.md",
+    "docs/how-to/rolling-restart.md",
+    "docs/explanation/swim.md",
+)
 VARIES = "…\n"
 _CONSOLE = re.compile(r"^```console\n\$ (.+)\n((?s:.*?))^```", re.MULTILINE)
 _FILE = re.compile(r"^```yaml\n(# (\S+\.yaml)\n(?s:.*?))^```", re.MULTILINE)

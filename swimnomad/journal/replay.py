@@ -13,7 +13,6 @@ import json
 import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
 from typing import Any
 
 import msgspec
@@ -22,6 +21,7 @@ from swimnomad.base.names import Value
 from swimnomad.base.version import __version__
 from swimnomad.errors import UsageError
 from swimnomad.journal.ending import JournalEnding
+from swimnomad.journal.lines import errors_at, parse_line, read_fields, time_of
 from swimnomad.journal.raft_recipe import RaftRecipe, make_raft_node
 from swimnomad.journal.recipe import Recipe, make_core
 from swimnomad.journal.types import INPUTS, RAFT_INPUTS, read, read_struct
@@ -38,8 +38,6 @@ from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.inputs import Converge, KnownNode, Roster
 
-LATEST = 1e10
-"""Largest accepted timestamp in seconds, about 300 years."""
 _WORDING = re.compile(r'"(?:reason|text)":"(?:[^"\\]|\\.)*"')
 """The human-readable fields of Raft effects, which may be reworded between versions."""
 
@@ -90,9 +88,9 @@ class _Player:
         if self.core is None:
             raise UsageError(f"{where}: input for a node that is not running")
         incoming: Any = read_input(line, where)
-        with _errors_at(where):
-            now = _time(line["time"])
-            clock = _time(line.get("clock", now))
+        with errors_at(where):
+            now = time_of(line["time"])
+            clock = time_of(line.get("clock", now))
         try:
             effects: Iterable[object] = self.core.handle(incoming, clock)
         except UsageError as error:
@@ -148,7 +146,7 @@ class _Node:
         elif fault == "boot":
             self._boot(line, where)
         elif fault == "raft-boot":
-            with _errors_at(where):
+            with errors_at(where):
                 self._boot_raft(line["recipe"])
         elif fault in ("kill", "stop"):
             self.gossip.core = self.raft.core = None
@@ -158,7 +156,7 @@ class _Node:
     def _boot(self, line: dict[str, Any], where: str) -> None:
         if line.get("recipe") is None:
             raise UsageError(f"{where}: cannot replay this node: its settings were not recorded")
-        with _errors_at(where):
+        with errors_at(where):
             self.gossip.core = core = make_core(read_struct(Recipe, line["recipe"]))
         restore_rules(core, self.format)
         self.boots += 1
@@ -173,25 +171,17 @@ class _Node:
 
     def _gossip_input(self, line: dict[str, Any], where: str) -> object:
         kind = _kind_of(INPUTS, line["input"], where)
-        with _errors_at(where):
+        with errors_at(where):
             if kind is Converge:
                 randomizes_phases = read(line.get("randomizes_phases", False), bool)
                 return Converge(self.rosters[line["roster"]], randomizes_phases)
-            return _read_fields(kind, line)
-
-
-def _time(value: float) -> float:
-    """Validate a timestamp. Extreme values would break the core's tick calculation."""
-    time = float(value)
-    if not abs(time) <= LATEST:
-        raise ValueError(f"{value!r} is not a valid time in seconds")
-    return time
+            return read_fields(kind, line)
 
 
 def _raft_input(line: dict[str, Any], where: str) -> object:
     kind = _kind_of(RAFT_INPUTS, line["raft_input"], where)
-    with _errors_at(where):
-        return _read_fields(kind, line)
+    with errors_at(where):
+        return read_fields(kind, line)
 
 
 def _kind_of(
@@ -201,10 +191,6 @@ def _kind_of(
     if kind is None:
         raise UsageError(f"{where}: unknown input type {name!r}")
     return kind
-
-
-def _read_fields(kind: type, line: Mapping[str, Any]) -> object:
-    return read_struct(kind, {key.removesuffix("_"): value for key, value in line.items()})
 
 
 def replay(lines: Iterable[str], node: str) -> Replay:
@@ -236,14 +222,14 @@ def _differences(
     for number, text in enumerate(ending.watch(lines), 1):
         where = f"line {number}"
         if number == 1:
-            header = _parse(text, where)
+            header = parse_line(text, where)
             one.written_by, one.format = writer_of(header), header["journal"]
         elif text.startswith('{"roster"'):
-            line = _parse(text, where)
-            with _errors_at(where):
+            line = parse_line(text, where)
+            with errors_at(where):
                 one.rosters[line["roster"]] = Roster(read(line["nodes"], tuple[KnownNode, ...]))
         elif mark in text[:300]:
-            line = _parse(text, where)
+            line = parse_line(text, where)
             if line.get("node") == one.name:
                 yield from one.take(line, text, number)
     if not number:
@@ -251,25 +237,3 @@ def _differences(
     if ending.cut is None:
         yield one.gossip.leftover(number + 1)
         yield one.raft.leftover(number + 1)
-
-
-@contextmanager
-def _errors_at(where: str) -> Iterator[None]:
-    """Convert any error caused by a malformed line into a `UsageError` with its location."""
-    try:
-        yield
-    except UsageError as error:
-        raise UsageError(f"{where}: {error}") from None
-    except (KeyError, TypeError, ValueError, AttributeError, OverflowError) as error:
-        found = f"{type(error).__name__}: {error}"[:200]
-        raise UsageError(f"{where}: invalid journal line: {found}") from None
-
-
-def _parse(text: str, where: str) -> dict[str, Any]:
-    try:
-        line = json.loads(text)
-    except (ValueError, RecursionError) as error:
-        raise UsageError(f"{where}: invalid journal line: {error}") from None
-    if not isinstance(line, dict):
-        raise UsageError(f"{where}: invalid journal line")
-    return line

@@ -11,7 +11,8 @@ format 7                   a packet's messages are handled in memberlist's order
                            leave, and a leave wins a tie with a join from a push/pull; with
                            `compat: upstream`, a refutation replaces no alive message, and a node
                            that is leaving can change its tags; in a first election, an empty
-                           server's vote counts only if the server is older than the bootstrap
+                           server's vote counts only if the server is older than the bootstrap;
+                           a lost packet has its checksum
 """
 
 from __future__ import annotations

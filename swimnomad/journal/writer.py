@@ -28,6 +28,9 @@ FORMAT = 7
 """The journal format version; increment it when the meaning of a line changes."""
 FLUSH_LINES = 512
 
+OnLines = Callable[[Iterable[str]], None]
+"""A reader that is given the lines of a journal whenever they are flushed."""
+
 
 class Journal:
     """A journal that hashes its lines and optionally writes them to an owner-only file.
@@ -46,7 +49,9 @@ class Journal:
         seed: int | str,
         path: Path | None = None,
         on_disk_full: Callable[[OSError], None] | None = None,
+        on_lines: OnLines | None = None,
     ) -> None:
+        self._on_lines = on_lines
         self._hash = hashlib.sha256()
         self._path = path
         self._on_disk_full = on_disk_full
@@ -111,11 +116,13 @@ class Journal:
 
     def flush(self) -> None:
         """Write buffered lines to the OS, so that they survive if the process is killed."""
-        data = "".join(self._lines).encode("ascii")
-        self._flushed += len(self._lines)
-        self._lines.clear()
+        lines, self._lines = self._lines, []
+        data = "".join(lines).encode("ascii")
+        self._flushed += len(lines)
         self._hash.update(data)
         self._write(data)
+        if self._on_lines is not None:
+            self._on_lines(lines)
 
     def close(self) -> None:
         """Flush the remaining lines, write the end marker and close the file."""

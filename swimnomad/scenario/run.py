@@ -42,6 +42,7 @@ from swimnomad.scenario.steps.base.kinds import Scenario
 
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
+    from swimnomad.journal.writer import OnLines
     from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
     from swimnomad.scenario.backends.sim.application import Application
     from swimnomad.scenario.backends.sim.backend import Observe, SimBackend
@@ -76,6 +77,7 @@ class RunOptions(Value, frozen=True, kw_only=True):
     has_journal: bool = True
     """Whether to compute the journal's hash, which takes a quarter of the run time."""
     journal_path: Path | None = None
+    on_journal_lines: OnLines | None = None
     on_unwritten: Callable[[str], None] | None = None
     """Called with a message if the journal fills the disk. With None, the run fails instead."""
     has_invariants: bool = False
@@ -201,6 +203,7 @@ def simulated_run(scenario: Scenario, seed: int, options: RunOptions = DEFAULTS)
         journal_path=options.journal_path,
         observe=options.observe,
         has_journal=options.has_journal,
+        on_journal_lines=options.on_journal_lines,
         on_disk_full=(lambda error: report(_journal_error(options, error))) if report else None,
         has_invariants=options.has_invariants or expects_invariants(scenario),
         logs=options.logs,

@@ -146,6 +146,7 @@ class Host:
         "region",
         "streams",
         "traffic",
+        "witness",
     )
 
     def __init__(
@@ -183,6 +184,8 @@ class Host:
         self.inspect: Callable[[Host], Inspector] | None = None
         """Returns the inspector for the core of a process that boots."""
         self._inspector: Inspector | None = None
+        self.witness: Callable[[float, object, list[Any]], None] | None = None
+        """Is given the time, the input and the effects of each step of the current process."""
         self.traffic = Traffic()
         self._schedule = schedule
         self._network = network
@@ -438,6 +441,8 @@ class Host:
             inspector.after_step()
         if journal is not None:
             journal.effects(now, self.name, effects)
+        if self.witness is not None:
+            self.witness(now, incoming, effects)
         for effect in effects:
             # Hot path: comparing types is faster than `match`. Common effects come first.
             kind = type(effect)
@@ -469,6 +474,7 @@ class Host:
         """Send a request on a connection that the core does not know, so it ignores the reply."""
         self._inbound += 1
         stream = Stream(False, _ASIDE_STREAMS + self._inbound)
+        self._note("send-aside", stream=stream, to=to, data=data)
         self._carry_out_stream(OpenStream(stream, to, data))
         self._schedule.at(self._schedule.now + timeout, self._carry_out_stream, CloseStream(stream))
 
@@ -576,7 +582,7 @@ class Host:
             companion.end()
         self._stream_network.abandon(self)
         self._network.detach(self)
-        self.core = None
+        self.core = self.witness = None
         self.is_paused = False
         if self._late is not None:
             self._late.take_all()  # discard the backlog

@@ -9,6 +9,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from typing import Protocol
+from zlib import crc32
 
 from swimnomad.base.faults import (
     HEADER_BYTES_V4,
@@ -310,7 +311,7 @@ class Network:
         now = self.schedule.now
         deliveries = target.faults.deliveries("udp", True, remote, data, self.rng, now)
         if not deliveries:
-            self.lose(target.name, "in", source)
+            self.lose(target.name, "in", source, data)
         if self.log is not None:
             self.log.correct(number, now + deliveries[0].delay if deliveries else None)
         for one in deliveries:
@@ -331,7 +332,7 @@ class Network:
         if len(held) < HELD_MAX:
             held.append((action, arguments))
         else:
-            self.lose(holder.name, "held", holder.address)
+            self.lose(holder.name, "held", holder.address, b"")
 
     def release(self, name: str) -> None:
         """Retry the datagrams held by a node, after its faults have changed."""
@@ -398,12 +399,11 @@ class Network:
     def _lose_on_the_way(self, sender: Endpoint, to: Address, data: bytes, where: str) -> None:
         if self.log is not None:
             self.log.note(self.schedule.now, sender.address, to, data, None, "datagram")
-        self.lose(sender.name, where, to)
+        self.lose(sender.name, where, to, data)
 
-    def lose(self, node: str, where: str, remote: Address) -> None:
-        """Count a lost packet, and record in the journal where it was lost."""
+    def lose(self, node: str, where: str, remote: Address, data: bytes) -> None:
+        """Count a lost packet, and record in the journal which one it was and where it was lost."""
         self.datagrams_lost += 1
         if self._journal is not None:
-            self._journal.fault(
-                self.schedule.now, node, "datagram-lost", where=where, remote=remote
-            )
+            details = {"where": where, "remote": remote, "crc": crc32(data)}
+            self._journal.fault(self.schedule.now, node, "datagram-lost", **details)

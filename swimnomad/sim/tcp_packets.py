@@ -145,7 +145,7 @@ class TcpPackets:
             process.transmits_left = max(process.transmits_left - 1, 0)  # They also piggyback.
         start = process.acquire(now, min(handshake, timeout))
         if start is None:
-            self._network.lose(sender.name, "writer", to)
+            self._network.lose(sender.name, "writer", to, data)
         else:
             self._dial(_Packet(sender, to, data, number), start, handshake, start + timeout)
 
@@ -210,7 +210,7 @@ class TcpPackets:
         time += SYN_TIMEOUT * 2**attempt if is_blocked else handshake
         # The margin keeps rounding errors from admitting a SYN at the deadline.
         if time >= deadline - 1e-9:
-            self._network.lose(packet.sender.name, "dial", packet.to)
+            self._network.lose(packet.sender.name, "dial", packet.to, packet.data)
         elif is_blocked:
             self._schedule.at(time, self._dial_again, packet, deadline, attempt + 1)
         else:
@@ -222,13 +222,13 @@ class TcpPackets:
             handshake = self._handshake(sender, packet.to)
             self._dial(packet, self._schedule.now, handshake, deadline, attempt)
         else:
-            self._network.lose(sender.name, "dial", packet.to)
+            self._network.lose(sender.name, "dial", packet.to, packet.data)
 
     def _write(self, packet: _Packet, attempt: int) -> None:
         network, now = self._network, self._schedule.now
         target = network.endpoint_at(packet.to)
         if target is None:
-            network.lose(packet.sender.name, "dial", packet.to)
+            network.lose(packet.sender.name, "dial", packet.to, packet.data)
         elif not network.blocks_stream(packet.sender, target, packet.to):
             delay = network.stream_delay(packet.sender, target, packet.to, packet.data)
             self._schedule.at(now + delay, self._arrive, packet)
@@ -236,13 +236,13 @@ class TcpPackets:
             wait = RETRANSMISSION_TIMEOUT * 2**attempt
             self._schedule.at(now + wait, self._write, packet, attempt + 1)
         else:
-            network.lose(packet.sender.name, "link", packet.to)
+            network.lose(packet.sender.name, "link", packet.to, packet.data)
 
     def _arrive(self, packet: _Packet) -> None:
         network = self._network
         target = network.endpoint_at(packet.to)
         if target is None:
-            network.lose(packet.sender.name, "link", packet.to)
+            network.lose(packet.sender.name, "link", packet.to, packet.data)
             return
         if network.log is not None:
             network.log.correct(packet.number, self._schedule.now)

@@ -133,7 +133,12 @@ async def open_endpoint(
 ) -> AsyncIterator[GossipEndpoint]:
     """Run a core on sockets bound to `wanted`; raise `UsageError` if binding fails."""
     endpoint = GossipEndpoint(
-        core, bind_pair(wanted), first=first, limits=limits, shim=shim, journal=journal
+        core,
+        bind_pair(wanted),
+        first=first,
+        limits=limits,
+        shim=shim,
+        witnesses=[journal] if journal else [],
     )
     async with plain_nursery() as nursery:
         await nursery.start(endpoint.serve)

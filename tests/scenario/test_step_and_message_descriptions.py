@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.base.faults import Latency
+from swimnomad.protocol.wire.describe import describe
 from swimnomad.protocol.wire.messages import (
     Ack,
     Alive,
@@ -20,7 +21,7 @@ from swimnomad.protocol.wire.messages import (
 )
 from swimnomad.protocol.wire.serf_bodies import LeaveIntent, UserEvent
 from swimnomad.protocol.wire.serf_messages import encode_serf
-from swimnomad.scenario.backends.shared.message_texts import describe_message
+from swimnomad.scenario.backends.shared.message_texts import label_of
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.kinds import TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
@@ -150,7 +151,7 @@ def record(name, state):
         (Dead("a.eu", 3, "b.eu"), "dead a by b (incarnation 3)"),
         (Dead("a.eu", 3, "a.eu"), "dead a (graceful leave, incarnation 3)"),
         (UserMessage(encode_serf(UserEvent(1, "deploy"))), "user event deploy"),
-        (UserMessage(encode_serf(LeaveIntent(1, "a.eu"))), "user leave of a"),
+        (UserMessage(encode_serf(LeaveIntent(1, "a.eu"))), "user leave-intent a"),
         (UserMessage(b"\xff\xff"), "user message of 2 bytes"),
         (PushPull(False, (record("a", 0), record("b", 0))), "push-pull of 2 members"),
         (
@@ -161,4 +162,4 @@ def record(name, state):
     ],
 )
 def test_every_message_has_a_description(message, text):
-    assert describe_message(message, lambda name: name.removesuffix(".eu")) == text
+    assert label_of(describe(message, lambda name: name.removesuffix(".eu"))) == text

@@ -18,6 +18,7 @@ from swimnomad.cli.common.attaching import (
 from swimnomad.cli.common.failures import STDOUT
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options
+from swimnomad.cli.simulate.packet_options import PacketOptions, packet_options
 from swimnomad.cli.simulate.program_options import ProgramChoice, app_options, program_options
 from swimnomad.cli.simulate.recording import PAGE_NAME
 from swimnomad.cli.simulate.report_directory import (
@@ -122,6 +123,7 @@ if TYPE_CHECKING:
     is_flag=True,
     help="Print each event as it happens (single run only).",
 )
+@packet_options
 @option(
     "--verbose",
     "-v",
@@ -155,6 +157,7 @@ def command(
     no_journal: bool,
     open_browser: bool,
     narrate: bool,
+    packets: PacketOptions | None,
     verbose: bool,
 ) -> int:
     """Run a scenario and evaluate its checks.
@@ -214,6 +217,13 @@ def command(
         raise click.UsageError(
             "--narrate requires a single run and cannot be combined with --json -"
         )
+    if packets is not None:
+        is_local_sim = backend == "sim" and cluster is None
+        _check_packets(
+            packets,
+            is_one_simulation=is_local_sim and not is_many,
+            is_stdout_taken=narrate or json_path == STDOUT,
+        )
     if cluster is not None and (not capabilities(backend).is_simulated or narrate):
         raise click.UsageError(
             "--cluster requires the sim or model backend and cannot be combined with --narrate"
@@ -228,7 +238,7 @@ def command(
         Runs,
         files,
         backend,
-        RunOutputs(json_path, journal, report, has_journals=not no_journal),
+        RunOutputs(json_path, journal, report, has_journals=not no_journal, packets=packets),
         narrate=narrate,
         cluster=cluster,
         verbose=verbose,
@@ -248,3 +258,18 @@ def command(
 
         open_page(report / (INDEX if is_many else PAGE_NAME))
     return status
+
+
+def _check_packets(
+    packets: PacketOptions, *, is_one_simulation: bool, is_stdout_taken: bool
+) -> None:
+    if not is_one_simulation:
+        raise click.UsageError(
+            "--packets requires a single local run on sim. On real agents, use `swimnomad monitor"
+            " --level trace`, or `replay --packets` on a journal that --report has kept"
+        )
+    if packets.uses_stdout and is_stdout_taken:
+        raise click.UsageError(
+            "--packets cannot share standard output with --narrate or --json -;"
+            " use --packet-json FILE"
+        )

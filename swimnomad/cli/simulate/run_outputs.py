@@ -26,6 +26,7 @@ from swimnomad.cli.simulate.scenario_file import ScenarioFile
 from swimnomad.errors import DISK_FULL, error_text
 
 if TYPE_CHECKING:
+    from swimnomad.cli.simulate.packet_options import PacketOptions
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.run_reports import RunReports
     from swimnomad.scenario.results.result import Result
@@ -43,6 +44,7 @@ class RunOutputs:
     report: Path | None = None
     has_journals: bool = True
     """Whether to save journals in the report directory."""
+    packets: PacketOptions | None = None
     unwritten: Unwritten = field(default_factory=Unwritten, init=False)
     """The files that could not be written, which are reported after the results."""
     _reports: RunReports | None = field(default=None, init=False)
@@ -52,16 +54,21 @@ class RunOutputs:
     @property
     def is_quiet(self) -> bool:
         """Whether standard output is reserved for JSON."""
-        return self.json_path == STDOUT
+        return STDOUT in (self.json_path, self._trace_path)
 
     @property
     def is_empty(self) -> bool:
-        """Whether no file was requested."""
-        return not (self.json_path or self.journal or self.report)
+        """Whether neither a file nor a trace was requested."""
+        return not (self.json_path or self.journal or self.report or self.packets)
+
+    @property
+    def _trace_path(self) -> Path | None:
+        return self.packets.json_path if self.packets else None
 
     def check(self, inputs: Collection[Path]) -> None:
-        """Raise `UsageError` if `--json` or `--journal` would overwrite an input."""
-        check_outputs(inputs, {"--json": self.json_path, "--journal": self.journal})
+        """Raise `UsageError` if one of the named files would overwrite an input."""
+        named = {"--json": self.json_path, "--journal": self.journal}
+        check_outputs(inputs, {**named, "--packet-json": self._trace_path})
 
     def start_one(self, inputs: Collection[Path]) -> Path | None:
         """Prepare and return the report directory of a single run, if there is one."""

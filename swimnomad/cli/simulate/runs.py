@@ -16,6 +16,7 @@ from swimnomad.cli.common.attaching import described, echo_cluster, echo_notes
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.simulate.engine_options import opened_engine
 from swimnomad.cli.simulate.hash_seed import fix_hash_seed
+from swimnomad.cli.simulate.packet_options import opened_trace
 from swimnomad.cli.simulate.program_options import ProgramChoice
 from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME, recorded, write_page_in
 from swimnomad.cli.simulate.report_directory import AGENTS
@@ -97,10 +98,13 @@ class Runs:
         if self.backend == "sim":
             for advice in advice_before_run(scenario):
                 click.echo(advice, err=True)
-        directory = self.outputs.start_one(self._inputs)
+        directory, packets = self.outputs.start_one(self._inputs), self.outputs.packets
+        is_streamed = self.narrate or (packets is not None and packets.uses_stdout)
+        if packets is not None and scenario.skip_idle:
+            click.echo("The trace omits the packets of the idle time that is skipped.", err=True)
         if self.cluster is not None:
             result = self._run_on_cluster(scenario, seed, directory)
-        elif is_quick or self.narrate:
+        elif is_quick or is_streamed:
             result = self._run(file, scenario, seed, directory)
         else:
             with run_progress(1) as progress:
@@ -108,7 +112,7 @@ class Runs:
                     file, scenario, seed, directory, progress.set_status, progress.set_clock
                 )
         if not self.outputs.is_quiet:
-            if self.narrate:
+            if is_streamed:
                 click.echo()
             print_report(result, console(), verbose=self.verbose)
         self.outputs.finish_one(directory, result)
@@ -262,13 +266,15 @@ class Runs:
         recording: AbstractContextManager[RunObserver | None] = nullcontext()
         if directory is not None:
             recording = recorded(directory, self.outputs.unwritten)
+        packets = self.outputs.packets
+        tracing = nullcontext() if packets is None else opened_trace(packets)
         guard: AbstractContextManager[None] = nullcontext()
         if not self._capabilities.is_simulated:  # Stop real agents on SIGTERM too.
             from swimnomad.cli.common.interrupts import endings_as_interrupts
 
             guard = endings_as_interrupts()
         try:
-            with guard, recording as recorder, self._node_logs() as logs:
+            with guard, recording as recorder, self._node_logs() as logs, tracing as trace:
                 if recorder is not None:
                     observers.append(recorder)
                 options = replace(
@@ -278,6 +284,7 @@ class Runs:
                     on_clock=on_clock or ignore,
                     on_unwritten=self.outputs.unwritten.add,
                     logs=logs,
+                    on_journal_lines=trace.feed if trace else None,
                 )
                 return run_scenario(scenario, seed, options)
         except AssertionError:

@@ -26,7 +26,7 @@ from swimnomad.live.agent.retry_join import Join, retry_join
 from swimnomad.live.agent.rpc_ends import RpcEnds
 from swimnomad.live.agent.services import LiveServices, StopSwitch
 from swimnomad.live.gossip.bind import BoundSockets, bind_pair
-from swimnomad.live.gossip.endpoint import GossipEndpoint
+from swimnomad.live.gossip.endpoint import GossipEndpoint, Witness
 from swimnomad.live.gossip.shim import FaultShim
 from swimnomad.live.http.app import create_app
 from swimnomad.live.http.serve import serve
@@ -34,6 +34,7 @@ from swimnomad.live.ipc.commands import IpcContext
 from swimnomad.live.ipc.listener import serve_ipc
 from swimnomad.live.logs.event_log import EventLog
 from swimnomad.live.logs.log import AgentLog, Level, level_of
+from swimnomad.live.logs.packet_trace import PacketTrace
 from swimnomad.live.runtime.hub import EventHub
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.live.storage.identity import (
@@ -161,13 +162,14 @@ class LiveAgent:
             keep_keys=None if keyring_file is None else partial(keep_keys, keyring_file),
         )
         start = Start(config.advertised("serf"))
-        witness = None
+        trace = PacketTrace(self.core.serf.swim, log, shim.table if shim else None)
+        witnesses: list[Witness] = [trace.step]
         if config.gossip.journal:
             if keyring is not None:
                 raise UsageError(ENCRYPTED_JOURNAL)
             journal = LiveJournal(config, self.core, seed, start.advertise, log)
             resources.callback(journal.close)
-            witness = journal.step
+            witnesses.append(journal.step)
         snapshot_file = snapshot_path(config)
         if snapshot_file is not None:
             self._snapshot = SnapshotFile(
@@ -175,7 +177,7 @@ class LiveAgent:
             )
         self._first = [start]
         self.endpoint = GossipEndpoint(
-            self.core, sockets, first=self._first, shim=shim, journal=witness
+            self.core, sockets, first=self._first, shim=shim, witnesses=witnesses
         )
         if self._snapshot is not None:
             self.endpoint.hub.listen(self._snapshot.note)

@@ -82,7 +82,7 @@ class GossipEndpoint:
         first: The core's first inputs; by default `Start` with the bound address.
         limits: Queue and batch limits.
         shim: The fault shim; None unless fault injection is enabled.
-        journal: Called with every `(now, input, effects)` before the effects are carried out.
+        witnesses: Called with every `(now, input, effects)` before the effects are carried out.
         grid: Periodic work, such as a probe, starts at a multiple of this many seconds. Endpoints
             in one process then share wake-ups, which cost more than the work: the CPU caches are
             cold after each sleep.
@@ -96,7 +96,7 @@ class GossipEndpoint:
         first: Sequence[object] = (),
         limits: EndpointLimits | None = None,
         shim: FaultShim | None = None,
-        journal: Witness | None = None,
+        witnesses: Sequence[Witness] = (),
         grid: float = TICK,
     ) -> None:
         self.core = core
@@ -111,7 +111,7 @@ class GossipEndpoint:
         self._sockets = sockets
         self._first = first or (Start(sockets.address),)
         self._shim = shim
-        self._journal = journal
+        self._witnesses = witnesses
         self._grid = grid
         self._inbox = Inbox(self._limits.inbox_items, self._limits.inbox_bytes)
         self._timers = TimerHeap()
@@ -277,8 +277,8 @@ class GossipEndpoint:
 
     def _feed(self, incoming: Any, now: float) -> None:  # noqa: ANN401 - as above
         effects = self.core.handle(incoming, now)
-        if self._journal is not None:
-            self._journal(now, incoming, effects)
+        for witness in self._witnesses:
+            witness(now, incoming, effects)
         carry_out = self._carry_out
         for effect in effects:
             carry_out[type(effect)](effect)

@@ -31,7 +31,7 @@ class FaultShim:
     """
 
     def __init__(self, rng: random.Random, delayed_max: int = DELAYED_MAX) -> None:
-        self._table = FaultTable()
+        self.table = FaultTable()
         self._rng = rng
         self._delayed_max = delayed_max
         self._delayed: list[tuple[float, int, Handover, bytes, Address]] = []
@@ -49,7 +49,7 @@ class FaultShim:
 
     def list_faults(self) -> dict[str, LinkFault]:
         """Return the active faults by name, oldest first."""
-        return self._table.list_faults()
+        return self.table.list_faults()
 
     def set_fault(self, name: str, fault: LinkFault) -> None:
         """Add a fault, replacing any fault with the same name.
@@ -57,12 +57,12 @@ class FaultShim:
         Raises:
             UsageError: If a value is out of range or there are too many faults.
         """
-        self._table.set_fault(name, fault)
+        self.table.set_fault(name, fault)
         self._announce_change()
 
     def clear_faults(self, name: str | None = None) -> int:
         """Remove one fault or all of them, and return the number removed."""
-        count = self._table.clear_faults(name)
+        count = self.table.clear_faults(name)
         self._announce_change()
         return count
 
@@ -72,13 +72,13 @@ class FaultShim:
         """Return versions of `send` and `deliver` that apply the fault rules."""
 
         def faulty_send(data: bytes, to: Address) -> None:
-            if self._table.applies("udp", inbound=False):
+            if self.table.applies("udp", inbound=False):
                 self._judge(False, send, data, to)
             else:
                 send(data, to)
 
         def faulty_deliver(data: bytes, source: Address) -> None:
-            if self._table.applies("udp", inbound=True):
+            if self.table.applies("udp", inbound=True):
                 self._judge(True, deliver, data, source)
             else:
                 deliver(data, source)
@@ -87,12 +87,12 @@ class FaultShim:
 
     async def hold_stream(self, inbound: bool, remote: str, data: bytes) -> None:
         """Wait until the fault rules allow `data`; empty data represents a connect or EOF."""
-        while self._table.blocks("tcp", inbound, remote):
+        while self.table.blocks("tcp", inbound, remote):
             await self._rules_changed.wait()
-        if self._table.applies("tcp", inbound):
+        if self.table.applies("tcp", inbound):
             delay = sum(
                 delivery.delay
-                for delivery in self._table.deliveries("tcp", inbound, remote, data, self._rng)
+                for delivery in self.table.deliveries("tcp", inbound, remote, data, self._rng)
             )
             await trio.sleep(delay)
 
@@ -110,13 +110,13 @@ class FaultShim:
                 hand_over(data, address)
 
     def _judge(self, inbound: bool, hand_over: Handover, data: bytes, remote: Address) -> None:
-        if self._table.holds(inbound, remote.host):
+        if self.table.holds(inbound, remote.host):
             if len(self._held) < self._delayed_max:
                 self._held.append((inbound, hand_over, data, remote))
             else:
                 self.datagrams_overflowed += 1
             return
-        deliveries = self._table.deliveries("udp", inbound, remote.host, data, self._rng)
+        deliveries = self.table.deliveries("udp", inbound, remote.host, data, self._rng)
         if len(deliveries) != 1 or deliveries[0].delay > 0 or deliveries[0].data != data:
             self.datagrams_faulted += 1
         for delivery in deliveries:

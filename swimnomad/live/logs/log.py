@@ -199,6 +199,14 @@ class AgentLog:
         """The number of subscribers."""
         return len(self._subscriptions)
 
+    @property
+    def has_trace_reader(self) -> bool:
+        """Whether a line at the level `TRACE` would reach a sink or a subscriber."""
+        if self.level is Level.TRACE:
+            return True
+        readers = self._subscriptions
+        return bool(readers) and any(reader.level is Level.TRACE for reader in readers)
+
     @contextmanager
     def subscribe(
         self, level: Level, *, as_json: bool, recent: bool = False

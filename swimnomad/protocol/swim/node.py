@@ -82,6 +82,7 @@ from swimnomad.protocol.wire.codec import (
     known_probes,
 )
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
+from swimnomad.protocol.wire.frames import StreamReader
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.protocol.wire.messages import (
     Ack,
@@ -287,6 +288,11 @@ class SwimNode:
         """Start counting sent messages by kind. Several nodes may share `counts`."""
         self._context.sent = counts or SentCounts()
 
+    @property
+    def sent_counts(self) -> SentCounts | None:
+        """The counts that `count_kinds` has started, or None."""
+        return self._context.sent
+
     def open_datagram(self, data: bytes) -> tuple[bytes, ...]:
         """Return the undecoded messages in a packet, or () if it cannot be unpacked."""
         try:
@@ -294,12 +300,9 @@ class SwimNode:
         except MalformedMessage:
             return ()
 
-    def read_stream(self, data: bytes, *, is_answer: bool) -> StreamMessage | None:
-        """Decode one direction of a TCP connection. Return None if the data is malformed."""
-        try:
-            return self._streams.read(data, is_answer=is_answer)
-        except MalformedMessage:
-            return None
+    def stream_reader(self, *, is_answer: bool) -> StreamReader:
+        """Return a reader for one direction of a TCP connection, for an observer."""
+        return self._streams.reader(is_answer=is_answer)
 
     def check_queue(self) -> None:
         """Report any membership broadcasts dropped since the last check."""

@@ -145,13 +145,9 @@ class Streams:
         self._context.effects.append(WriteStream(stream, data))
         self._close(stream)
 
-    def read(self, data: bytes, *, is_answer: bool) -> StreamMessage | None:
-        """Decode one direction of a stream. Return None if the message is incomplete.
-
-        Raises:
-            MalformedMessage: If the bytes are not a valid message.
-        """
-        return self._codec.reader(is_answer).feed(data)
+    def reader(self, *, is_answer: bool) -> StreamReader:
+        """Return a reader for one direction of a stream."""
+        return self._codec.reader(is_answer)
 
     # --- inputs -----------------------------------------------------------------------------------
 

@@ -11,6 +11,7 @@ import trio
 
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
+from swimnomad.journal.packet_trace import JournalTrace, TraceFilter
 from swimnomad.journal.recipe import generator
 from swimnomad.journal.replay import replay
 from swimnomad.live.agent.agent import open_agent
@@ -19,6 +20,7 @@ from swimnomad.live.logs.log import AgentLog, Level, LogLine
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.protocol.swim.trace_lines import TraceLine
 from tests.live.agent.test_agent import alive, config, gossip_address
 
 pytestmark = pytest.mark.live
@@ -45,6 +47,13 @@ async def test_live_agent_journal_can_be_replayed(tmp_path: Path) -> None:
     assert outcome.difference is None
     assert outcome.inputs > 10
     assert outcome.effects > 10
+    traced: list[TraceLine] = []
+    trace = JournalTrace(traced.append, TraceFilter())
+    trace.feed(path.read_text().splitlines())
+    trace.finish()
+    messages = {(one.sender, one.receiver, one.message.serf, one.problem) for one in traced}
+    assert ("s2.global", "s1.global", "leave-intent", "") in messages
+    assert 0 <= traced[0].time < LIMIT
 
 
 async def test_sent_messages_are_journaled_before_agent_stops(tmp_path: Path) -> None:

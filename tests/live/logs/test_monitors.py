@@ -64,6 +64,22 @@ async def name_in(reader: LiveAgent, query: str, *writers: LiveAgent) -> str:
     return found[1].decode()
 
 
+async def test_trace_level_streams_the_gossip_messages_only_while_it_is_read() -> None:
+    async with open_agent(a_server("s1"), AgentLog(Level.INFO)) as first:
+        with trio.fail_after(PATIENCE):
+            async with reading(first, "plain=true&log_level=trace") as stream:
+                await until(lambda: first.log.has_trace_reader)
+                async with open_agent(server_config("s2")) as second:
+                    await second.facade.join([str(first.endpoint.address)])
+                    await text_until(
+                        stream,
+                        rb"(?s)\[TRACE\] packets: \S+ > s1.global  tcp  push-pull members=1 join"
+                        rb".* s1.global > s2.global  udp  ping seq=\d+\n"
+                        rb".* s2.global > s1.global  udp  ack seq=\d+\n",
+                    )
+            await until(lambda: not first.log.has_trace_reader)
+
+
 async def test_any_agent_can_monitor_any_other() -> None:
     """monitor-6, monitor-18, monitor-19, monitor-20, monitor-23, monitor-26"""
     async with open_agent(a_server("s1"), AgentLog(Level.INFO)) as first:

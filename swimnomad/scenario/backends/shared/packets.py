@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from swimnomad.protocol.swim.node import SwimNode
-from swimnomad.scenario.backends.shared.message_texts import describe_message, describe_raw
+from swimnomad.protocol.swim.tap import describe_write
+from swimnomad.protocol.wire.describe import describe_bytes, undecodable
+from swimnomad.scenario.backends.shared.message_texts import label_of
 
 SMALL = 12
 """Largest cluster for which the packets of all nodes are shown."""
@@ -46,7 +48,7 @@ class PacketDescriber:
         texts: list[str] = []
         for message in swim.open_datagram(data):
             if message not in known:
-                known[message] = describe_raw(message, self._shorten)
+                known[message] = label_of(describe_bytes(message, self._shorten))
             texts.append(known[message])
         described = self._packets[data] = tuple(texts) or _unreadable(data)
         return described
@@ -54,12 +56,13 @@ class PacketDescriber:
     def tcp(self, sender: str, data: bytes, *, is_answer: bool) -> tuple[str, ...]:
         """Describe a request or response on a TCP connection."""
         swim = self._nodes.get(sender)
-        message = None if swim is None else swim.read_stream(data, is_answer=is_answer)
-        return _unreadable(data) if message is None else (describe_message(message, self._shorten),)
+        if swim is None:
+            return _unreadable(data)
+        return (label_of(describe_write(swim, data, self._shorten, is_answer=is_answer)),)
 
     def _shorten(self, name: str) -> str:
         return self._names.get(name, name)
 
 
 def _unreadable(data: bytes) -> tuple[str]:
-    return (f"{len(data)} undecodable bytes",)
+    return (label_of(undecodable(data)),)

@@ -16,7 +16,7 @@ from swimnomad.base.cpu_quotas import quota_of
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Value, host_of_ip
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.journal.writer import Journal
+from swimnomad.journal.writer import Journal, OnLines
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.serf.inputs import (
@@ -87,6 +87,7 @@ class SimBackend(Backend):
         observe: Observe | None = None,
         has_journal: bool = True,
         on_disk_full: Callable[[OSError], None] | None = None,
+        on_journal_lines: OnLines | None = None,
         has_invariants: bool = False,
         logs: NodeLogs | None = None,
         app: Application | None = None,
@@ -95,7 +96,9 @@ class SimBackend(Backend):
         self._logs, self._app, self._on_app_effect = logs, app, on_app_effect
         self._stream, self._facts = stream, stream.facts
         self._app_traffic = Traffic()
-        self._journal = Journal(seed, journal_path, on_disk_full) if has_journal else None
+        self._journal = None
+        if has_journal:
+            self._journal = Journal(seed, journal_path, on_disk_full, on_journal_lines)
         self.world = World(seed, self._journal)
         self._observe = partial(observe, self.world) if observe else None
         if logs is not None:

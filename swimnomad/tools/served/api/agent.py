@@ -12,6 +12,7 @@ from swimnomad.base.names import Address, Value
 from swimnomad.live.agent.state_watch import StateWatch
 from swimnomad.live.logs.event_log import EventLog
 from swimnomad.live.logs.log import AgentLog, level_of
+from swimnomad.live.logs.packet_trace import PacketTrace
 from swimnomad.live.logs.raft_log import RaftEventLog
 from swimnomad.live.runtime.hub import EventHub
 from swimnomad.nomad.agent import Agent
@@ -87,6 +88,8 @@ class SimAgent:
         self._is_metered = False
         self._scheduler: Task | None = None
         host.companions.append(self)
+        if self.core:
+            host.witness = PacketTrace(self.core.serf.swim, self.log, host.faults).step
         if self.server:
             self.server.on_event = self._on_raft
             self.server.on_log = partial(self._write_log, "nomad")

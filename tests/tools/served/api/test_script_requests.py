@@ -160,6 +160,15 @@ def test_monitor_streams_the_log_across_a_replay(query):
             list(frames)
 
 
+def test_monitor_at_trace_level_streams_the_gossip_messages():
+    sim = nomad()
+    with sim.http("s1").stream("GET", "/v1/agent/monitor?log_level=trace") as response:
+        frames = response.iter_bytes()
+        log_until(frames, "[TRACE] packets: node-2.global > node-1.global  udp  ack seq=")
+        sim.partition("s1")
+        log_until(frames, "lost: the link is blocked")
+
+
 @pytest.mark.parametrize("server", ["s1", "s2", "s3"])
 def test_monitor_reaches_a_client_through_any_server(server):
     sim = nomad(clients=1)

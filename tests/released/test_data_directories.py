@@ -20,7 +20,7 @@ from swimnomad.live.storage.identity import client_ids
 from swimnomad.nomad.config.load import load_config
 from swimnomad.testing import local_cluster
 from tests.live.live_support import until
-from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD
+from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, THIRD
 
 LIMIT = 60.0
 
@@ -141,8 +141,9 @@ async def assert_holds_jobs_and_tokens(
         (SIXTH, "127.0.101"),
         (SEVENTH, "127.0.102"),
         (EIGHTH, "127.0.103"),
+        (NINTH, "127.0.104"),
     ],
-    ids=list("345678"),
+    ids=list("3456789"),
 )
 async def test_later_release_server_data_is_preserved(
     release: Path, network: str, tmp_path: Path
@@ -160,7 +161,7 @@ async def test_later_release_server_data_is_preserved(
 
 @pytest.mark.live
 @pytest.mark.parametrize(
-    "release", [THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH], ids=list("345678")
+    "release", [THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH], ids=list("3456789")
 )
 async def test_later_release_backup_can_be_restored(release: Path, tmp_path: Path) -> None:
     expected, backup = unpack(release, tmp_path), (release / "backup.snap").read_bytes()
@@ -178,9 +179,12 @@ async def test_later_release_backup_can_be_restored(release: Path, tmp_path: Pat
     ("release", "node_id"),
     [
         (FIRST, lambda nodes: nodes[0]["ID"]),
-        *((one, itemgetter(0)) for one in (SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH)),
+        *(
+            (one, itemgetter(0))
+            for one in (SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH)
+        ),
     ],
-    ids=list("12345678"),
+    ids=list("123456789"),
 )
 def test_client_identity_is_preserved(
     release: Path, node_id: Callable[[list[Any]], str], tmp_path: Path

@@ -14,7 +14,7 @@ import pytest
 from swimnomad.journal.replay import replay
 from swimnomad.tools.report.reader import read_record
 from tests.cli.cli_support import CommandLine
-from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD
+from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, THIRD
 from tests.tools.tune.formula_engine import FormulaEngine
 
 
@@ -39,6 +39,7 @@ def swimnomad(
         (SIXTH / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
         (SEVENTH / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
         (EIGHTH / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
+        (NINTH / "raft-journal.jsonl.gz", [45, 117, 166, 203]),
     ],
     ids=[
         "1-gossip",
@@ -50,6 +51,7 @@ def swimnomad(
         "6-raft",
         "7-raft",
         "8-raft",
+        "9-raft",
     ],
 )
 def test_released_journal_replays_identically(
@@ -63,7 +65,9 @@ def test_released_journal_replays_identically(
 
 
 @pytest.mark.parametrize("node", ["node-1", "node-2", "node-3"])
-@pytest.mark.parametrize("release", [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH], ids=list("45678"))
+@pytest.mark.parametrize(
+    "release", [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH], ids=list("456789")
+)
 def test_released_journal_with_product_and_raft_replays(
     swimnomad: CommandLine, release: Path, node: str
 ) -> None:
@@ -124,6 +128,7 @@ def test_replay_mismatch_reports_line_and_release(
         (SIXTH, "raft"),
         (SEVENTH, "raft"),
         (EIGHTH, "raft"),
+        (NINTH, "raft"),
     ],
 )
 def test_released_record_loads_fully_and_renders(
@@ -157,7 +162,7 @@ def lost_fields(released: Path, today: object) -> set[str]:
 def test_run_output_keeps_released_fields(swimnomad: CommandLine) -> None:
     outcome = swimnomad("run", str(SECOND / "raft.yaml"), "--seed", "7", "--json", "-")
     assert outcome.status == 0, outcome
-    for release in (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH):
+    for release in (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH):
         assert lost_fields(release / "result.json", outcome.json()) == set()
 
 
@@ -176,7 +181,9 @@ def test_files_written_by_diagnose_and_measure_still_run(swimnomad: CommandLine)
 
 
 @pytest.mark.parametrize("name", ["incident.yaml", "probed.yaml"])
-@pytest.mark.parametrize("release", [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH], ids=list("45678"))
+@pytest.mark.parametrize(
+    "release", [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH], ids=list("456789")
+)
 def test_files_written_by_later_releases_still_run(
     swimnomad: CommandLine, release: Path, name: str
 ) -> None:
@@ -186,14 +193,14 @@ def test_files_written_by_later_releases_still_run(
 def test_diagnose_output_keeps_released_fields(swimnomad: CommandLine) -> None:
     logs = THIRD.parents[1] / "tools" / "diagnose" / "incidents" / "consul-freeze-debug.tar.gz"
     today = swimnomad("diagnose", str(logs), "--scenario", "incident.yaml", "--json", "-").json()
-    for release in (THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH):
+    for release in (THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH):
         assert lost_fields(release / "diagnose.json", today) == set()
 
 
 def test_sweep_output_keeps_released_fields_and_columns(swimnomad: CommandLine) -> None:
     grid = ("--set", "cluster.overrides.probe_interval=500ms,1s", "--seeds", "1..3", "--jobs", "1")
     outcome = swimnomad("sweep", "kill-one", *grid, "--json", "-", "--csv", "sweep.csv")
-    for release in (SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH):
+    for release in (SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH):
         assert lost_fields(release / "sweep.json", outcome.json()) == set()
         released, today = (
             set(file.read_text().splitlines()[0].split(","))
@@ -212,11 +219,11 @@ def test_tune_output_keeps_released_fields(
     network = ("--latency", "1ms", "--loss", "0.3%")
     targets = ("--detect-within", "15s", "--false-verdicts", "1/month")
     outcome = swimnomad("tune", "--members", "3", *network, *targets, "--json", "-")
-    for release in (SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH):
+    for release in (SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH):
         assert lost_fields(release / "tune.json", outcome.json()) == set()
 
 
-@pytest.mark.parametrize("release", [SIXTH, SEVENTH, EIGHTH], ids=list("678"))
+@pytest.mark.parametrize("release", [SIXTH, SEVENTH, EIGHTH, NINTH], ids=list("6789"))
 def test_saved_cluster_state_gives_the_released_fields_and_cause(
     swimnomad: CommandLine, release: Path
 ) -> None:

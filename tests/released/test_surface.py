@@ -7,11 +7,24 @@ from pathlib import Path
 
 import pytest
 
-from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD, surface
+from tests.released import (
+    EIGHTH,
+    FIFTH,
+    FIRST,
+    FOURTH,
+    NINTH,
+    SECOND,
+    SEVENTH,
+    SIXTH,
+    THIRD,
+    surface,
+)
 
 
 @pytest.mark.parametrize(
-    "release", [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH], ids=list("12345678")
+    "release",
+    [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH],
+    ids=list("123456789"),
 )
 def test_released_names_still_exist(release: Path) -> None:
     old = json.loads((release / "surface.json").read_text())

@@ -48,6 +48,7 @@ nav:
       - how-to/embed.md
       - how-to/app.md
       - how-to/testing.md
+      - how-to/ci.md
       - how-to/simulated-api.md
       - how-to/real-peers.md
       - how-to/agents.md

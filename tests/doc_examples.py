@@ -23,6 +23,7 @@ PAGES = (
     "README.md",
     "docs/tutorial-flaps.md",
     "docs/how-to/rolling-restart.md",
+    "docs/how-to/ci.md",
     "docs/explanation/swim.md",
 )
 VARIES = "…\n"

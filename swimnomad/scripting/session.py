@@ -17,7 +17,7 @@ from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.attaching import targets_in, with_aliases
 from swimnomad.scenario.results.app_failures import app_check
-from swimnomad.scenario.results.terminal import check_lines
+from swimnomad.scenario.results.check_text import check_lines
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scenario.spec.quantities import NODES_MAX
 from swimnomad.scenario.spec.targets import raft_role

@@ -19,13 +19,15 @@ from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.hash_seed import fix_hash_seed
 from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option, app_options
-from swimnomad.cli.simulate.run_options import check_parent
+from swimnomad.cli.simulate.run_options import check_parent, junit_option, write_junit
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
     from rich.progress import TaskID
 
-    from swimnomad.tools.explore.search import Found, OnProgress, OnShrink
+    from swimnomad.base.junit import Case
+    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.tools.explore.search import Found, OnProgress, OnShrink, SearchReport
     from swimnomad.tools.explore.shrink import Shrunk
 
 RUNS_MAX = 1_000_000
@@ -72,6 +74,7 @@ RUNS_MAX = 1_000_000
     metavar="FILE",
     help="Scenario file to write if a violation is found. [default: SCENARIO-found.yaml]",
 )
+@junit_option
 @option(
     "--compat",
     type=click.Choice(["safe", "upstream"]),
@@ -91,6 +94,7 @@ def command(
     jobs: int | None,
     cluster: str | None,
     out: Path | None,
+    junit: Path | None,
     compat: str | None,
 ) -> int:
     """Search random fault schedules for invariant violations.
@@ -111,6 +115,7 @@ def command(
     """
     import msgspec
 
+    from swimnomad.base.junit import Case, Suite
     from swimnomad.base.prose import plural
     from swimnomad.tools.explore.search import search
     from swimnomad.tools.explore.shrink import runs_max
@@ -129,7 +134,7 @@ def command(
         out,
         *(out.with_name(one.name) for one in inputs if numbered.fullmatch(one.name)),
     ):
-        check_outputs(inputs, {"--out": target})
+        check_outputs(inputs, {"--out": target, "--junit": junit})
     stops = scenario.cluster.runs_commands if stops_at_first is None else stops_at_first
     start = perf_counter()
     progress = _progress(runs, runs_max(scenario.cluster))
@@ -157,17 +162,41 @@ def command(
     words += ["--compat", compat] if compat else []
     words += [f"--include={name}" for name in include] + [f"--exclude={name}" for name in exclude]
     words += ["--keep-going"] if stops_at_first is False else []
-    unwritten = Unwritten()
+    unwritten, failures = Unwritten(), []
     for place, found in enumerate(report.found, 1):
         target = out if place == 1 else out.with_stem(f"{out.stem}-{place}")
-        for line in _lines(target, found):
-            click.echo(line)
+        text = "\n".join(_lines(target, found))
+        click.echo(text)
+        failures.append(Case(found.invariant, "failure", found.shrunk.failure.text, text))
         with unwritten.deferred(target):
             _write(target, found, shlex.join([*words, *programs.arguments]))
-    for line in closing_lines(report, scenario.cluster):
+    closing = list(closing_lines(report, scenario.cluster))
+    for line in closing:
         click.echo(line)
+    if junit is not None:
+        cases = [*failures, *_other_cases(report, scenario)]
+        with unwritten.deferred(junit):
+            write_junit([Suite(f"explore {file.word}", cases, took, "\n".join(closing))], junit)
     unwritten.raise_any()
     return OPERATION_FAILED if report.found or doubts(report) else 0
+
+
+def _other_cases(report: SearchReport, scenario: Scenario) -> Iterator[Case]:
+    """Yield a test case for each claim that was not violated. It passes only if that is proved."""
+    from swimnomad.base.junit import Case
+    from swimnomad.base.prose import plural
+    from swimnomad.tools.explore.verdict import checked_claims, doubts
+
+    violated, reasons = {found.invariant for found in report.found}, doubts(report)
+    for claim in checked_claims(report, scenario):
+        if claim in violated:
+            continue
+        if violated:
+            yield Case(claim, "skipped", "unknown, because a run reports only its first violation")
+        elif reasons:
+            yield Case(claim, "error", f"outcome unknown: {'; '.join(reasons)}")
+        else:
+            yield Case(claim, "passed", f"no violation in {plural(report.runs, 'run')}")
 
 
 def _run_command(file: Path, shrunk: Shrunk) -> str:

@@ -39,7 +39,7 @@ from swimnomad.scenario.facts.events import (
     StartedConverged,
     StepStarted,
 )
-from swimnomad.scenario.results.terminal import check_lines
+from swimnomad.scenario.results.check_text import check_lines
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.kinds import word_of
 from swimnomad.scenario.steps.nodes import ForceLeaveStep

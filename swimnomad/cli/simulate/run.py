@@ -26,6 +26,7 @@ from swimnomad.cli.simulate.report_directory import (
 )
 from swimnomad.cli.simulate.run_options import (
     SEED_MAX,
+    junit_option,
     output_option,
     parse_settings,
     seeds_option,
@@ -95,6 +96,7 @@ if TYPE_CHECKING:
     "json_path",
     help="Write the result to FILE as JSON (a list for several runs); use - for standard output.",
 )
+@junit_option
 @output_option(
     "--journal",
     help="Write a journal of every node's inputs for `replay` (single run on sim only).",
@@ -151,6 +153,7 @@ def command(
     jobs: int | None,
     cluster: str | None,
     json_path: Path | None,
+    junit: Path | None,
     journal: Path | None,
     report: Path | None,
     logs: Path | None,
@@ -238,7 +241,9 @@ def command(
         Runs,
         files,
         backend,
-        RunOutputs(json_path, journal, report, has_journals=not no_journal, packets=packets),
+        RunOutputs(
+            json_path, journal, report, has_journals=not no_journal, packets=packets, junit=junit
+        ),
         narrate=narrate,
         cluster=cluster,
         verbose=verbose,

@@ -14,8 +14,9 @@ from swimnomad.cli.common.options import option, option_reader
 from swimnomad.scenario.spec.quantities import LARGE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
+    from swimnomad.base.junit import Suite
     from swimnomad.scenario.steps.base.kinds import Scenario
     from swimnomad.tools.sweep.grid import Setting
 
@@ -69,8 +70,7 @@ skip_idle_option = option(
 )
 
 
-@option_reader
-def check_parent(path: Path) -> Path:
+def _checked_parent(path: Path) -> Path:
     """Validate an output path up front, so that a long run does not end in a write error."""
     if path == STDOUT:
         return path
@@ -81,9 +81,31 @@ def check_parent(path: Path) -> Path:
     return path
 
 
+check_parent = option_reader(_checked_parent)
 output_option = partial(
     option, type=click.Path(path_type=Path), metavar="FILE", callback=check_parent
 )
+
+
+@option_reader
+def _check_junit_path(path: Path) -> Path:
+    if path == STDOUT:
+        raise click.BadParameter("expected a file, not standard output")
+    return _checked_parent(path)
+
+
+junit_option = output_option(
+    "--junit",
+    callback=_check_junit_path,
+    help="Write a JUnit XML report for CI to FILE, with a test case for each check.",
+)
+
+
+def write_junit(suites: Sequence[Suite], path: Path) -> None:
+    """Write the report of `--junit`."""
+    from swimnomad.base.junit import junit_xml
+
+    path.write_bytes(junit_xml(suites))
 
 
 def echo_model_limits(scenarios: Iterable[Scenario]) -> None:

@@ -22,6 +22,7 @@ from swimnomad.cli.simulate.report_directory import (
     clear_report,
     journals_in,
 )
+from swimnomad.cli.simulate.run_options import write_junit
 from swimnomad.cli.simulate.scenario_file import ScenarioFile
 from swimnomad.errors import DISK_FULL, error_text
 
@@ -37,7 +38,7 @@ LARGE_JOURNAL_BYTES = 1_000_000
 
 @dataclass
 class RunOutputs:
-    """The files of one command, as `--json`, `--journal` and `--report` name them."""
+    """The files of one command, as options such as `--json` and `--report` name them."""
 
     json_path: Path | None = None
     journal: Path | None = None
@@ -45,6 +46,7 @@ class RunOutputs:
     has_journals: bool = True
     """Whether to save journals in the report directory."""
     packets: PacketOptions | None = None
+    junit: Path | None = None
     unwritten: Unwritten = field(default_factory=Unwritten, init=False)
     """The files that could not be written, which are reported after the results."""
     _reports: RunReports | None = field(default=None, init=False)
@@ -57,9 +59,9 @@ class RunOutputs:
         return STDOUT in (self.json_path, self._trace_path)
 
     @property
-    def is_empty(self) -> bool:
-        """Whether neither a file nor a trace was requested."""
-        return not (self.json_path or self.journal or self.report or self.packets)
+    def needs_journal(self) -> bool:
+        """Whether an output is made from the journal, or has its hash."""
+        return bool(self.json_path or self.journal or self.report or self.packets)
 
     @property
     def _trace_path(self) -> Path | None:
@@ -67,7 +69,7 @@ class RunOutputs:
 
     def check(self, inputs: Collection[Path]) -> None:
         """Raise `UsageError` if one of the named files would overwrite an input."""
-        named = {"--json": self.json_path, "--journal": self.journal}
+        named = {"--json": self.json_path, "--journal": self.journal, "--junit": self.junit}
         check_outputs(inputs, {**named, "--packet-json": self._trace_path})
 
     def start_one(self, inputs: Collection[Path]) -> Path | None:
@@ -129,6 +131,27 @@ class RunOutputs:
         elif self.json_path is not None:
             with self.unwritten.deferred(self.json_path):
                 write_json(data, self.json_path)
+
+    def write_junit(
+        self,
+        results: Sequence[tuple[ScenarioFile, Result]],
+        repeat: Callable[[ScenarioFile, int], str],
+        total: int = 1,
+    ) -> None:
+        """Write the results to `--junit`, if it was given. `total` runs were requested."""
+        if self.junit is None:
+            return
+        from swimnomad.base import junit
+        from swimnomad.scenario.results.junit import suite_of
+
+        suites = [suite_of(one, file.word, repeat(file, one.seed)) for file, one in results]
+        if len(results) < total:
+            text = f"only {len(results)} of {total} runs have finished"
+            suites.append(
+                junit.Suite("swimnomad run", [junit.Case("all runs finish", "error", text)])
+            )
+        with self.unwritten.deferred(self.junit):
+            write_junit(suites, self.junit)
 
     def create_directory_of(self, file: ScenarioFile, seed: int) -> Path | None:
         """Create and return the report directory for one of several runs."""

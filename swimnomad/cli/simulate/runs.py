@@ -116,6 +116,7 @@ class Runs:
                 click.echo()
             print_report(result, console(), verbose=self.verbose)
         self.outputs.finish_one(directory, result)
+        self.outputs.write_junit([(file, result)], self._repeat_command)
         self.outputs.unwritten.raise_any()
         return 0 if result.passed else OPERATION_FAILED
 
@@ -157,6 +158,8 @@ class Runs:
             finally:
                 if self.outputs.json_path is not None:
                     self.outputs.write_json(msgspec.json.encode(many.results()))
+                finished = [(case.file, one) for case in cases for one in case.ordered]
+                self.outputs.write_junit(finished, self._repeat_command, total)
                 self.outputs.write_index()
         self.outputs.unwritten.raise_any()
         return status
@@ -235,7 +238,7 @@ class Runs:
             keep_in=directory and directory / AGENTS,
             base=self.base,
             # Hashing the journal slows a run down, so do it only if the hash is shown or stored.
-            has_journal=self.verbose or not self.outputs.is_empty,
+            has_journal=self.verbose or self.outputs.needs_journal,
             journal_path=self.outputs.journal_in(
                 directory if self._capabilities.has_journal else None
             ),

@@ -12,6 +12,7 @@ from typing import Annotated, NamedTuple, get_type_hints
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.base.texts import printable
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.scenario.facts.applications import AppError
@@ -20,6 +21,7 @@ from swimnomad.scenario.facts.failures import CloseCall
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.facts.nomad_clients import ClientDown
 from swimnomad.scenario.facts.queues import NOTABLE_DEPTH
+from swimnomad.scenario.results.check_text import check_lines
 
 SHORTENED_FAULT = "timing"
 """The name of the failure for a fault that a late start has cut to less than half."""
@@ -485,6 +487,19 @@ class Result(Value, frozen=True):
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""
         return msgspec.json.encode(self)
+
+    def assert_passed(self) -> None:
+        """Do nothing if the run has passed. Use this in a test, instead of `assert result.passed`.
+
+        Raises:
+            AssertionError: If it has failed. The message lists the failed checks.
+        """
+        __tracebackhide__ = True  # pytest then points at the caller.
+        if not self.passed:
+            failed = (check for check in self.checks if not check.passed)
+            lines = [f"{self.scenario} failed on {self.backend} with seed {self.seed}"]
+            lines += (line for check in failed for line in check_lines(check))
+            raise AssertionError("\n".join(map(printable, lines)))
 
 
 @cache

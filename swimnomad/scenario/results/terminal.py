@@ -13,8 +13,8 @@ from msgspec.structs import replace
 from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.flap_text import flap_rows
-from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.messages import DROP_TEXTS, WARNING_TEXTS
+from swimnomad.scenario.results.check_text import INDENT, check_lines
 from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP, Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.units import show_seconds
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 
 WIDTH = 80
 FLAP_ROWS_MAX = 10
-INDENT = " " * len("PASS  ")
 _BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:ms|s|min|h)\b)")
 _DURATION = re.compile(r"[\d.]+ (?:ms|s|min|h)\b")
 _NO_BREAK = "\N{NO-BREAK SPACE}"
@@ -76,14 +75,6 @@ def report_lines(result: Result, width: int = WIDTH, *, verbose: bool = False) -
             lines.append("")
         lines += block
     return lines
-
-
-def check_lines(check: CheckResult) -> list[str]:
-    """Return a check's status with what was measured and, if it failed, what was expected."""
-    if not check.passed:
-        return [f"FAIL  {check.name}: {check.measured}", f"{INDENT}expected: {check.expected}"]
-    limit = "" if check.limit_s is None else f" (limit {show_seconds(check.limit_s)})"
-    return [f"PASS  {check.measured}{limit}"]
 
 
 def _wrap(text: str, width: int, indent: str) -> list[str]:

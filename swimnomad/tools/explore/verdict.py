@@ -11,6 +11,9 @@ from swimnomad.scenario.running.repeatability import USUAL_CAUSES
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.settings import profile_of
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.servers import RecoverStep
+from swimnomad.sim.invariants import INVARIANTS, RAFT_INVARIANTS
 from swimnomad.tools.explore.repertoire import Repertoire
 from swimnomad.tools.explore.search import SearchReport
 
@@ -54,16 +57,30 @@ def closing_lines(report: SearchReport, cluster: ScenarioCluster) -> Iterator[st
         yield f"outcome unknown: {'; '.join(reasons)}" if reasons else "no violations found"
 
 
-def _coverage(
-    report: SearchReport, repertoire: Repertoire, cluster: ScenarioCluster
-) -> Iterator[str]:
+def checked_claims(report: SearchReport, scenario: Scenario) -> list[str]:
+    """Return what each run of a search was checked for: invariants, or claims about the code."""
+    cluster = scenario.cluster
+    if cluster.runs_own_code:
+        return _claims_about_code(report.repertoire, cluster)
+    names = [name for name in INVARIANTS if cluster.raft or name not in RAFT_INVARIANTS]
+    has_recovery = any(isinstance(step.args, RecoverStep) for step in scenario.steps)
+    return [*names, "recovery"] if has_recovery else names
+
+
+def _claims_about_code(repertoire: Repertoire | None, cluster: ScenarioCluster) -> list[str]:
     checked = ["no assertion fails", "no exception is uncaught"]
-    for test in repertoire.tests:
+    for test in repertoire.tests if repertoire else ():
         assert isinstance(test.within, float)
         checked.append(f"the tests finish within {show_seconds(test.within)} of the last fault")
     if cluster.declares_members:
         checked.append("member lists converge")
-    yield f"checked: {listed(list(dict.fromkeys(checked)))}"
+    return list(dict.fromkeys(checked))
+
+
+def _coverage(
+    report: SearchReport, repertoire: Repertoire, cluster: ScenarioCluster
+) -> Iterator[str]:
+    yield f"checked: {listed(_claims_about_code(repertoire, cluster))}"
     if not repertoire.tests:
         remedy = "a `finished` check" if cluster.app else "a program with `test: true`"
         yield f"not checked: that the application still works after a fault; add {remedy}"

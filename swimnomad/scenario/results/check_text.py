@@ -1,0 +1,16 @@
+"""The lines with which every output states the result of a check."""
+
+from __future__ import annotations
+
+from swimnomad.scenario.facts.events import CheckResult
+from swimnomad.scenario.spec.units import show_seconds
+
+INDENT = " " * len("PASS  ")
+
+
+def check_lines(check: CheckResult) -> list[str]:
+    """Return a check's status with what was measured and, if it failed, what was expected."""
+    if not check.passed:
+        return [f"FAIL  {check.name}: {check.measured}", f"{INDENT}expected: {check.expected}"]
+    limit = "" if check.limit_s is None else f" (limit {show_seconds(check.limit_s)})"
+    return [f"PASS  {check.measured}{limit}"]

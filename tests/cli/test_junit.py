@@ -64,7 +64,8 @@ def test_each_scenario_and_seed_is_a_suite(command):
     [
         ("duration: 1s", [Skipped]),
         (
-            "steps: [kill: node-2, pause: random 3, kill: node-1], expect: [{detected: , within: 9s}]",
+            "steps: [kill: node-2, pause: random 3, kill: node-1],"
+            " expect: [{detected: , within: 9s}]",
             [Failure, Skipped],
         ),
     ],
@@ -113,7 +114,7 @@ def test_search_with_an_unknown_outcome_passes_nothing(command):
     assert (status, set(cases.values())) == (1, {Error})
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_violation_is_a_failure(command, monkeypatch):
     undone_fixes.upgraded_server_keeps_its_address_id(monkeypatch)
     cluster = "nodes: 3, raft: true, raft-protocol: 2"

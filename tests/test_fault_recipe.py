@@ -24,6 +24,7 @@ steps:
   - {at: 100s, deafen: {target: node-2, for: 20s}}
   - {at: 150s, deafen: node-2, id: second}
   - {at: 170s, heal: second}
+  - {at: 200s, deafen: {target: node-2, for: 1s, every: 10s, times: 2}}
 expect:
   - converged:
   - {invariants: , always: true}
@@ -91,11 +92,14 @@ def test_recipe_applies_and_touches_at_most_three_source_files() -> None:
 def test_new_fault_is_applied_undone_and_described(project, options) -> None:
     run = ("-m", "swimnomad", "run", "deaf.yaml", "--report", "out", *options)
     output = " ".join(python(project, *run).split())
-    assert "deafened node-2 for 20" in output
+    assert "deafened node-2 for up to 20" in output
     (journal,) = (project / "out").glob("journal*")
+    lines = [json.loads(line) for line in journal.read_text().splitlines()]
+    starts = [line["time"] for line in lines if line.get("fault") == "deafen" and line["on"]]
+    assert starts == [100, 150, 200, 210]
     received = [
         line["time"]
-        for line in map(json.loads, journal.read_text().splitlines())
+        for line in lines
         if (line.get("node"), line.get("input")) == ("node-2", "DatagramReceived")
     ]
     for start, end in ((100, 120), (150, 170)):

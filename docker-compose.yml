@@ -105,7 +105,8 @@ services:
     volumes: ["e3:/var/lib/swimnomad", *settings, *acls]
 
   # Replicas for --scale: server-1, server-2, … and client-1, client-2, …. Each has a directory in
-  # its service's volume, and a port that the engine picks.
+  # its service's volume, and a port that the engine picks. With `deploy.replicas: 0` in place of
+  # `scale`, `up --wait` fails on Compose 5.3 (docker/compose#13899).
   server:
     <<: *agent
     # A replica gives up its vote when it stops, because the next `up` may not start it. That needs
@@ -113,13 +114,13 @@ services:
     command: agent --config /etc/swimnomad --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-3} --retry-interval 1s --leave-on-terminate
     stop_grace_period: 30s
     depends_on: [s1, s2, s3]
-    deploy: {mode: replicated, replicas: "${SWIMNOMAD_EXTRA_SERVERS:-0}"}
+    scale: ${SWIMNOMAD_EXTRA_SERVERS:-0}
     environment: {REPLICA_OF: server}
     ports: ["127.0.0.1::4646"]
     volumes: ["servers:/var/lib/swimnomad", *settings, *acls]
   client:
     <<: *client
-    deploy: {mode: replicated, replicas: "${SWIMNOMAD_EXTRA_CLIENTS:-0}"}
+    scale: ${SWIMNOMAD_EXTRA_CLIENTS:-0}
     environment: {REPLICA_OF: client}
     ports: ["127.0.0.1::4646"]
     volumes: ["clients:/var/lib/swimnomad", *settings]

@@ -11,6 +11,18 @@ install_compose() {
   ln -sf "$(command -v docker-compose)" "$DOCKER_CONFIG/cli-plugins/"
 }
 
+# This version treats services without replicas differently, and conda-forge does not have it.
+# `go install` refuses the module, because of the directives in its go.mod.
+install_compose_5_3() {
+  local bin="$PWD/.venv/compose-5.3" module=github.com/docker/compose/v5@v5.3.1
+  if [ ! -x "$bin/docker-compose-5.3" ]; then
+    echo "== building Compose 5.3"
+    go mod download "$module"
+    CGO_ENABLED=0 go build -C "$(go env GOMODCACHE)/$module" -o "$bin/docker-compose-5.3" ./cmd
+  fi
+  export PATH="$bin:$PATH"
+}
+
 # Make sure that an engine answers; one that we start ends with the shell. Where none can run,
 # SWIMNOMAD_NO_ENGINE says why, and the tests that need one are skipped with that reason.
 start_engine() {

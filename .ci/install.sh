@@ -70,5 +70,6 @@ install_for() {
     install_go
     install_products
   fi
+  if [[ $* =~ containers ]]; then install_compose_5_3; fi
   if [[ $* =~ kubernetes ]]; then install_kubernetes; fi
 }

@@ -24,6 +24,7 @@ PROGRAMS = {
     "chromium": "the Debian package chromium",
     "consul": "the conda-forge package consul, version 1.7.3",
     "curl": "the Debian package curl",
+    "docker-compose-5.3": "it as `install_compose_5_3` in .ci/engine.sh does",
     "dskit-node": "it with `go install -C examples/dskit`",
     "fping": "the Debian package fping",
     "go": "Go, or requirements/go.txt",

@@ -40,8 +40,12 @@ def test_services_have_only_what_podman_compose_passes_on() -> None:
         # Podman rejects `if_not_present`, and docker-compose 1.29 its synonym `missing`.
         assert service.get("pull_policy") in (None, "never")
         assert "healthcheck" in service  # Its --wait ignores the image's.
-        if "deploy" in service:
-            assert service["deploy"]["mode"] == "replicated"  # Otherwise it ignores `replicas`.
+
+
+def test_replicas_are_set_with_scale() -> None:
+    """With `deploy.replicas: 0`, `up --wait` fails on Compose 5.3."""
+    services = services_of("docker-compose.yml")
+    assert [key for one in services for key in one if key in ("scale", "deploy")] == ["scale"] * 2
 
 
 def test_debugging_and_faults_are_open_only_behind_loopback_ports() -> None:

@@ -182,3 +182,8 @@ def test_invalid_config_file_error_is_reported(
     file = tmp_path / "agent.hcl"
     file.write_text(text)
     swimnomad("agent", "-c", str(file)).assert_usage_error(*named)
+
+
+def test_dev_agent_shows_that_it_rejoins_after_a_leave() -> None:
+    shown: Any = describe_config(config_of("--dev"))
+    assert shown["Server"]["RejoinAfterLeave"] is True

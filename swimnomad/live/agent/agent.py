@@ -173,7 +173,7 @@ class LiveAgent:
         snapshot_file = snapshot_path(config)
         if snapshot_file is not None:
             self._snapshot = SnapshotFile(
-                snapshot_file, log.write, rejoins_after_leave=rejoins_after_leave(config)
+                snapshot_file, log.write, rejoins_after_leave=config.rejoins_after_leave
             )
         self._first = [start]
         self.endpoint = GossipEndpoint(
@@ -364,16 +364,6 @@ class LiveAgent:
 
     def _shown_tls(self, config: AgentConfig) -> TlsConfig:
         return msgspec.structs.replace(config.tls, checksum=self._tls.checksum)
-
-
-def rejoins_after_leave(config: AgentConfig) -> bool:
-    """Return whether a server that left rejoins its previous peers on restart.
-
-    Nomad 1.0.4 always rejoins, so this is true unless either `rejoin_after_leave` key is false.
-    """
-    return config.gossip.rejoin_after_leave and bool(
-        config.foreign.get("server.rejoin_after_leave", True)
-    )
 
 
 @asynccontextmanager

@@ -168,8 +168,9 @@ class _Reply:
         """Finish the response, including the error if there is one."""
         text = "" if failure is None or failure.code is None else str(failure)
         if not self.has_begun:
-            status = 200 if failure is None or failure.code is None else failure.code
-            answer = HttpAnswer(status, text_answer(status, text).body, self.content_type)
+            answer = HttpAnswer(content_type=self.content_type)
+            if failure is not None and failure.code is not None:
+                answer = text_answer(failure.code, text)
             await send_answer(self.scope, self.deliver, answer, self.extra)
             return
         if text:

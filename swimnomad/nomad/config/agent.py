@@ -105,6 +105,16 @@ class AgentConfig(Redacted, frozen=True):
         return "" if self.dev_mode else self.data_dir
 
     @property
+    def rejoins_after_leave(self) -> bool:
+        """Whether a server that left rejoins its previous peers on restart.
+
+        Nomad 1.0.4 always rejoins, so this is true unless either `rejoin_after_leave` key is false.
+        """
+        return self.gossip.rejoin_after_leave and bool(
+            self.foreign.get("server.rejoin_after_leave", True)
+        )
+
+    @property
     def authoritative_region(self) -> str:
         """The region that is the source of truth for ACL policies and global tokens."""
         return self.server.authoritative_region or self.region

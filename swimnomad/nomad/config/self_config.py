@@ -100,6 +100,8 @@ def _value_of(config: AgentConfig, path: str, key: Key) -> object:
             if value is None:  # server_join was not given: its defaults are shown
                 value = ServerJoin()
         return value
+    if path == "server.rejoin_after_leave" and config.server.enabled:
+        return config.rejoins_after_leave
     default = _DEV_FOREIGN.get(path, key.default) if config.dev_mode else key.default
     if path == "client.meta" and config.client.enabled:
         default = _CONNECT_META

@@ -62,7 +62,7 @@ async def test_all_http_methods_are_accepted(one: Served, method: str) -> None:
     """http-12, monitor-22"""
     response = await one.send(method, f"{PATH}?server_id=nope")
     assert (response.status, response.text) == (400, "unknown Nomad server nope")
-    assert response.headers["content-type"] == "application/json"
+    assert response.headers["content-type"] == "text/plain; charset=utf-8"
 
 
 async def test_log_is_streamed_in_frames_with_heartbeats(one: Served) -> None:

@@ -119,8 +119,13 @@ def describe_difference(
     recorded = exchange["response"]
     if response.status_code != recorded["status"]:
         return f"status {response.status_code}, not {recorded['status']}: {response.text[:100]}"
+    headers = dict(recorded["headers"])
+    if exchange["request"]["path"] == "/v1/agent/monitor" and response.is_error:
+        headers["content-type"] = (
+            "text/plain; charset=utf-8"  # As in Nomad 1.11.3; 1.0.4 claims JSON.
+        )
     for name in ("content-type", "content-encoding", "vary"):
-        if response.headers.get(name) != recorded["headers"].get(name):
+        if response.headers.get(name) != headers.get(name):
             return f"{name}: {response.headers.get(name)!r}"
     wanted = recorded["body"] or ""
     if isinstance(wanted, str):

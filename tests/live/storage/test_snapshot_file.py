@@ -16,13 +16,14 @@ import trio
 
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
-from swimnomad.live.agent.agent import LiveAgent, open_agent, rejoins_after_leave
+from swimnomad.live.agent.agent import LiveAgent, open_agent
 from swimnomad.live.logs.log import AgentLog, Level, LogLine
 from swimnomad.live.storage import serf_snapshot as snapshot_file
 from swimnomad.live.storage.serf_snapshot import SIZE_MIN, SnapshotFile
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, Ports, ServerConfig
 from swimnomad.nomad.config.load import load_config
+from swimnomad.nomad.config.self_config import describe_config
 from swimnomad.protocol.serf.events import Member, MemberFailed, Status, UserEventReceived
 from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent
 from swimnomad.protocol.serf.node import SerfNode
@@ -295,4 +296,5 @@ def test_server_rejoins_after_leave_unless_disabled_in_config(
     keys: dict[str, object], rejoins: bool
 ) -> None:
     loaded = load_config((), {"server.enabled": True, "data_dir": "/data", **keys})
-    assert rejoins_after_leave(loaded.config) is rejoins
+    assert loaded.config.rejoins_after_leave is rejoins
+    assert describe_config(loaded.config)["Server"]["RejoinAfterLeave"] is rejoins

@@ -99,8 +99,17 @@ class Connection:
             sock.bind((source, 0))
             with suppress(BlockingIOError):  # The first read or write reports the outcome.
                 sock.connect(self._peer)
-        except OSError:
-            self.close()
+        except OSError as error:
+            self._fail(error)
+
+    def _fail(self, error: OSError) -> None:
+        """Close the connection. The node sees a reset, unless the peer has refused it."""
+        if isinstance(error, ConnectionRefusedError):
+            for end in self.streams.values():
+                assert end.peer is not None
+                world = self._table.world
+                world.schedule.at(world.now, self._network.fail, end.peer, "connection refused")
+        self.close()
 
     def _on_ready(self, events: int) -> None:
         if self._socket is None:  # An earlier event of the same poll has closed it.
@@ -111,8 +120,8 @@ class Connection:
                     del self._unsent[: self._socket.send(self._unsent)]
                 if events & selectors.EVENT_READ:
                     self._on_data(self._socket.recv(READ_BYTES))
-        except OSError:
-            self.close()
+        except OSError as error:
+            self._fail(error)
         self._update_events()
 
     def _on_data(self, data: bytes) -> None:
@@ -156,7 +165,7 @@ class Connection:
         """Do nothing: the network sends no packets to a connection."""
 
     def is_listening(self) -> bool:
-        """Return True. If the peer refuses the real connection, the simulated one is reset."""
+        """Return True. Only the real connection shows whether the peer is listening."""
         return True
 
     def can_accept(self) -> bool:

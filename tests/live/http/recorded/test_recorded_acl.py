@@ -185,7 +185,10 @@ async def test_responses_match_recording(tmp_path):
 def check_response(exchange):
     ours, recorded = _answers[exchange["name"]], exchange["response"]
     assert ours.status == recorded["status"], ours.text
-    assert ours.headers.get("content-type") == recorded["headers"].get("Content-Type")
+    content_type = recorded["headers"].get("Content-Type")
+    if exchange["request"]["path"] == "/v1/agent/monitor" and ours.status != 200:
+        content_type = "text/plain; charset=utf-8"  # As in Nomad 1.11.3; 1.0.4 claims JSON.
+    assert ours.headers.get("content-type") == content_type
     if recorded["body_kind"] == "base64":
         assert ours.text == "\0".join(COMMAND_LINE)
     elif recorded["body_kind"] != "json":

@@ -214,3 +214,8 @@ def test_memberlist_nodes_show_nothing_of_serf(first):
 def test_unsupported_clusters_are_refused_with_the_reason(first, options, reason):
     with pytest.raises(ConfigError, match=reason):
         Cluster(3, **{"listen": first[0], **options})
+
+
+def test_join_to_an_address_without_a_listener_is_refused(cluster, net):
+    reply = cluster.http("node-1", timeout=60).put(f"/v1/agent/join?address={net}.200").json()
+    assert (reply["num_joined"], "connection refused" in reply["error"]) == (0, True)

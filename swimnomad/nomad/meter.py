@@ -55,7 +55,8 @@ _NO_ALLOCATIONS: Final = (
 )
 _NO_JOBS: Final = (
     *(f"nomad.blocked_evals.total_{what}" for what in ("blocked", "escaped", "quota_limit")),
-    *(f"nomad.broker.total_{what}" for what in ("blocked", "ready", "unacked", "waiting")),
+    *(f"nomad.broker.total_{what}" for what in ("pending", "ready", "unacked", "waiting")),
+    "nomad.broker.total_blocked",  # The name of `total_pending` before Nomad 1.5.
     "nomad.plan.queue_depth",
 )
 """Scheduler gauges that Nomad dashboards expect. They are always zero here."""

@@ -13,16 +13,6 @@ from swimnomad.sim.schedule import Schedule
 POLL_INTERVAL: Final = 1.0
 LINGER: Final = 120.0
 """Seconds after a request for metrics during which samples are still taken."""
-MISSING_METRICS: Final = {
-    "nomad.runtime.": "there is no process",
-    "nomad.swimnomad.driver.": "there are no sockets",
-    "nomad.client.host.": "there is no machine",
-    "nomad.nomad.client.get_client_allocs": "clients do not ask for allocations",
-    "nomad.memberlist.gossip": "computation takes no time",
-    "nomad.serf.snapshot.": "Serf's snapshot is not written to a disk",
-    "nomad.serf.coordinate.": "coordinates are off",
-}
-"""The prefixes of the metrics that only real agents have, with the reason."""
 
 
 class Metering:

@@ -9,12 +9,14 @@ from prometheus_client.parser import text_string_to_metric_families
 from swimnomad import Simulation
 from swimnomad.nomad.meter import Meter
 from swimnomad.testing import running_cluster
-from swimnomad.tools.served.api.metering import LINGER, MISSING_METRICS
+from swimnomad.tools.served.api.metering import LINGER
 from tests.metrics_page import PAGE, page_rows
 from tests.tools.served.api.test_script_requests import node_id, nomad, roles
 
 PATH = "/v1/metrics?format=prometheus"
 HEALTHY, TOLERANCE = "nomad_nomad_autopilot_healthy", "nomad_nomad_autopilot_failure_tolerance"
+SCRIPT = runpy.run_path(str(PAGE.parents[2] / "scripts/missing_metrics.py"))
+MISSING = tuple(prefix.replace(".", "_") for prefix in SCRIPT["MISSING_METRICS"])
 
 
 def parsed(response):
@@ -99,8 +101,6 @@ def test_nothing_is_read_between_the_scrapes_of_a_client(monkeypatch):
 @pytest.mark.live
 @pytest.mark.long
 def test_list_of_missing_metrics_agrees_with_real_agents():
-    prefixes = tuple(prefix.replace(".", "_") for prefix in MISSING_METRICS)
-
     def names(cluster):
         responses = (
             httpx.get(cluster.http_url(one) + PATH, trust_env=False) for one in cluster.names
@@ -116,12 +116,23 @@ def test_list_of_missing_metrics_agrees_with_real_agents():
             sim.restart(node)
             sim.wait_converged()
         simulated = names(sim)
-    assert not [name for name in simulated if name.startswith(prefixes)]
+    assert not [name for name in simulated if name.startswith(MISSING)]
     # The other kinds appear only after their event.
     gauges = {row.name.replace(".", "_") for row in page_rows() if row.kind == "gauge"}
-    assert all(name.startswith(prefixes) for name in gauges & real - simulated)
+    assert all(name.startswith(MISSING) for name in gauges & real - simulated)
 
 
 def test_manual_lists_the_missing_metrics():
-    script = runpy.run_path(str(PAGE.parents[2] / "scripts/missing_metrics.py"))
-    assert script["HEADER"] in script["page"]() == PAGE.read_text(), "run `make generate`"
+    page = PAGE.read_text()
+    assert SCRIPT["HEADER"] in page
+    assert SCRIPT["NOMAD_HEADER"] in page
+    assert SCRIPT["page"]() == page, "run `make generate`"
+
+
+def test_metrics_have_the_names_and_types_of_recorded_nomad():
+    recorded, simulated = SCRIPT["RECORDING"]["families"], SCRIPT["simulated_families"]()
+    assert {name: simulated.get(name, kind) for name, kind in recorded.items()} == recorded
+    documented = {row.name.replace(".", "_").replace("-", "_") for row in page_rows()}
+    missing = documented & recorded.keys() - simulated.keys()
+    assert [name for name in missing if not name.startswith(MISSING)] == []
+    assert {f"nomad_nomad_broker_total_{name}" for name in ("pending", "blocked")} <= {*simulated}

@@ -113,6 +113,7 @@ _TOKENS = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
+_VARIABLE = re.compile(r"[$%][{(]|\$\w")
 _ESCAPE = re.compile(
     r"\\(?:x(?P<x>[0-9a-fA-F]{2})|u(?P<u>[0-9a-fA-F]{4})|U(?P<U>[0-9a-fA-F]{8})"
     r"|(?P<o>[0-7]{3})|(?P<c>.))",
@@ -237,6 +238,8 @@ class _Parser:
             if self._text[start] == '"':
                 return self._string(start)
             match = _TOKENS.match(self._text, start)
+            if match is None and _VARIABLE.match(self._text, start):
+                raise self._error("unexpanded variable; render the template first", start)
             if match is None:
                 raise self._error("illegal character", start)
             self._at = match.end()

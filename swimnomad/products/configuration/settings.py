@@ -16,6 +16,7 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.products.agent_settings import HEARTBEAT_TYPES, RAFT_TYPES, RANGES
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.products.configuration.documents import ConfigDocument, read_document
+from swimnomad.products.configuration.mounts import unread_mounts
 from swimnomad.products.configuration.values import values_at
 from swimnomad.products.joining import Fact
 from swimnomad.products.product import ConfigLayout, Product, Profile
@@ -72,7 +73,7 @@ class ProductConfig(Value, frozen=True):
     assumptions: tuple[str, ...] = ()
     """The notes that state an assumption."""
     unread: tuple[str, ...] = ()
-    """The notes that name a misplaced setting or a skipped template."""
+    """The notes that name a misplaced setting, a mounted file or a skipped template."""
     bootstrap_expect: str = ""
 
 
@@ -128,6 +129,7 @@ def configuration_in(
     settings = {**_chart_defaults(product, layout, documents[0], settings, from_chart), **settings}
     notes += from_chart
     unread = _unread(documents)
+    unread += [note for one in documents for note in unread_mounts(product, layout, one)]
     notes += unread
     notes += [note for document in documents for note in _not_simulated(product, document)]
     if not settings and profile == (layout.profile or product.profile):

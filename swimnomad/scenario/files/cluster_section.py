@@ -105,7 +105,7 @@ def _read_named(name: str, folder: Path | None, reader: Reader) -> ProductConfig
     with files_read() as read, unquoted_outside(reader.quotable, "configuration"):
         config = read_configuration(folder / os.path.expanduser(name), reader.product)
     is_outside = bool(outside(read, reader.quotable))
-    for note in config.notes:  # Variable names are the only free text in notes.
+    for note in config.notes:  # Variables and mounted files are the only free text in notes.
         _warn_once(re.sub(r"\$\w+", "a variable", note) if is_outside else note)
     return config
 

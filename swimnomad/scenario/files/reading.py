@@ -37,6 +37,7 @@ from swimnomad.products.product import Product
 from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.gossip_settings import SET_ELSEWHERE
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
+from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.files.traces import Traces
 from swimnomad.scenario.spec.problem import Problem, fields_of, standard_key
 from swimnomad.scenario.spec.quantities import NODES_MAX
@@ -89,7 +90,9 @@ class Reader:
         self._aliases: dict[str, str] = {}
         """Maps each field's dotted name, including aliases, to the name used in the file."""
         self._source = source
-        self.quotable = None if is_trusted else folder
+        # With a built-in scenario, only the user can have named another file.
+        is_built_in = folder is not None and folder.resolve().is_relative_to(library_folder())
+        self.quotable = None if is_trusted or is_built_in else folder
         self.traces = Traces(folder)
         self.product: Product | None = None
 

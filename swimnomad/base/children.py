@@ -7,18 +7,31 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 RESTART_HINT = "To start the program again when it exits, give it `restart-after: 1s`."
 STDIN_HINT = "If it has a console, give it `stdin: open`."
 STDIN_ENDED = f"The program reached the end of its standard input. {STDIN_HINT}"
 _SAFE_PATH = "PYTHONSAFEPATH"
+_SUPERVISOR = """
+trap '' INT TERM HUP
+"$@" </dev/null &
+exec >/dev/null 2>&1
+read -r _
+kill -KILL $!
+wait
+"""
 
 
 def module_command(module: str) -> list[str]:
     """Return the command that runs a module in this interpreter."""
     return [sys.executable, "-P", "-m", module]
+
+
+def until_input_closes(command: Sequence[str]) -> list[str]:
+    """Wrap a command so that it ends when its standard input closes, even if we are killed."""
+    return ["/bin/sh", "-c", _SUPERVISOR, "sh", *command]
 
 
 def scripts_directory() -> str:

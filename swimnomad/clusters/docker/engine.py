@@ -22,6 +22,7 @@ from urllib.parse import urlsplit
 import msgspec
 import trio
 
+from swimnomad.base.children import until_input_closes
 from swimnomad.base.names import Value
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX
 from swimnomad.clusters.docker.container import Container, parse_container
@@ -33,6 +34,7 @@ QUERY_TIMEOUT = 30.0
 COMMAND_TIMEOUT = 300.0
 _LINE_BYTES_MAX = 65_536
 _SHORT_ID = re.compile(rb"(?<![\w-])[0-9a-f]{12}\b")
+_PROJECT_LABEL = "com.docker.compose.project"
 _COMPOSE_COMMANDS = (("docker", "compose"), ("docker-compose",))
 _CONFINED = ("--cap-drop=ALL", "--read-only", "--user=0", "--no-healthcheck", "--log-driver=none")
 _RESOURCES = (
@@ -145,7 +147,7 @@ async def inspect_project(project: str) -> list[Container]:
     """Return the containers of a Compose project, except those of `docker compose run`."""
     previous_ids = None
     while True:
-        ids = (await _docker("ps", "--all", "--quiet", *_project_filters(project))).split()
+        ids = list(await service_containers(f"{_PROJECT_LABEL}={project}"))
         containers = await inspect(*ids) if ids else []
         # A container that was removed after the listing may have a replacement by now.
         if len(containers) == len(ids) or ids == previous_ids:
@@ -155,24 +157,24 @@ async def inspect_project(project: str) -> list[Container]:
 
 async def running_in_project(project: str) -> set[str]:
     """Return the names of those containers that are running or paused."""
-    return set((await _docker("ps", "--format", "{{.Names}}", *_project_filters(project))).split())
+    rows = await _list_services([f"--filter=label={_PROJECT_LABEL}={project}"], ["{{.Names}}"])
+    return {name for (name,) in rows}
 
 
-def _project_filters(project: str) -> list[str]:
-    labels = f"project={project}", "oneoff=False"
-    return [f"--filter=label=com.docker.compose.{label}" for label in labels]
+async def service_containers(label_filter: str, labels: Sequence[str] = ()) -> dict[str, list[str]]:
+    """Return the values of `labels` by ID, for all containers that match `NAME` or `NAME=VALUE`."""
+    columns = ["{{.ID}}", *map(_label_column, labels)]
+    rows = await _list_services(["--all", f"--filter=label={label_filter}"], columns)
+    return {container_id: values for container_id, *values in rows}
 
 
-async def labels_of_containers(label_filter: str, labels: Sequence[str]) -> dict[str, list[str]]:
-    """Return the values of `labels` by ID, for all containers that match `NAME=VALUE`."""
-    columns = "\t".join(["{{.ID}}", *map(_label_column, labels)])
-    listing = await _docker("ps", "--all", f"--filter=label={label_filter}", "--format", columns)
-    values = {}
-    for line in listing.splitlines():
-        container_id, *cells = line.split("\t")
-        padded = cells + [""] * len(labels)  # The last line's empty cells were stripped.
-        values[container_id] = padded[: len(labels)]
-    return values
+async def _list_services(options: Sequence[str], columns: Sequence[str]) -> list[list[str]]:
+    """Return the rows of `docker ps`, except for the containers of `docker compose run`."""
+    # A filter cannot exclude a value, and podman-compose does not set this label at all.
+    template = "\t".join([*columns, _label_column("com.docker.compose.oneoff")])
+    listing = await run_command(["docker", "ps", *options, "--format", template])
+    rows = (line.split("\t") for line in listing.decode(errors="replace").splitlines())
+    return [cells[: len(columns)] for *cells, is_one_off in rows if is_one_off != "True"]
 
 
 async def is_any_running(label_filter: str) -> bool:
@@ -213,10 +215,12 @@ async def read_log(
     options = ["--follow"] if follow else []
     start = partial(
         trio.run_process,
-        ["docker", "logs", *options, f"--since={since}", container],
+        until_input_closes(["docker", "logs", *options, f"--since={since}", container]),
+        stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         check=False,
+        deliver_cancel=_close_input,
         start_new_session=True,
     )
     async with plain_nursery() as nursery:
@@ -225,6 +229,12 @@ async def read_log(
             *lines, rest = (rest[:_LINE_BYTES_MAX] + chunk).split(b"\n")
             for line in lines:
                 on_line(line.decode(errors="replace"))
+        await _close_input(process)
+
+
+async def _close_input(process: trio.Process) -> None:
+    assert process.stdin is not None
+    await process.stdin.aclose()
 
 
 async def save_log(container: str, path: Path, since: str, names: Mapping[str, str]) -> None:

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 import trio
 
+from swimnomad.base.children import until_input_closes
 from swimnomad.clusters.kubernetes.kubectl import CALL_TIME, Kubectl, KubectlError
 from swimnomad.clusters.state.access import NoReply
 from swimnomad.clusters.state.namespace import PodFacts
@@ -19,16 +20,6 @@ from swimnomad.clusters.state.namespace import PodFacts
 _FORWARDING = re.compile(r"Forwarding from 127\.0\.0\.1:(\d+)")
 _REPORT_TIME = 0.5
 """Seconds to wait for kubectl's error message after it closes a connection."""
-_SUPERVISOR = """
-trap '' INT TERM HUP
-"$@" </dev/null &
-exec >/dev/null 2>&1
-read -r _
-kill -KILL $!
-wait
-"""
-"""A script that runs a command until standard input closes. Without it, a port-forward would stay
-open after a signal has killed this process."""
 
 
 class PodTunnels:
@@ -108,7 +99,7 @@ class _Forward:
             "port-forward", f"pod/{pod}", f":{pod_port}", "--address=127.0.0.1"
         )
         self._process = subprocess.Popen(
-            ["/bin/sh", "-c", _SUPERVISOR, "sh", *command],
+            until_input_closes(command),
             cwd=kubectl.directory,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

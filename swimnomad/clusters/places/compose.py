@@ -145,7 +145,7 @@ async def find_project(target: str) -> tuple[str, list[Container]]:
     """
     labels = [f"{_LABEL}.project{suffix}" for suffix in ("", ".working_dir", ".config_files")]
     projects, at_target = set(), set()
-    rows = await engine.labels_of_containers(f"{_LABEL}.oneoff=False", labels)
+    rows = await engine.service_containers(f"{_LABEL}.project", labels)
     for project, directory, files in rows.values():
         projects.add(project)
         paths = [Path(directory, file) for file in ("", *files.split(","))]

@@ -46,7 +46,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if error.errno not in DISK_FULL:
             raise
         _drop_output(sys.stdout)
-        click.echo(f"swimnomad: cannot write the output: {os.strerror(error.errno)}", err=True)
+        target = printable(str(error.filename or "the output"))
+        click.echo(f"swimnomad: cannot write {target}: {os.strerror(error.errno)}", err=True)
         return OPERATION_FAILED
     except Exception as error:
         if (status := exit_status(error)) is None:

@@ -11,7 +11,7 @@ import shutil
 import signal
 from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Literal
 
@@ -19,7 +19,7 @@ import msgspec
 import trio
 
 from swimnomad.base.names import Value
-from swimnomad.errors import OperationError, UsageError, error_text
+from swimnomad.errors import ClusterRefusal, OperationError, UsageError, error_text
 from swimnomad.live.cluster.agent_addresses import AgentAddresses, check_free, further_places
 from swimnomad.live.cluster.http_probe import (
     NoAnswer,
@@ -56,6 +56,7 @@ from swimnomad.live.cluster.state import (
 )
 from swimnomad.live.logs.log_tail import last_lines
 from swimnomad.live.runtime.processes import OwnProcess, ProcessMark, mark_of
+from swimnomad.live.runtime.whole_file import write_whole
 
 JOIN_TARGETS_MAX = 3
 STOP_TIME = 5.0
@@ -64,6 +65,7 @@ _ANSWER_TIME = 2.0
 _WATCH_INTERVAL = 0.5
 _TAIL_LINES = 20
 """Number of trailing log lines searched for the last non-empty one."""
+_FREE_BYTES_MIN = 1 << 20
 
 Condition = Literal["running", "paused", "stopped"]
 
@@ -160,6 +162,7 @@ class LocalCluster:
         cluster.check_free()
         _make_empty_directory(directory / "nodes")
         write_spec(directory, spec)
+        cluster._save()
         try:
             await cluster._start_nodes(spec, timeout)
         except BaseException:
@@ -275,6 +278,16 @@ class LocalCluster:
         Raises:
             OperationError: If a process could not be stopped; the state file is kept.
         """
+        await self._end_processes()
+        while self.is_remembered():
+            with state_lock(self.directory):
+                self.refresh()
+                if not any(process.is_running for process in self._processes.values()):
+                    forget_state(self.directory)
+                    return
+            await self._end_processes()  # Another command has started one in the meantime.
+
+    async def _end_processes(self) -> None:
         with suppress(UsageError):  # still stop the processes that we already know about
             self.refresh()
         with trio.CancelScope(shield=True):
@@ -284,8 +297,6 @@ class LocalCluster:
         left = [name for name, process in self._processes.items() if process.is_running]
         if left:
             raise OperationError(f"could not stop {', '.join(left)}", may_have_happened=True)
-        if self.is_remembered():
-            forget_state(self.directory)
 
     def detach(self) -> None:
         """Leave the agents that this process has started running without it."""
@@ -506,24 +517,26 @@ class LocalCluster:
     def _editing(self) -> Iterator[None]:
         """Reload the nodes, and store the block's changes unless it raises."""
         with state_lock(self.directory):
-            self.refresh()
+            self.reload()
             yield
             self._save()
 
     @trio.lowlevel.enable_ki_protection  # Ctrl-C must not leave a started process unrecorded
     def _spawn(self, name: str, label: str | None = None, *, joins: bool = True) -> None:
         with state_lock(self.directory):
-            self.refresh()
+            self.reload()
             self._check_stopped(name)  # another command may have just started it
             record = self.nodes[name]
             if label is not None:
                 record = self.nodes[name] = msgspec.structs.replace(record, label=label)
             self._node_directory(name).mkdir(parents=True, exist_ok=True)
             command = [*record.command, *self._flags_of_others(record, joins=joins)]
-            process = OwnProcess.spawn(command, self.log_path(name))
-            self._processes[name] = process
-            self.nodes[name] = msgspec.structs.replace(record, process=process.mark, paused=False)
-            self._save()
+            OwnProcess.spawn(command, self.log_path(name), partial(self._record_process, name))
+
+    def _record_process(self, name: str, process: OwnProcess) -> None:
+        self._processes[name], record = process, self.nodes[name]
+        self.nodes[name] = msgspec.structs.replace(record, process=process.mark, paused=False)
+        self._save()
 
     def _flags_of_others(self, record: AgentRecord, *, joins: bool) -> list[str]:
         """Return a node's label and join flags, which can change between restarts."""
@@ -540,13 +553,19 @@ class LocalCluster:
             flags += ["--retry-interval", "1s"]
         if label:
             config = self._node_directory(record.name) / "label.json"
-            config.write_bytes(msgspec.json.encode({"gossip": {"label": label}}))
+            write_whole(config, msgspec.json.encode({"gossip": {"label": label}}))
             flags += ["--config", str(config.absolute())]
         return flags
 
     def _remember(self, name: str, *, paused: bool) -> None:
         with self._editing():
             self.nodes[name] = msgspec.structs.replace(self.nodes[name], paused=paused)
+
+    def reload(self) -> None:
+        """Like `refresh`, but raise `ClusterRefusal` if another command has stopped the cluster."""
+        if not self.is_remembered():
+            raise ClusterRefusal("the cluster was stopped by another command")
+        self.refresh()
 
     def refresh(self) -> None:
         """Reload the state file to pick up the changes of other commands."""
@@ -583,6 +602,8 @@ def last_log_line(path: Path) -> str:
     except OSError:
         return "no log file found"
     said = [line.strip() for line in lines if line.strip()]
+    if not said and shutil.disk_usage(path).free < _FREE_BYTES_MIN:
+        return f"{path} is empty, and its disk is nearly full"
     return said[-1] if said else "the log is empty"
 
 

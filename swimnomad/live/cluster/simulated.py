@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -63,12 +64,9 @@ class SimulatedCluster(LocalCluster):
     @trio.lowlevel.enable_ki_protection  # Ctrl-C must not leave a started process unrecorded
     def _spawn_simulator(self) -> OwnProcess:
         command = [*module_command("swimnomad.tools.served"), str(self.directory.absolute())]
-        name, record = next(iter(self.nodes.items()))
+        record = partial(self._record_process, next(iter(self.nodes)))
         with state_lock(self.directory):
-            process = self._processes[name] = OwnProcess.spawn(command, self._output)
-            self.nodes[name] = msgspec.structs.replace(record, process=process.mark)
-            self._save()
-        return process
+            return OwnProcess.spawn(command, self._output, record)
 
     def _send(self, command: control.Command) -> bytes:
         if self._process is not None and not self._process.is_running:

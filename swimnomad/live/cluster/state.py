@@ -112,7 +112,8 @@ def write_state(directory: Path, state: ClusterState) -> None:
         write_whole(path, msgspec.json.format(msgspec.json.encode(state), indent=2), 0o644)
     except OSError as error:
         raise OperationError(
-            f"cannot write the cluster's state to {path}: {error}", may_have_happened=False
+            f"cannot write the cluster's state to {path}: {error_text(error)}",
+            may_have_happened=False,
         ) from None
 
 

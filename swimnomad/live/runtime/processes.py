@@ -6,14 +6,17 @@ import os
 import signal
 import subprocess
 import threading
+from collections.abc import Callable
 from pathlib import Path
 
 import trio
 
 from swimnomad.base.names import Value
-from swimnomad.errors import OperationError
+from swimnomad.errors import OperationError, error_text
 
 _POLL = 0.02
+_AFTER_ONE_LINE = 'read -r _ && exec "$@" </dev/null'
+"""A script that becomes a command after a line of input, or exits if its input closes first."""
 
 
 class ProcessMark(Value, frozen=True):
@@ -58,10 +61,13 @@ class OwnProcess:
         self._child = child
 
     @classmethod
-    def spawn(cls, command: list[str], output: Path) -> OwnProcess:
+    def spawn(
+        cls, command: list[str], output: Path, record: Callable[[OwnProcess], None]
+    ) -> OwnProcess:
         """Start a program in a new session, appending its output to a file.
 
-        The new session keeps Ctrl-C from reaching the child directly.
+        The new session keeps Ctrl-C from reaching the child directly. The program starts only after
+        `record` has returned, so neither a full disk nor SIGKILL leaves an unrecorded one running.
 
         Raises:
             OperationError: If it cannot be started.
@@ -69,18 +75,22 @@ class OwnProcess:
         try:
             with output.open("ab") as file:
                 child = subprocess.Popen(
-                    command,
-                    stdin=subprocess.DEVNULL,
+                    ["/bin/sh", "-c", _AFTER_ONE_LINE, "sh", *command],
+                    stdin=subprocess.PIPE,
                     stdout=file,
                     stderr=subprocess.STDOUT,
                     start_new_session=True,
                 )
         except OSError as error:
-            raise OperationError(
-                f"cannot start {command[0]}: {error}", may_have_happened=False
-            ) from None
+            text = f"cannot start a process with the log {output}: {error_text(error)}"
+            raise OperationError(text, may_have_happened=False) from None
         # The PID stays reserved until we reap the child, even if it has already exited.
-        return cls(mark_of(child.pid) or ProcessMark(child.pid, "ended"), child)
+        process = cls(mark_of(child.pid) or ProcessMark(child.pid, "ended"), child)
+        assert child.stdin is not None
+        with child.stdin:
+            record(process)
+            child.stdin.write(b"\n")
+        return process
 
     @property
     def is_running(self) -> bool:

@@ -21,9 +21,10 @@ def write_whole(path: Path, data: bytes, mode: int = 0o600) -> None:
             file.flush()
             os.fsync(file.fileno())
         draft.replace(path)
-    except OSError:
+    except OSError as error:
         with suppress(OSError):
             draft.unlink()
+        error.filename = str(path)  # A failed write has no name, and a failed open the draft's.
         raise
     _sync_names(path.parent)
 

@@ -12,14 +12,15 @@ import psutil
 import pytest
 import trio
 
-from swimnomad.errors import OperationError, UsageError
+from swimnomad.errors import ClusterRefusal, OperationError, UsageError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses, plan_places
 from swimnomad.live.cluster.http_probe import alive_members
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec
-from swimnomad.live.cluster.state import state_home
+from swimnomad.live.cluster.state import Role, state_home
 from swimnomad.live.runtime.processes import OwnProcess, ProcessMark, mark_of
 from swimnomad.nomad.config.blocks import Ports
+from swimnomad.protocol.cluster_events import ignore
 from tests.live.live_support import fresh_hosts, local_processes, until
 
 pytestmark = pytest.mark.live
@@ -137,7 +138,7 @@ async def test_unknown_node_error_lists_valid_names(tmp_path: Path) -> None:
 
 
 async def test_process_with_reused_pid_is_never_signalled(tmp_path: Path) -> None:
-    sleeper = OwnProcess.spawn(["sleep", "60"], tmp_path / "log")
+    sleeper = OwnProcess.spawn(["sleep", "60"], tmp_path / "log", ignore)
     try:
         stranger = OwnProcess(ProcessMark(sleeper.mark.pid, "another start"))
         assert not stranger.is_running
@@ -156,7 +157,7 @@ async def test_process_runs_until_its_last_thread_has_exited(tmp_path):
         "threading.Thread(target=time.sleep, args=[600]).start()\n"
         "ctypes.CDLL(None).pthread_exit(None)\n"
     )
-    child = OwnProcess.spawn([sys.executable, "-c", code], tmp_path / "log")
+    child = OwnProcess.spawn([sys.executable, "-c", code], tmp_path / "log", ignore)
     try:
         await until(lambda: "zombie" in Path(f"/proc/{child.mark.pid}/status").read_text())
         found = OwnProcess(child.mark)
@@ -170,9 +171,11 @@ async def test_process_runs_until_its_last_thread_has_exited(tmp_path):
 async def test_end_kills_process_that_ignores_sigterm_and_resumes_paused_process(
     tmp_path: Path,
 ) -> None:
-    stubborn = OwnProcess.spawn(["sh", "-c", "trap '' TERM; echo up; sleep 60"], tmp_path / "log")
+    stubborn = OwnProcess.spawn(
+        ["sh", "-c", "trap '' TERM; echo up; sleep 60"], tmp_path / "log", ignore
+    )
     await until(lambda: (tmp_path / "log").read_bytes() == b"up\n")
-    paused = OwnProcess.spawn(["sleep", "60"], tmp_path / "other")
+    paused = OwnProcess.spawn(["sleep", "60"], tmp_path / "other", ignore)
     paused.signal(signal.SIGSTOP)
     with trio.fail_after(10):
         await paused.end(5)
@@ -215,3 +218,32 @@ def test_state_directory_follows_xdg_specification(monkeypatch: pytest.MonkeyPat
     monkeypatch.delenv("XDG_STATE_HOME")
     monkeypatch.setenv("HOME", "/var/me")
     assert state_home() == Path("/var/me/.local/state/swimnomad")
+
+
+async def test_process_that_cannot_be_recorded_never_runs(tmp_path: Path) -> None:
+    started = []
+
+    def fail(process: OwnProcess) -> None:
+        started.append(process)
+        raise OperationError("the disk is full", may_have_happened=False)
+
+    with pytest.raises(OperationError, match="the disk is full"):
+        OwnProcess.spawn(["echo", "running"], tmp_path / "log", fail)
+    assert await started[0].wait(LIMIT)
+    assert (tmp_path / "log").read_text() == ""
+
+
+async def test_down_also_stops_a_node_that_another_command_starts_meanwhile(tmp_path: Path) -> None:
+    async def add(name: str) -> None:
+        other.add([name], Role.SERVER)
+        other.launch(name)
+
+    async with local_processes(spec(1), tmp_path) as cluster:
+        other = LocalCluster.find(tmp_path)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(add, "s2")  # This runs once `down` has read the state.
+            await cluster.down()
+        assert other.running() == []
+        with pytest.raises(ClusterRefusal, match="stopped by another command"):
+            await add("s3")
+        assert LocalCluster.load(tmp_path) is None

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import logging
 import pickle
-import subprocess
 import threading
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
-from multiprocessing import Pipe
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 from typing import Any, TypeAlias, cast
 
@@ -22,6 +20,7 @@ from swimnomad.base.node_names import numbered_names
 from swimnomad.errors import ConfigError, OperationError, UsageError
 from swimnomad.live.hosts import isolation
 from swimnomad.live.runtime.interrupts import interrupts_deferred
+from swimnomad.live.runtime.lifeline import start_child
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.attaching import renamed
 from swimnomad.scenario.files.programs import as_configured, requirements_of, with_real_version
@@ -49,11 +48,7 @@ class _Worker:
         self.ended: worker.Ended | None = None
         self._resources, self._lock = resources, threading.RLock()
         self._send_lock = threading.RLock()
-        self._connection, child_end = Pipe()
-        with child_end:  # A new session keeps Ctrl-C from the child.
-            self._process = subprocess.Popen(
-                command, stdin=child_end.fileno(), start_new_session=True
-            )
+        self._process, self._connection = start_child(command)
 
     def call(self, method: Callable[..., object], /, *args: object, **kwargs: object) -> Any:  # noqa: ANN401
         return self.ask((method, args, kwargs))

@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from swimnomad.base.names import Value
 from swimnomad.clusters.places.place import AttachOptions
 from swimnomad.errors import OperationError, SwimnomadError
+from swimnomad.live.runtime.lifeline import connect_to_parent
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.backend import MakeBackend
 from swimnomad.scenario.facts.events import CheckResult
@@ -83,9 +84,7 @@ class Ended:
 
 def main() -> None:
     """Serve one script."""
-    with Connection(os.dup(0)) as script, suppress(EOFError, ConnectionError):
-        with open(os.devnull) as nothing:  # The agents must not inherit the socket.
-            os.dup2(nothing.fileno(), 0)
+    with connect_to_parent() as script, suppress(EOFError, ConnectionError):
         _disconnect_on_signals(script)
         ended = Ended()
         try:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import os
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -135,9 +137,19 @@ def test_interrupted_run_cleans_up(number: signal.Signals) -> None:
         assert run.wait(60) != 0
 
 
-def test_next_run_cleans_up_after_killed_run() -> None:
-    with subprocess.Popen(RUN, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as run:
-        # Two containers and one volume per node, plus the network.
-        wait_for("all is made", lambda: len(leftover_resources()) == 5 * 3 + 1)
+# A run has two containers and one volume per node, plus the network.
+@pytest.mark.parametrize("resources", [1, 5 * 3 + 1], ids=["starting", "started"])
+def test_killed_run_is_cleaned_up(resources: int, tmp_path: Path) -> None:
+    environment = {**os.environ, "TMPDIR": str(tmp_path)}
+    with subprocess.Popen(RUN, stdout=subprocess.PIPE, env=environment) as run:
+        wait_for("the resources", lambda: len(leftover_resources()) >= resources)
         run.kill()
+        run.communicate(timeout=120)  # The cleaner has the pipe too.
+    assert not list(tmp_path.glob("swimnomad-*"))
+
+
+def test_next_run_removes_the_resources_of_a_dead_process() -> None:
+    docker(
+        "volume", "create", f"--label={OWNER_LABEL}={socket.gethostname()}/old/1/before-a-reboot"
+    )
     assert "removed the Docker resources of killed run" in swimnomad(*RUN[3:]).stderr

@@ -6,9 +6,6 @@ next one. Cgroups v1 and v2 expose the same settings in different files.
 In a container, the root of the version 2 mount is an ordinary group with processes of its own.
 Enabling the CPU controller there makes it the root of a threaded subtree, whose groups are unusable
 until they are marked as threaded (Linux, Documentation/admin-guide/cgroup-v2.rst, "Threads").
-
-A cgroup outlives its processes, so the command that creates a run's cgroup directory also starts a
-cleanup process, which removes the directory when the command exits for any reason.
 """
 
 from __future__ import annotations
@@ -16,16 +13,16 @@ from __future__ import annotations
 import errno
 import os
 import secrets
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path, PurePosixPath
 
-from swimnomad.base.children import module_command
 from swimnomad.base.cpu_quotas import PERIOD, quota_of
 from swimnomad.errors import OperationError, UsageError
+from swimnomad.live.runtime.interrupts import interrupts_deferred
+from swimnomad.live.runtime.lifeline import cleaned_up_if_killed
 
 _OWN_GROUPS = Path("/proc/self/cgroup")
 _REMOVAL_TIME = 30.0
@@ -88,15 +85,12 @@ def group_folder(mounts: Path = Path("/proc/self/mountinfo")) -> Iterator[Path]:
         if isinstance(error, OSError) and error.errno in _REMEDIES:
             why = f"{why}; {_REMEDIES[error.errno]}"
         raise UsageError(f"cannot create CPU cgroups in {folder.parent}: {why}") from None
-    # Start it in its own session, so that Ctrl-C does not reach it.
-    command = [*module_command("swimnomad.live.hosts.cpu_groups"), str(folder)]
-    cleaner = subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True)
-    try:
-        yield folder
-    finally:
-        assert cleaner.stdin is not None
-        cleaner.stdin.close()
-        cleaner.wait()
+    with cleaned_up_if_killed(partial(remove_folder, folder)):  # A cgroup outlives its processes.
+        try:
+            yield folder
+        finally:
+            with interrupts_deferred():
+                remove_folder(folder)
 
 
 def remove_folder(folder: Path, patience: float = _REMOVAL_TIME) -> None:
@@ -204,14 +198,3 @@ def _explained(action: str) -> Iterator[None]:
     except OSError as error:
         text = f"cannot {action} a control group: {error.strerror}"
         raise OperationError(text, may_have_happened=False) from None
-
-
-def main() -> None:
-    """Wait for EOF on standard input, which means the parent exited, then remove its cgroups."""
-    while os.read(0, 4096):
-        pass
-    remove_folder(Path(sys.argv[1]))
-
-
-if __name__ == "__main__":
-    main()

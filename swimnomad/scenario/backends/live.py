@@ -17,6 +17,7 @@ from swimnomad.clusters.places.local import LocalPlace
 from swimnomad.live.cluster.agent_addresses import loopback_base
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec
+from swimnomad.live.runtime.whole_file import write_whole
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
 from swimnomad.scenario.backends.agents.kept_files import (
@@ -36,7 +37,7 @@ def live_agents(
     scenario: Scenario, keep_in: Path | None = None, base: str | None = None
 ) -> Iterator[MakeBackend]:
     """Yield the function that creates a backend of local processes; see `run_folder`."""
-    with run_folder(list(scenario.cluster.node_regions), keep_in) as directory:
+    with run_folder(list(scenario.cluster.node_regions), keep_in, _stop_agents) as directory:
 
         def make(
             stream: EventStream, client: httpx.AsyncClient, nursery: trio.Nursery
@@ -45,6 +46,11 @@ def live_agents(
             return AgentsBackend(stream, fleet, nursery)
 
         yield make
+
+
+def _stop_agents(directory: Path) -> None:
+    if cluster := LocalCluster.load(directory):
+        trio.run(cluster.down)
 
 
 class ProcessFleet(Fleet):
@@ -70,7 +76,7 @@ class ProcessFleet(Fleet):
         second, third = random.SystemRandom().sample(range(64, 250), 2)
         names = list(cluster.node_regions)
         config = self._directory / "scenario.json"
-        config.write_bytes(msgspec.json.encode(agent_settings(cluster)))
+        write_whole(config, msgspec.json.encode(agent_settings(cluster)))
         spec = ClusterSpec(
             base=self._base or loopback_base(f"127.{second}.{third}.1"),
             allow_faults=True,

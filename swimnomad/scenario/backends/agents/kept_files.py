@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import logging
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from swimnomad.live.cluster.spec import JOURNAL
 from swimnomad.live.runtime.interrupts import interrupts_deferred
+from swimnomad.live.runtime.lifeline import cleaned_up_if_killed
 
 logger = logging.getLogger(__name__)
 _ADDED = "added"
@@ -41,21 +43,39 @@ def journals_in(folder: Path) -> list[Path]:
 
 
 @contextmanager
-def run_folder(names: Sequence[str], keep_in: Path | None) -> Iterator[Path]:
+def run_folder(
+    names: Sequence[str], keep_in: Path | None, stop_agents: Callable[[Path], object]
+) -> Iterator[Path]:
     """Yield a temporary directory for the nodes' files. Stop all agents before exiting it.
 
     Args:
         names: Scenario node names, in the order of the cluster's agents.
         keep_in: Directory that receives `NAME.log` and `NAME.journal` however the run ends, or None
             to discard them. Journals from before a restart are `NAME.journal-1` and so on.
+        stop_agents: Stops the agents of that directory. If this process is killed, another one
+            calls it, and then keeps the files and removes the directory.
     """
     temporary = TemporaryDirectory(prefix="swimnomad-")
-    try:
-        yield Path(temporary.name)
-    finally:
-        with interrupts_deferred(), temporary as folder:
-            if keep_in is not None:
-                _keep(Path(folder), names, keep_in)
+    directory = Path(temporary.name)
+    with cleaned_up_if_killed(partial(_clean_up, directory, names, keep_in, stop_agents)):
+        try:
+            yield directory
+        finally:
+            with interrupts_deferred(), temporary:
+                if keep_in is not None:
+                    _keep(directory, names, keep_in)
+
+
+def _clean_up(
+    directory: Path,
+    names: Sequence[str],
+    keep_in: Path | None,
+    stop_agents: Callable[[Path], object],
+) -> None:
+    stop_agents(directory)
+    if keep_in is not None:
+        _keep(directory, names, keep_in)
+    shutil.rmtree(directory, ignore_errors=True)
 
 
 def _keep(directory: Path, names: Sequence[str], keep_in: Path) -> None:

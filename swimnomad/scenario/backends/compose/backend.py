@@ -24,11 +24,17 @@ from swimnomad.clusters.places.containers import ContainerPlace
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.cluster.starting import wait_until_complete
+from swimnomad.live.runtime.lifeline import cleaned_up_if_killed
 from swimnomad.live.runtime.nurseries import run_shielded
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
-from swimnomad.scenario.backends.compose.leftovers import own_mark, remove_leftovers, remove_marked
+from swimnomad.scenario.backends.compose.leftovers import (
+    own_mark,
+    remove_killed_run,
+    remove_leftovers,
+    remove_marked,
+)
 from swimnomad.scenario.backends.compose.project import (
     JOURNAL,
     ComposeNode,
@@ -52,12 +58,17 @@ STOP_TIME = 5.0
 def compose_agents(keep_in: Path | None) -> Iterator[MakeBackend]:
     """Yield the function that creates a backend of containers; see `RunOptions.keep_in`."""
     docker = engine.ContainerEngine.find()
-    with TemporaryDirectory(prefix="swimnomad-") as directory:
+    name = f"swimnomad-{secrets.token_hex(4)}"
+    project = Project(name, docker.image, own_mark(name), ScenarioCluster())
+    with (
+        TemporaryDirectory(prefix="swimnomad-") as directory,
+        cleaned_up_if_killed(partial(remove_killed_run, project.owner, directory)),
+    ):
 
         def make(
             stream: EventStream, client: httpx.AsyncClient, nursery: trio.Nursery
         ) -> AgentsBackend:
-            fleet = ComposeFleet(client, nursery, docker, Path(directory), keep_in)
+            fleet = ComposeFleet(client, nursery, docker, project, Path(directory), keep_in)
             return AgentsBackend(stream, fleet, nursery)
 
         yield make
@@ -74,13 +85,12 @@ class ComposeFleet(Fleet):
         client: httpx.AsyncClient,
         nursery: trio.Nursery,
         docker: engine.ContainerEngine,
+        project: Project,
         directory: Path,
         keep_in: Path | None,
     ) -> None:
-        name = f"swimnomad-{secrets.token_hex(4)}"
         self._client, self._nursery, self._docker = client, nursery, docker
-        self._directory, self._keep_in = directory, keep_in
-        self._project = Project(name, docker.image, own_mark(name), ScenarioCluster())
+        self._project, self._directory, self._keep_in = project, directory, keep_in
         self._place: ContainerPlace | None = None
         self._nodes: dict[str, AttachedNode] = {}
         self._plan: dict[str, ComposeNode] = {}

@@ -1,20 +1,28 @@
 """Removes the Docker resources of finished or killed runs without touching any others.
 
 Every resource of a run is labelled with the run's name, host and process. A run removes its own
-resources when it ends. When it starts, it also removes those whose owning process has died.
+resources when it ends, and its cleaner does if it is killed. A reboot ends the cleaner too, so a
+run that starts also removes the resources whose owning process has died.
 """
 
 from __future__ import annotations
 
 import logging
 import os
+import shutil
 import socket  # noqa: TID251 - for this machine's name: an engine may serve several
+from contextlib import suppress
+
+import trio  # noqa: TID251 - real containers run in real time
 
 from swimnomad.clusters.docker import engine
+from swimnomad.errors import OperationError
 from swimnomad.live.runtime.processes import ProcessMark, mark_of
 
 OWNER_LABEL = "swimnomad.run"
 """Docker label that holds the owner mark on every resource of a run."""
+QUIET_TIME = 3.0
+"""Seconds without a new resource after which a killed run's Compose command counts as ended."""
 
 logger = logging.getLogger(__name__)
 
@@ -35,10 +43,27 @@ async def remove_marked(mark: str) -> int:
     return await engine.remove_labelled(f"{OWNER_LABEL}={mark}")
 
 
+def remove_killed_run(mark: str, directory: str) -> None:
+    """Remove the resources and the directory of a run that has just been killed."""
+
+    async def remove() -> None:
+        # Its last Compose command may still be creating resources, or using a network.
+        with suppress(OperationError):
+            await remove_marked(mark)
+        await trio.sleep(QUIET_TIME)
+        while await remove_marked(mark):  # noqa: ASYNC110 - that command is not our child
+            await trio.sleep(QUIET_TIME)
+
+    shutil.rmtree(directory, ignore_errors=True)
+    trio.run(remove)
+
+
 async def remove_leftovers() -> None:
     """Remove and log the resources left behind by killed runs on this machine."""
     for mark in sorted(await engine.label_values(OWNER_LABEL)):
-        if _is_dead(mark):
+        if not _is_dead(mark):
+            continue
+        with suppress(OperationError):  # Its cleaner or another run may be removing them too.
             count = await remove_marked(mark)
             logger.warning(
                 "removed the Docker resources of killed run %s (%d in total)", mark, count

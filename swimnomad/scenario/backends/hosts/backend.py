@@ -158,11 +158,16 @@ def hosts_agents(scenario: Scenario, keep_in: Path | None) -> Iterator[MakeBacke
         log.warning("killed process %d and its hosts, left over from an earlier run", pid)
     limits = "cgroup" in requirements_of(scenario)
     with (
-        run_folder(list(scenario.cluster.node_regions), keep_in) as folder,
+        run_folder(list(scenario.cluster.node_regions), keep_in, _stop_hosts) as folder,
         group_folder() if limits else nullcontext() as groups,
     ):
         fleet = partial(HostsFleet, scenario, folder, has_journals=bool(keep_in), groups=groups)
         yield partial(_make_backend, fleet)
+
+
+def _stop_hosts(_directory: Path) -> None:
+    """Wait for the sandbox of a killed run to end, so that no host still writes its files."""
+    isolation.remove_leftovers()
 
 
 def _make_backend(

@@ -2,31 +2,38 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import shlex
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import ExitStack, asynccontextmanager, contextmanager
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from pkgutil import resolve_name
 from typing import TypeVar
 
 import httpx
 import trio
+from msgspec.structs import replace
 
 from swimnomad.base.prose import listed
 from swimnomad.base.texts import printable
 from swimnomad.clusters.api import open_client
 from swimnomad.clusters.baseline import Comparison
 from swimnomad.clusters.faults import Faults
+from swimnomad.clusters.ledger import ClusterInUse
 from swimnomad.clusters.places.catalog import kind_of
 from swimnomad.clusters.places.place import AttachOptions, ControlledPlace, OpenPlace, Place, Use
-from swimnomad.clusters.survey import Survey
+from swimnomad.clusters.survey import RETRY_INTERVAL, Survey
 from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.runtime.interrupts import interrupts_deferred
+from swimnomad.live.runtime.lifeline import cleaned_up_if_killed
 from swimnomad.live.runtime.nurseries import run_interruptible
 from swimnomad.products.program import Program
 
 T = TypeVar("T")
+
+logger = logging.getLogger(__name__)
 
 
 class RunningCluster:
@@ -163,6 +170,11 @@ def open_cluster(
                 faults = cluster.faults
                 stack.enter_context(faults.ledger.locked(place.title, is_exclusive=use == "run"))
                 run_interruptible(faults.place.check_unused)
+                run_interruptible(place.reload)
+            if use == "run":
+                program = next(iter(place.roster.nodes.values())).program
+                undo = partial(_undo_killed_run, replace(options, target=place.target), program)
+                stack.enter_context(cleaned_up_if_killed(undo))
             if options.datacenter:
                 cluster.select(options.datacenter)
                 if use == "read":  # The other commands must know the faults of all nodes.
@@ -171,3 +183,30 @@ def open_cluster(
         finally:
             with interrupts_deferred():
                 place.close()
+
+
+def _undo_killed_run(options: AttachOptions, program: Program) -> None:
+    """Undo the faults in the ledger. Its baseline remains, for `cluster heal` to compare with."""
+    # A key file that was a pipe cannot be read again.
+    key_file = options.key_file if options.key_file and options.key_file.is_file() else None
+    reopen = partial(open_cluster, replace(options, key_file=key_file, datacenter=""))
+    while True:
+        with suppress(ClusterInUse), reopen("change", lambda: program) as cluster:
+            cluster.run(partial(_undo, cluster))
+            return
+        # A new run has the lock. If there are faults, it is about to refuse to start.
+        with reopen("read", lambda: program) as cluster:
+            if not cluster.faults.describe():
+                return
+        time.sleep(RETRY_INTERVAL)
+
+
+async def _undo(cluster: RunningCluster) -> None:
+    await cluster.survey.examine()
+    if cluster.keeps_faults:
+        await cluster.faults.remove_written()
+        return
+    active = cluster.faults.describe()
+    await cluster.faults.restore(is_inherited=True)
+    for fault in active:
+        logger.warning("Undone: %s", printable(fault))

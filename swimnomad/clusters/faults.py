@@ -297,11 +297,13 @@ class Faults:
                 f"{self.place.title} has active faults ({', '.join(texts)}); {self.remedy}"
             )
 
-    async def restore(self, *, is_thorough: bool = False) -> None:
+    async def restore(self, *, is_thorough: bool = False, is_inherited: bool = False) -> None:
         """Undo everything in the ledger. A failure, which is raised at the end, stops nothing else.
 
         Args:
             is_thorough: Whether to also remove link faults that are not in the ledger.
+            is_inherited: Whether another process has injected the faults. This one then does not
+                know which firewalls have rules.
         """
         errors: list[SwimnomadError] = []
 
@@ -330,7 +332,7 @@ class Faults:
             for name, unrecorded in (await self.unrecorded()).items():
                 for fault_name in unrecorded:
                     await attempt(self._nodes[name].clear_shim_fault(fault_name))
-        await attempt(self._clear_firewalls(is_forced=is_thorough))
+        await attempt(self._clear_firewalls(is_forced=is_thorough or is_inherited))
         killed = {name: node for name, node in self._nodes.items() if name in faults.killed}
         restarted = running(killed)
         await attempt(self.start(*(name for name in killed if killed[name].condition == "stopped")))

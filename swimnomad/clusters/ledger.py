@@ -7,10 +7,12 @@ a killed command may list too much, but never too little.
 from __future__ import annotations
 
 import fcntl
+import logging
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from typing import IO
 
 import msgspec
 
@@ -22,6 +24,8 @@ from swimnomad.live.cluster.local import Condition
 from swimnomad.live.cluster.state import state_lock
 from swimnomad.live.runtime.whole_file import write_whole
 from swimnomad.protocol.cluster_events import StepDone
+
+logger = logging.getLogger(__name__)
 
 
 class KilledNode(Value, frozen=True):
@@ -135,23 +139,38 @@ class Ledger:
 
     @contextmanager
     def locked(self, title: str, *, is_exclusive: bool) -> Iterator[None]:
-        """Hold the cluster's lock, which a run needs for itself and other commands share.
+        """Wait for the commands that are changing the cluster, and keep others from changing it.
+
+        They wait for the block, unless it `is_exclusive`: during a run, they are refused.
 
         Raises:
-            ClusterRefusal: If another command holds it.
+            ClusterInUse: If a run is active.
         """
         assert self._directory is not None
-        with state_lock(self._directory):
-            file = (self._directory / "run.lock").open("w")
-        mode = fcntl.LOCK_EX if is_exclusive else fcntl.LOCK_SH
-        with file:
-            try:
-                fcntl.flock(file, mode | fcntl.LOCK_NB)
-            except BlockingIOError:
-                raise in_use(title) from None
+        with ExitStack() as files:
+            with state_lock(self._directory):
+                change = files.enter_context((self._directory / "change.lock").open("w"))
+                run = files.enter_context((self._directory / "run.lock").open("w"))
+            if not _try_lock(change, fcntl.LOCK_EX):
+                logger.warning("note: another command is changing %s; waiting for it", title)
+                fcntl.flock(change, fcntl.LOCK_EX)
+            if not _try_lock(run, fcntl.LOCK_EX if is_exclusive else fcntl.LOCK_SH):
+                raise ClusterInUse(title)
+            if is_exclusive:
+                change.close()
             yield
 
 
-def in_use(title: str) -> ClusterRefusal:
-    """Return the error for a cluster into which another command is injecting faults."""
-    return ClusterRefusal(f"another run is active on {title}; wait for it, or stop it")
+def _try_lock(file: IO[str], mode: int) -> bool:
+    try:
+        fcntl.flock(file, mode | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+class ClusterInUse(ClusterRefusal):
+    """The error for a cluster into which a run is injecting faults. Its argument is the title."""
+
+    def __str__(self) -> str:
+        return f"another run is active on {self.args[0]}; wait for it, or stop it"

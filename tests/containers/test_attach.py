@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 
+import psutil
 import pytest
 import trio
 
@@ -50,10 +51,11 @@ def test_interrupted_and_killed_runs_are_undone(tmp_path):
                 assert "another run is active" in project.run("run", "drill", status=1)
                 assert "another run is active" in project.run("cluster", "heal", status=1)
                 run.send_signal(number)
-                run.communicate(timeout=180)
-            if number == signal.SIGKILL:
-                assert "has active faults" in project.run("run", "drill", status=1)
-                assert "Undone: partition client-1" in project.run("cluster", "heal")
+                assert "Undone: partition client-1" in run.communicate(timeout=180)[0]
+            commands = [
+                " ".join(one.info["cmdline"] or ()) for one in psutil.process_iter(["cmdline"])
+            ]
+            assert not [line for line in commands if "--follow" in line and project.name in line]
             assert project.state() == before
             project.wait_until_healthy(5, has_leader=True)
             assert project.fetch("server-1", keys) == ["mine"]

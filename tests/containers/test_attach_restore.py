@@ -157,7 +157,8 @@ def test_heal_after_sigkill_compares_with_the_state_before_the_run(project):
     ) as run:
         read_until(run, "step 2 (restart) runs in")
         run.kill()
-    output = project.run("cluster", "heal")
+        # Either this command or the run's cleaner is first, and undoes the faults.
+        output = project.run("cluster", "heal") + run.communicate(timeout=300)[0]
     assert "Undone: kill s3" in output
     assert "Undone: write data" in output
     assert SAME in output

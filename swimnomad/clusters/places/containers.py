@@ -20,7 +20,7 @@ from swimnomad.clusters.docker.container import Container
 from swimnomad.clusters.docker.firewall import node_rules
 from swimnomad.clusters.docker.helper import Helper, relay_sockets
 from swimnomad.clusters.docker.helper_pool import HELPER_LABEL, HelperPool
-from swimnomad.clusters.ledger import ContainerState, Ledger, in_use
+from swimnomad.clusters.ledger import ClusterInUse, ContainerState, Ledger
 from swimnomad.clusters.places.place import ControlledPlace, FaultLimits, LinkFaults, Use, running
 from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.errors import OperationError
@@ -249,7 +249,7 @@ class ContainerPlace(ControlledPlace):
             while await engine.is_any_running(f"{HELPER_LABEL}={self.target}/run"):  # noqa: ASYNC110
                 await trio.sleep(0.2)
             return
-        raise in_use(self.title)
+        raise ClusterInUse(self.title)
 
     def describe_process(self, node: AttachedNode) -> str:
         return f"container {node.container}"

@@ -58,9 +58,7 @@ async def open_local(
     place = (
         SimulatedPlace(cluster) if isinstance(cluster, SimulatedCluster) else LocalPlace(cluster)
     )
-    for node in place.roster.members.values():
-        line = " ".join(cluster.nodes[node.agent_name].command)
-        node.documents = await read_settings(line, OWN_AGENT, _read_file, {}, place.notes)
+    await place.read_settings()
     return place
 
 
@@ -97,6 +95,23 @@ class LocalPlace(GrowingPlace):
         node.condition = self.cluster.condition(agent_name)
         node.public_url = node.http_url
         return node
+
+    async def read_settings(self) -> None:
+        """Read the configuration of the members that have none yet."""
+        for node in self.roster.members.values():
+            if not node.documents:
+                line = " ".join(self.cluster.nodes[node.agent_name].command)
+                node.documents = await read_settings(line, OWN_AGENT, _read_file, {}, self.notes)
+
+    async def reload(self) -> None:
+        self.cluster.reload()
+        hosts = {name: node.host for name, node in self.roster.nodes.items()}
+        for name, record in self.cluster.nodes.items():
+            if hosts.get(name) != record.place.host:  # It was added or moved.
+                self.roster.add(self._node_for(name, name))
+        self.roster.keep(self.cluster.nodes)
+        await self.read_settings()
+        await self.refresh()
 
     @property
     def _why_no_growth(self) -> str:

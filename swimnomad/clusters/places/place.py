@@ -26,7 +26,7 @@ from swimnomad.products.program import Program
 from swimnomad.protocol.cluster_views import OutsideReport
 
 Use = Literal["run", "change", "read"]
-"""How a command uses a cluster. During a `run`, any `change` is refused."""
+"""How a command uses a cluster. Changes take turns, and are refused during a `run`."""
 LinkFaults = Mapping[str, Mapping[str, LinkFault]]
 """The link faults of each node, by name."""
 
@@ -103,6 +103,10 @@ class Place(ABC):
     async def join_network(self, members: Collection[AttachedNode]) -> None:
         """Open this event loop's sockets at an address that these members can reach."""
         return
+
+    async def reload(self) -> None:
+        """Read what other commands have changed since the place was opened."""
+        await self.refresh()
 
     async def find_added(self) -> list[AttachedNode]:
         """Add the nodes that the user has started since the last call, and return them."""

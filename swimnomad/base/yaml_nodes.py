@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import yaml
 
@@ -20,6 +20,8 @@ TEXT_BYTES_MAX = 1024 * 1024
 VALUES_MAX = 100_000
 """Maximum number of nodes in a document, with aliases expanded."""
 DEPTH_MAX = 64
+LONG_TEXT = 64 * 1024
+"""Number of characters above which libyaml parses a document. It is ten times as fast."""
 MERGE_TAG = "tag:yaml.org,2002:merge"
 """The tag of the merge key `<<`, which YAML 1.2 no longer has."""
 _INDENT_OR_TAB = re.compile(r"^([ \t]++)(?![#\r\n\0])|\t", re.MULTILINE)
@@ -32,28 +34,21 @@ class _LimitReached(Exception):
     """An exceeded limit; the arguments are the zero-based line and the message."""
 
 
-class _LimitedLoader(yaml.SafeLoader):
-    """Composes nodes and counts them."""
+class _LimitedComposer(yaml.composer.Composer, yaml.resolver.Resolver):
+    """Composes nodes from the events of a parser, and counts them."""
 
-    def __init__(self, text: str) -> None:
-        super().__init__(text)
-        self._blanked = _tabs_to_spaces(self.buffer) if "\t" in text else self.buffer
+    def __init__(self, parser: yaml.SafeLoader | yaml.CSafeLoader) -> None:
+        yaml.composer.Composer.__init__(self)
+        yaml.resolver.Resolver.__init__(self)
+        self.check_event, self.peek_event = parser.check_event, parser.peek_event
+        self.get_event = parser.get_event
         self._count = 0
         self._depth = 0
         self._sizes: dict[str, int] = {}
         """The expanded size of each anchor; 0 while it is being composed."""
 
-    def peek(self, index: int = 0) -> str:
-        """Return an upcoming character, with a space in place of a tab that separates tokens.
-
-        YAML allows tabs everywhere except in indentation, but PyYAML's scanner rejects them.
-        It takes values from `prefix`, so tabs inside values are preserved.
-        """
-        character: str = self._blanked[self.pointer + index]
-        return " " if character == "\t" and self.flow_level else character
-
     def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
-        event = self.peek_event()  # type: ignore[no-untyped-call]  # types-PyYAML has no types here
+        event = self.peek_event()
         line, anchor = event.start_mark.line, event.anchor
         if isinstance(event, yaml.AliasEvent):
             size = self._sizes.get(anchor, 1)
@@ -78,6 +73,23 @@ class _LimitedLoader(yaml.SafeLoader):
         self._count += size
         if self._count > VALUES_MAX:
             raise _LimitReached(line, f"more than {VALUES_MAX} values, with aliases expanded")
+
+
+class _TabParser(yaml.SafeLoader):
+    """PyYAML's own parser, with support for tabs."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text)
+        self._blanked = _tabs_to_spaces(self.buffer) if "\t" in text else self.buffer
+
+    def peek(self, index: int = 0) -> str:
+        """Return an upcoming character, with a space in place of a tab that separates tokens.
+
+        YAML allows tabs everywhere except in indentation, but PyYAML's scanner rejects them.
+        It takes values from `prefix`, so tabs inside values are preserved.
+        """
+        character: str = self._blanked[self.pointer + index]
+        return " " if character == "\t" and self.flow_level else character
 
 
 def _tabs_to_spaces(text: str) -> str:
@@ -115,10 +127,17 @@ def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingN
         raise ConfigError(f"{source}: expected at most {TEXT_BYTES_MAX} bytes, got {len(data)}")
     document = decode_text(data, source)
     with _syntax_errors(document, source):
-        root = _LimitedLoader(document).get_single_node()
+        root = _root_of(document)
     if not isinstance(root, yaml.MappingNode):
         raise ConfigError(f"{source}:1: {what} must be a mapping of keys to values")
     return root
+
+
+def _root_of(document: str) -> yaml.Node | None:
+    if len(document) > LONG_TEXT and yaml.__with_libyaml__:
+        with suppress(yaml.YAMLError):  # `_explain` knows only the errors of PyYAML's own parser.
+            return _LimitedComposer(yaml.CSafeLoader(document)).get_single_node()
+    return _LimitedComposer(_TabParser(document)).get_single_node()
 
 
 def compose_all(text: str, source: str) -> list[yaml.Node]:
@@ -128,7 +147,10 @@ def compose_all(text: str, source: str) -> list[yaml.Node]:
         ConfigError: If it is not YAML, or exceeds a limit.
     """
     with _syntax_errors(text, source):
-        return list(yaml.compose_all(text, _LimitedLoader))
+        composer, roots = _LimitedComposer(_TabParser(text)), []
+        while composer.check_node():
+            roots.append(composer.get_node())
+        return roots
 
 
 @contextmanager
@@ -150,6 +172,4 @@ def _syntax_errors(document: str, source: str) -> Iterator[None]:
 
 def is_empty(node: yaml.Node) -> bool:
     """Return whether a node has no value, as in `heal:` or `{converged}`."""
-    return (
-        isinstance(node, yaml.ScalarNode) and node.style is None and node.value in ("", "~", "null")
-    )
+    return isinstance(node, yaml.ScalarNode) and not node.style and node.value in ("", "~", "null")

@@ -294,6 +294,10 @@ class Reader:
     def _tuple(self, node: _Node, key: str, of: Any) -> tuple[Any, ...]:  # noqa: ANN401 - a type
         if isinstance(node, yaml.SequenceNode):
             items = {f"{key}[{place}]": item for place, item in enumerate(node.value)}
+            if of is str and all(isinstance(item, yaml.ScalarNode) for item in node.value):
+                for full, item in items.items():  # `read` is too slow for thousands of names.
+                    self._note(item, full)
+                return tuple(item.value for item in node.value)
             return tuple(read_each(items, lambda full: self.read(items[full], of, full)))
         return () if is_empty(node) else (self.read(node, of, key),)
 

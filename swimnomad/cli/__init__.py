@@ -17,7 +17,7 @@ from typing import TextIO
 import click
 
 from swimnomad.base.platforms import IS_WINDOWS
-from swimnomad.base.texts import printable
+from swimnomad.cli.common.escaping import output_escaped
 from swimnomad.cli.common.failures import OPERATION_FAILED, describe, exit_status
 from swimnomad.cli.common.pipes import broken_pipes_deferred, is_broken_pipe
 from swimnomad.errors import DISK_FULL
@@ -36,7 +36,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     # The other commands, such as `monitor`, may print until their reader exits.
     writes_files = bool(words) and words[0] in (*SECTIONS["simulate"], "tls")
     try:
-        with broken_pipes_deferred() if writes_files else nullcontext():
+        with broken_pipes_deferred() if writes_files else nullcontext(), output_escaped():
             outcome = root.main(args=words, prog_name="swimnomad", standalone_mode=False)
         sys.stdout.flush()
     except OSError as error:
@@ -53,8 +53,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if (status := exit_status(error)) is None:
             raise
         try:
-            # The message may quote an agent or a member name, so escape control characters.
-            click.echo(printable(describe(error, words), keep="\n\t"), err=True)
+            with output_escaped():
+                click.echo(describe(error, words), err=True, color=True)
         except BrokenPipeError:
             _drop_output(sys.stderr)
         return status

@@ -68,7 +68,8 @@ HEADINGS = {
 }
 
 EXIT_STATUS = "Exit status: 0 on success, 1 on failure or an unknown outcome, 2 for invalid usage."
-CONTEXT = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
+CONTEXT = {"help_option_names": ["-h", "--help"], "max_content_width": 100, "color": True}
+"""Without `color`, Click would delete some escape codes in a pipe, before they can be escaped."""
 
 LINES = {name: line for section in SECTIONS.values() for name, line in section.items()}
 

@@ -4,10 +4,17 @@ from __future__ import annotations
 
 import base64
 import json
+import logging
+import sys
 from typing import Any
 
+import click
 import pytest
 
+from swimnomad.cli.common.escaping import escape_controls
+from swimnomad.cli.common.output import console
+from swimnomad.cli.common.progress import progress_bar
+from swimnomad.cli.operate import leave
 from tests.cli.cli_support import CommandLine, Reply, fake_agent, recorded_members, reply
 
 EVIL = "web\x1b[2J\x9b31m\x7f\u202egnp\r\a"
@@ -87,7 +94,7 @@ def test_control_characters_from_peers_are_escaped(
     with fake_agent({"GET /v1/nodes": reply([NODE]), path: reply(value)}) as agent:
         shown = swimnomad(*words, "--address", agent.address)
         as_json = swimnomad(*words, "--json", "--address", agent.address)
-    assert "web\\x1b[2J\\x9b31m\\x7f\\u202egnp\\r\\x07" in shown.out, shown
+    assert "web\\x1b[2J\\x9b31m\\x7f\\u202egnp\\r\\x07" in shown.out.replace("\\u00", "\\x"), shown
     assert_harmless(shown.out + as_json.out)
     assert as_json.json() == value
 
@@ -104,3 +111,36 @@ def test_errors_and_logs_are_escaped(swimnomad: CommandLine) -> None:
         outcome = swimnomad("members", "--address", agent.address)
     outcome.assert_one_line("\\x1b[2J")
     assert_harmless(outcome.err)
+
+
+def print_above_a_bar(text: str) -> None:
+    with progress_bar():
+        click.echo(text, err=True)
+
+
+PRINTERS = {
+    "echo": click.echo,
+    "bytes": lambda text: click.echo(text.encode()),
+    "stderr": lambda text: sys.stderr.write(text),
+    "logging": lambda text: logging.lastResort.handle(logging.makeLogRecord({"msg": text})),
+    "rich": lambda text: console().print(text, markup=False),
+    "progress": print_above_a_bar,
+}
+
+
+@pytest.mark.parametrize("way", PRINTERS)
+def test_a_command_need_not_escape_what_it_prints(way: str, swimnomad: CommandLine) -> None:
+    command = click.Command("leave", callback=lambda: PRINTERS[way](EVIL) and None)
+    swimnomad.environment.setattr(leave, "command", command)
+    outcome = swimnomad("leave")
+    assert "web\\x1b[2J\\u009b31m\\u007f\\u202egnp" in outcome.out + outcome.err
+    assert_harmless(outcome.out + outcome.err)
+
+
+def test_escaped_json_has_the_same_value() -> None:
+    text = "".join(map(chr, range(0xD800))) + "\ufeff\U0001f600"
+    assert json.loads(escape_controls(json.dumps(text, ensure_ascii=False))) == text
+
+
+def test_tabs_and_line_endings_are_not_escaped() -> None:
+    assert escape_controls("a\tb\r\nc\n\rd") == "a\tb\r\nc\n\\rd"

@@ -282,7 +282,7 @@ def _process_status(cluster: RunningCluster) -> Answers:
         echo_line(f"Leader: {', '.join(leaders) or no_leader}")
     echo_faults("Fault", faults)
     if not faults:
-        echo_line("Faults: none")
+        click.echo("Faults: none")
     if simulator is not None:
         echo_simulator(simulator)
 

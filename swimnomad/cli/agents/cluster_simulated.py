@@ -9,7 +9,7 @@ import click
 import trio
 
 from swimnomad.base.prose import abbreviated
-from swimnomad.cli.common.output import echo_line
+from swimnomad.cli.common.output import console, echo_line
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.cluster.control import SimulatorStatus
 from swimnomad.live.cluster.simulated import SimulatedCluster
@@ -36,7 +36,8 @@ def echo_ports(cluster: SimulatedCluster) -> None:
 def echo_lag(status: SimulatorStatus) -> None:
     """Print a warning if the simulator was too slow for its outside members."""
     if status.outside and status.outside.lags:
-        click.secho(f"WARNING: {lag_warning(status.outside)}\n", fg="red", bold=True)
+        warning = f"WARNING: {lag_warning(status.outside)}\n"
+        console().print(warning, style="bold red", markup=False, emoji=False, soft_wrap=True)
 
 
 async def warn_of_lag(cluster: SimulatedCluster) -> None:

@@ -13,7 +13,6 @@ import msgspec
 
 from swimnomad.cli.common.failures import ReadFailed
 from swimnomad.cli.common.https import explain
-from swimnomad.cli.common.output import escape_json
 from swimnomad.clusters.trust import Trust, make_context
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.tls.failures import is_refusal, tls_error_in
@@ -65,7 +64,7 @@ class AgentAnswer(NamedTuple):
             ReadFailed, OperationError: If the body is not JSON; see `read`.
         """
         try:
-            return escape_json(msgspec.json.format(self.content or b"{}", indent=4).decode())
+            return msgspec.json.format(self.content or b"{}", indent=4).decode()
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise self._unexpected_response(str(error)) from None
 

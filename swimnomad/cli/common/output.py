@@ -35,24 +35,17 @@ _SPACE_BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|k?B/s)\b)")
 
 
 _CODE = re.compile("`[^`]*`")
-_UNSEEN = re.compile("[\x7f-\x9f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]")
-"""Control and invisible characters that JSON leaves unescaped. They occur only inside strings."""
-
-
-def escape_json(text: str) -> str:
-    """Return equivalent JSON with control and invisible characters escaped."""
-    return _UNSEEN.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
 
 
 def json_text(value: object) -> str:
     """Return a value as JSON, indented like an agent's responses."""
     import msgspec
 
-    return escape_json(msgspec.json.format(msgspec.json.encode(value), indent=4).decode())
+    return msgspec.json.format(msgspec.json.encode(value), indent=4).decode()
 
 
 def echo_line(text: str, *, err: bool = False) -> None:
-    """Print a line of untrusted text with control characters escaped."""
+    """Print text from a peer or a log as one line, so that it cannot forge further lines."""
     click.echo(printable(text), err=err)
 
 
@@ -81,9 +74,9 @@ def _unbroken_if_it_has_a_url(code: re.Match[str]) -> str:
 
 def console() -> Console:
     """Return a Rich console for standard output, without colour in pipes or if NO_COLOR is set."""
-    from rich.console import Console
+    from swimnomad.cli.common.rich_console import EscapingConsole
 
-    return Console(width=None if sys.stdout.isatty() else PIPE_WIDTH, highlight=False)
+    return EscapingConsole(width=None if sys.stdout.isatty() else PIPE_WIDTH, highlight=False)
 
 
 def styled(status: str) -> Text:
@@ -96,7 +89,7 @@ def styled(status: str) -> Text:
 def echo_table(
     headings: Sequence[str], rows: Iterable[Sequence[str | Text]], *, folds: bool = False
 ) -> None:
-    """Print a table with aligned columns, escaping control characters.
+    """Print a table with aligned columns. Cells are escaped first, since that changes their width.
 
     As in `nomad`, long rows are left for the terminal to wrap, because an ID wrapped inside its
     column cannot be copied. Set `folds` to wrap inside the columns instead, which suits prose.
@@ -120,8 +113,7 @@ def echo_pairs(pairs: Iterable[tuple[str, object]]) -> None:
     listed = list(pairs)
     width = max(len(name) for name, _ in listed)
     for name, value in listed:
-        text = printable(go_text(value), keep="\n\t")  # Policy rules span several lines.
-        click.echo(f"{name.ljust(width)} = {text or '<none>'}")
+        click.echo(f"{name.ljust(width)} = {go_text(value) or '<none>'}")
 
 
 def go_text(value: object) -> str:

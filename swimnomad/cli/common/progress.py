@@ -11,7 +11,9 @@ import stat
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
-from typing import TYPE_CHECKING, TextIO, cast
+from typing import TYPE_CHECKING
+
+from swimnomad.cli.common.escaping import escaping
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -104,15 +106,16 @@ class _AboveBar(io.TextIOBase):
 @contextmanager
 def progress_bar(*columns: ProgressColumn) -> Iterator[Progress]:
     """Show a progress bar on standard error. Lines printed in the block appear above it."""
-    from rich.console import Console
     from rich.progress import Progress
 
-    console = Console(file=sys.stderr)
+    from swimnomad.cli.common.rich_console import EscapingConsole
+
+    console = EscapingConsole(file=sys.stderr)
     bar = Progress(
         *columns, console=console, redirect_stdout=False, redirect_stderr=False, transient=True
     )
     with bar, _AboveBar(console) as above, ExitStack() as stack:
-        stream = cast("TextIO", above)
+        stream = escaping(above)
         stack.enter_context(redirect_stderr(stream))
         if sys.stdout.isatty():
             stack.enter_context(redirect_stdout(stream))

@@ -24,8 +24,6 @@ def command(*, agent: AgentClient, name: str, payload: str, coalesce: bool) -> A
     NAME and PAYLOAD together are limited to 512 bytes. Events are not acknowledged; use `query` if
     you need to know which members received a message.
     """
-    from swimnomad.cli.common.output import echo_line
-
     parameters = [("name", name), *([("coalesce", "1")] if coalesce else [])]
     yield agent.write("/v1/swimnomad/event", parameters, body=os.fsencode(payload))
-    echo_line(f"Sent event {name}")
+    click.echo(f"Sent event {name}")

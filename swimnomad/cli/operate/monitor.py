@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.base.texts import printable
 from swimnomad.cli.common.options import agent_options, option
 from swimnomad.cli.operate.node import resolve_node_id
 
@@ -43,7 +42,6 @@ def command(*, agent: AgentClient, as_json: bool, level: str, server_id: str, no
     than the output is read, a line reports how much was dropped.
     """
     from swimnomad.base.redaction import redact
-    from swimnomad.cli.common.output import escape_json
 
     if server_id and node_id:
         raise click.UsageError("--server-id and --node-id cannot be combined")
@@ -59,8 +57,6 @@ def command(*, agent: AgentClient, as_json: bool, level: str, server_id: str, no
     try:
         decode = codecs.getincrementaldecoder("utf-8")("replace").decode
         for data in agent.log("/v1/agent/monitor", params):
-            text = redact(decode(data))
-            text = escape_json(text) if as_json else text
-            click.echo(printable(text, keep="\n\t"), nl=False)
+            click.echo(redact(decode(data)), nl=False)
     except KeyboardInterrupt:
         return  # Ctrl-C is the normal way to stop.

@@ -10,7 +10,6 @@ from time import monotonic
 import click
 
 from swimnomad.base.prose import plural
-from swimnomad.base.texts import printable
 from swimnomad.cli.common.interrupts import endings_as_interrupts
 from swimnomad.cli.common.progress import RunProgress, run_progress
 from swimnomad.scenario.forecast import Forecast, show_estimate
@@ -39,7 +38,7 @@ class BatchProgress:
     def say(self, text: str) -> None:
         """Print a line."""
         self.is_long, self._printed_at = True, monotonic()
-        click.echo(printable(text), err=True)
+        click.echo(text, err=True)
 
     def report(self, text: Callable[[], str]) -> None:
         """Print a result with the status, unless there is a bar or a line was just printed."""

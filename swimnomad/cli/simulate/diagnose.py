@@ -18,9 +18,10 @@ from swimnomad.cli.common.attaching import (
     refuse_with_attach,
     trust_members_option,
 )
+from swimnomad.cli.common.escaping import escape_controls
 from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option
-from swimnomad.cli.common.output import echo_line, escape_json
+from swimnomad.cli.common.output import echo_line
 
 if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions
@@ -164,7 +165,7 @@ def command(
             if diagnosis.state is not None:
                 write_json(diagnosis.state.state.to_json(), report / STATE_NAME)
             if not is_quiet:
-                echo_line(f"written: {report / PAGE_NAME}")
+                click.echo(f"written: {report / PAGE_NAME}")
     unwritten.raise_any()
 
 
@@ -271,7 +272,7 @@ def _protected(inputs: set[Path], paths: Sequence[Path], diagnosis: Diagnosis) -
 
 
 def _json(diagnosis: Diagnosis) -> bytes:
-    return escape_json(diagnosis.to_json().decode()).encode()
+    return escape_controls(diagnosis.to_json().decode()).encode()
 
 
 def _reproduce(diagnosis: Diagnosis, members: int | None, path: Path) -> Reproduction | None:

@@ -105,7 +105,7 @@ def _echo_harmless(groups: Sequence[Unexplained]) -> None:
     for message, count in counts.most_common(GROUPS_MAX):
         echo_line(f"  {count:>5,}  {message[:_MESSAGE_MAX]}")
     if (more := len(counts) - GROUPS_MAX) > 0:
-        echo_line(f"  and {plural(more, 'more kind')}; --json lists all")
+        click.echo(f"  and {plural(more, 'more kind')}; --json lists all")
     click.echo()
 
 
@@ -186,7 +186,7 @@ def _echo_repair(repair: Repair) -> None:
         for line in rest:
             echo_line(" " * len(where) + line)
     if (more := len(repair.steps) - STEPS_MAX) > 0:
-        echo_line(f"    {plural(more, 'more step')} not shown; --json lists all.")
+        click.echo(f"    {plural(more, 'more step')} not shown; --json lists all.")
 
 
 def _wrapped(text: str, width: int) -> list[str]:

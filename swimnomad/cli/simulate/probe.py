@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 
 from swimnomad.cli.common.attaching import attach_options, attached, refuse_with_attach
+from swimnomad.cli.common.escaping import escape_controls
 from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option, positive_seconds
-from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped, escape_json
+from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
 from swimnomad.cli.simulate.diagnose import PAGE_NAME, check_targets, output_paths, write_report
 
 if TYPE_CHECKING:
@@ -130,7 +131,7 @@ def command(
     _, result, survey = next((pool for pool in pools if pool.result.findings), pools[0])
 
     unwritten, written = Unwritten(), []
-    document = escape_json(result.to_json().decode()).encode()
+    document = escape_controls(result.to_json().decode()).encode()
     if json_path != STDOUT:
         _echo_pools(pools)
     if json_path is not None:
@@ -148,7 +149,7 @@ def command(
             written.append(report / PAGE_NAME)
     if json_path != STDOUT:
         for path in written:
-            echo_line(f"written: {path}")
+            click.echo(f"written: {path}")
     unwritten.raise_any()
     if result.findings:
         raise click.exceptions.Exit(1)

@@ -130,8 +130,8 @@ def command(
             raise recorder.problem
     yield {"record": str(path), "seconds": seconds, "agents": names, "first": first}
     agents = "1 agent" if len(names) == 1 else f"{len(names)} agents"
-    echo_line(f"recorded {agents} for {seconds:g} s: {path}")
-    echo_line(f"to view it: swimnomad report {path} --open")
+    click.echo(f"recorded {agents} for {seconds:g} s: {path}")
+    click.echo(f"to view it: swimnomad report {path} --open")
 
 
 async def _record(

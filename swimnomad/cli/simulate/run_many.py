@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.common.failures import OPERATION_FAILED
-from swimnomad.cli.common.output import echo_line, echo_wrapped
+from swimnomad.cli.common.output import echo_wrapped
 from swimnomad.cli.simulate.batch_progress import batch_progress, echo_estimate, is_slow, time_left
 from swimnomad.cli.simulate.run_summary import (
     LEGEND,
@@ -133,7 +133,7 @@ class ManyRuns:
             echo_wrapped(line)
         if failure := case.failure:
             click.echo(f"lowest failing seed: {failure.seed}")
-            echo_line(f"  repeat: {self.repeat(case.file, failure.seed)}")
+            click.echo(f"  repeat: {self.repeat(case.file, failure.seed)}")
 
     def _summarize_files(self) -> None:
         for case in self.cases:
@@ -145,7 +145,7 @@ class ManyRuns:
         for case, failure in failures:
             click.echo()
             echo_wrapped(f"{case.file.word}, seed {failure.seed}: FAILED: {failed_checks(failure)}")
-            echo_line(f"  repeat: {self.repeat(case.file, failure.seed)}")
+            click.echo(f"  repeat: {self.repeat(case.file, failure.seed)}")
         unfinished = sum(not case.is_complete and not case.failure for case in self.cases)
         passed = len(self.cases) - len(failures) - unfinished
         rest = f", {unfinished} not finished" if unfinished else ""
@@ -162,6 +162,6 @@ def _print_outcome(case: Case) -> None:
         (result,) = case.ordered
         echo_wrapped(f"{case.file.word}: {outcome(result)}")
         return
-    echo_line(f"{case.file.word}:")
+    click.echo(f"{case.file.word}:")
     for line in summary_lines(case.ordered, is_rollout=case.is_rollout):
         echo_wrapped(line, indent="  ")

@@ -111,7 +111,7 @@ def _print_table(table: SweepTable, grid: Grid) -> None:
     click.echo()
     if constants:
         values = ", ".join(f"{column.title}={column.values[0]}" for column in constants)
-        echo_wrapped(printable(f"With {values}:"))
+        echo_wrapped(f"With {values}:")
     echo_table([column.title for column in columns], rows, folds=True)
     click.echo()
     if equal := [f"{one.title} {one.values[0]}" for one in measured if one not in differing]:

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.base.inputs import check_outputs, files_read
-from swimnomad.base.texts import printable
 from swimnomad.cli.common.attaching import like_option, read_like
 from swimnomad.cli.common.failures import (
     OPERATION_FAILED,
@@ -267,7 +266,7 @@ def _print(advice: Advice, *, has_all_formats: bool) -> None:
     if advice.commands:
         click.echo("\nTo repeat a run:")
     for what, words in advice.commands.items():
-        click.echo(printable(f"  {words}  # {what}"))
+        click.echo(f"  {words}  # {what}")
     if not advice.configuration:
         return
     click.echo(f"\nFor {product.title}:\n\n{advice.configuration}", nl=False)

@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json, writing
-from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
+from swimnomad.cli.common.output import echo_table, echo_wrapped
 from swimnomad.cli.simulate.batch_progress import batch_progress
 from swimnomad.cli.simulate.tune_files import write_scenarios
 from swimnomad.scenario.files.like import RolledWorkload
@@ -122,11 +122,11 @@ def _print(scenario: Scenario, advice: RolloutAdvice) -> None:
     if advice.commands:
         click.echo("\nTo make the change:\n")
     for command in advice.commands:
-        echo_line(f"  {command}")
+        click.echo(f"  {command}")
     if advice.rollout_commands:
         click.echo("\nThen replace the pods by hand:\n")
     for command in advice.rollout_commands:
-        echo_line(f"  {command}")
+        click.echo(f"  {command}")
     if advice.values:
         click.echo(f"\nFor the chart's values:\n\n{advice.values_text}", nl=False)
     if advice.configuration and not advice.is_configuration_in_values:

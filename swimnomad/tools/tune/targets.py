@@ -17,7 +17,7 @@ import yaml
 from swimnomad.base.faults import Latency
 from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices, did_you_mean
-from swimnomad.base.texts import printable, read_file
+from swimnomad.base.texts import read_file
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.products.catalog import product_named
@@ -489,7 +489,7 @@ def _from_option(key: str, text: str) -> object:
         source = _Source(Reader(name, Path()), Path())
         pairs = source.reader.pairs(root, "")
         if list(pairs) != [key]:
-            raise UsageError(f"{flag}: expected a single value, got {printable(text)!r}")
+            raise UsageError(f"{flag}: expected a single value, got {text!r}")
         return _KEYS[key](source, pairs[key], key)
     except ConfigError as error:
         # Line numbers are meaningless for an option.

@@ -7,7 +7,7 @@ Scenarios number their nodes as `node-3` and `client-1`, and Compose and `cluste
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import count, islice
 from string import digits
@@ -71,8 +71,12 @@ def common_prefix(names: Iterable[str]) -> str:
 
 def unused_names(prefix: str, taken: Container[str], number: int) -> tuple[str, ...]:
     """Return the first names with this prefix that are not taken."""
-    names = (f"{prefix}{index}" for index in count(1))
-    return tuple(islice((name for name in names if name not in taken), number))
+    return tuple(islice(names_besides(prefix, taken), number))
+
+
+def names_besides(prefix: str, taken: Container[str]) -> Iterator[str]:
+    """Yield all numbered names with this prefix that are not taken, in order."""
+    return (name for index in count(1) if (name := f"{prefix}{index}") not in taken)
 
 
 class RaftRoles(NamedTuple):

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from typing import Any
 
 import yaml
 
@@ -48,7 +49,7 @@ class _LimitedComposer(yaml.composer.Composer, yaml.resolver.Resolver):
         """The expanded size of each anchor; 0 while it is being composed."""
 
     def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
-        event = self.peek_event()
+        event: Any = self.peek_event()
         line, anchor = event.start_mark.line, event.anchor
         if isinstance(event, yaml.AliasEvent):
             size = self._sizes.get(anchor, 1)
@@ -148,8 +149,8 @@ def compose_all(text: str, source: str) -> list[yaml.Node]:
     """
     with _syntax_errors(text, source):
         composer, roots = _LimitedComposer(_TabParser(text)), []
-        while composer.check_node():
-            roots.append(composer.get_node())
+        while composer.check_node() and (root := composer.get_node()):
+            roots.append(root)
         return roots
 
 

@@ -21,7 +21,8 @@ from swimnomad.base.suggestions import did_you_mean
 from swimnomad.base.yaml_nodes import DEPTH_MAX
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.errors import InvalidFile
-from swimnomad.scenario.files.loader import load_tree
+from swimnomad.scenario.files.loader import load_nodes
+from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, timed
 from swimnomad.scenario.steps.base.kinds import Scenario
@@ -167,7 +168,7 @@ def given(arguments: Mapping[str, object]) -> dict[str, object]:
     return {key: value for key, value in arguments.items() if value is not None}
 
 
-def parse(document: Mapping[str, object]) -> Scenario:
+def parse(document: Mapping[str, object], *, has_nomad_clients: bool = False) -> Scenario:
     """Parse parts of a scenario without validating them together.
 
     File names are relative to the working directory.
@@ -178,8 +179,9 @@ def parse(document: Mapping[str, object]) -> Scenario:
     # With a duration, a fault that has `every` but no `times` recurs until the end.
     root = yaml_node({**document, "duration": "1s"})
     assert isinstance(root, yaml.MappingNode)
+    reader = Reader(_SOURCE, Path(), is_trusted=True, has_nomad_clients=has_nomad_clients)
     try:
-        return load_tree(root, Path(_SOURCE), None, is_trusted=True)
+        return load_nodes(root, reader, _SOURCE)
     except InvalidFile as error:
         _, message = error.errors[0]
         raise _error(*message.removeprefix(f"{_SOURCE}:1: ").split(": ", 1)) from None

@@ -60,12 +60,9 @@ def function_keys(key: str, app: object) -> dict[str, object]:
 
 def parse_setup(top: Mapping[str, object], cluster: Mapping[str, object], on: str) -> Scenario:
     """Parse the top-level keys and the `cluster` section of a script's scenario."""
-    if on == ATTACHED and "clients" in cluster and not {"product", "config"} & cluster.keys():
-        # Without a product, the loader would turn Nomad's clients into members.
-        nomad = parse({"cluster": {"product": "nomad", "clients": cluster["clients"]}})
-        setup = parse_setup(top, given({**cluster, "clients": None}), on)
-        return replace(setup, cluster=replace(setup.cluster, clients=nomad.cluster.clients))
-    return replace(parse(given({**top, "cluster": cluster})), exact_timing=True)
+    has_nomad_clients = on == ATTACHED and not {"product", "config"} & cluster.keys()
+    setup = parse(given({**top, "cluster": cluster}), has_nomad_clients=has_nomad_clients)
+    return replace(setup, exact_timing=True)
 
 
 def start_cluster(

@@ -54,20 +54,17 @@ class UpFlags(Value, frozen=True, kw_only=True):
     def spec(self) -> ClusterSpec:
         """Return the cluster to start, or raise a usage error."""
         self._check_backend()
-        scenario = describe(self.file, self._cluster_fields())
+        scenario = describe(self.file, self._cluster_fields(), self.on)
         cluster = scenario.cluster
         self._check_size(cluster)
         spec = self._common_spec(cluster)
         plan_places(self.base, spec.count + spec.clients)
         if self.on == "sim":
             spec = self._simulated(spec, scenario)
-        if self.file or cluster.product:
-            cluster.definition.check_profile(cluster.profile)
+        if cluster.product and not self.file:
             check_description(scenario, self.on)
-            spec = replace(
-                spec,
-                settings=dict(agent_settings(cluster)) if cluster.definition.has_nomad_core else {},
-            )
+        if (self.file or cluster.product) and cluster.definition.has_nomad_core:
+            spec = replace(spec, settings=dict(agent_settings(cluster)))
         if self.file:
             spec = replace(spec, names=tuple(cluster.all_places))
         if cluster.regions:
@@ -96,7 +93,7 @@ class UpFlags(Value, frozen=True, kw_only=True):
 
     def _check_size(self, cluster: ScenarioCluster) -> None:
         limit = NODES_MAX if self.on == "live" else SIMULATED_NODES_MAX
-        if (total := sum(cluster.sizes.values()) + size_of(cluster.clients)) > limit:
+        if (total := cluster.size) > limit:
             text = f"--nodes and --clients must add up to at most {limit}, got {total}"
             raise click.UsageError(
                 text + "; for more, add --on sim" * (total <= SIMULATED_NODES_MAX)
@@ -108,8 +105,6 @@ class UpFlags(Value, frozen=True, kw_only=True):
             text = f"at most {SERVERS_MAX} servers can elect a leader, got {servers}"
             if cluster.clients:
                 raise click.UsageError(f"--clients needs a leader, but {text}")
-            if cluster.raft:
-                raise click.UsageError(f"raft: {text}")
             click.echo(f"warning: {text}; this cluster will only gossip", err=True)
 
     def _common_spec(self, cluster: ScenarioCluster) -> ClusterSpec:

@@ -25,6 +25,8 @@ SIMULATED_NODES_MAX = 10_000
 _EXPECT = "--bootstrap-expect"
 _SPEC_FILE = "spec.json"
 _SERVER_FILE, _CLIENT_FILE = "region.json", "client.json"
+OWN_FILES = (_SPEC_FILE, _SERVER_FILE, _CLIENT_FILE)
+"""The files next to the directories of the nodes."""
 JOURNAL = "journal"
 """Name of the journal file in a server's directory."""
 

@@ -14,6 +14,7 @@ from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
 
 VERSIONS_PLAIN = bytes((1, 5, 2, 0, 0, 0))
 META_BYTES_MAX = 512
+NAME_BYTES_MAX = 1024
 PROTOCOL_MAX = 5
 PACKET_BYTES_MIN = 128
 DATAGRAM_BYTES_MAX = 65_507
@@ -111,7 +112,7 @@ class SwimConfig(Value, frozen=True):
     """Capacity of the membership broadcast queue. The most-sent messages are dropped first."""
     relays_max: int = 4096
     """Maximum number of pending indirect pings for peers. Excess requests are dropped."""
-    name_bytes_max: int = 1024
+    name_bytes_max: int = NAME_BYTES_MAX
     """Maximum length of a peer's name in bytes. A longer name would not fit in a packet."""
 
     def validate(self) -> None:

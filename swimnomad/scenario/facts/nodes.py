@@ -243,6 +243,10 @@ class NodeTable:
         """Return whether a node is running or paused."""
         return self.lives.get(name) in ("running", "paused")
 
+    def server_regions(self, names: Iterable[str]) -> list[str]:
+        """Return the region of each server among some nodes."""
+        return [self.regions[name] for name in names if name in self.places.servers]
+
     def successor(self, name: str) -> str:
         """Return the node that has a node's place now."""
         while name in self.successors:

@@ -75,7 +75,9 @@ def fitted(
         places = {aliases[name]: zone for name, zone in given.node_places.items()}
         if others := [name for name in attached.members if name not in places]:
             problems.append(Problem("cluster.zones", f"no zone has {abbreviated(others)}"))
-        zones = {zone: tuple(matching(zone, places, places)) for zone in given.zones}
+        zones = {
+            zone: tuple(name for name in places if places[name] == zone) for zone in given.zones
+        }
         cluster = replace(cluster, zones=dict(zones), regions={})
     notes = attached.notes
     if attached.clients and not clients:

@@ -20,20 +20,21 @@ from swimnomad.products.catalog import product_named
 from swimnomad.products.nomad import NOMAD
 from swimnomad.scenario.files.outside import outside, unquoted_outside
 from swimnomad.scenario.files.reading import Reader
-from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.quantities import NODES_MAX, Nodes
-from swimnomad.scenario.spec.targets import matching
+from swimnomad.scenario.spec.validate_names import duplicate_problems, keyed_names
 
 if TYPE_CHECKING:
     from swimnomad.products.configuration.settings import ProductConfig
 
 
-def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> ScenarioCluster:
+def read_cluster(reader: Reader, node: yaml.Node) -> ScenarioCluster:
     """Parse the `cluster` section.
 
     The settings of a `config` file become overrides, so the result does not depend on the file.
     Clients that gossip become nodes.
     """
+    folder = reader.folder
     found = reader.pairs(node, "cluster") if isinstance(node, yaml.MappingNode) else {}
     if "product" in found and not is_empty(found["product"]):
         reader.product = reader.quantity(found["product"], "cluster.product", product_named)
@@ -64,15 +65,22 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
         )
     if "clients" not in found:
         return cluster
-    if not {"nodes", "zones"} & found.keys() and isinstance(cluster.servers, int):
+    if not {"nodes", "zones", "regions"} & found.keys() and isinstance(cluster.servers, int):
         cluster = msgspec.structs.replace(cluster, nodes=cluster.servers)
-    total = size_of(cluster.clients) + sum(cluster.sizes.values())
+    if reader.has_nomad_clients:
+        return cluster
     # Validation decides on Nomad's clients, because an attached cluster may have several regions.
-    if (cluster.regions and cluster.definition is not NOMAD) or not 1 <= total <= NODES_MAX:
-        reader.fail_at(
-            "cluster.clients", f"expected a single region with at most {NODES_MAX} nodes"
-        )
-    return cluster if cluster.definition is NOMAD else _with_gossiping_clients(cluster)
+    if (cluster.regions and cluster.definition is not NOMAD) or not 1 <= cluster.size <= NODES_MAX:
+        text = f"expected a single region with at most {NODES_MAX} nodes"
+        reader.fail_at("cluster.clients", text)
+    if cluster.definition is NOMAD:
+        return cluster
+    reader.report(duplicate_problems(cluster))
+    merged = _with_gossiping_clients(cluster)
+    written = {name: key for key, name in keyed_names(cluster)}
+    for key, name in keyed_names(merged):
+        reader.alias(key, written.get(name, "cluster"))
+    return merged
 
 
 def _server_count(cluster: ScenarioCluster) -> int | None:
@@ -90,7 +98,9 @@ def _with_gossiping_clients(cluster: ScenarioCluster) -> ScenarioCluster:
     cluster = msgspec.structs.replace(cluster, servers=servers, clients=0)
     if not cluster.zones:
         return msgspec.structs.replace(cluster, nodes=names)
-    zones: dict[str, Nodes] = {zone: tuple(matching(zone, names, places)) for zone in cluster.zones}
+    zones: dict[str, Nodes] = {
+        zone: tuple(name for name in names if places[name] == zone) for zone in cluster.zones
+    }
     return msgspec.structs.replace(cluster, zones=zones)
 
 

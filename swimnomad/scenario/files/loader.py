@@ -8,16 +8,18 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from functools import partial
+from functools import cached_property, partial
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
 import msgspec
 import yaml
 
-from swimnomad.base.node_names import common_prefix, unused_names
+from swimnomad.base.node_names import common_prefix, names_besides
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty
@@ -33,7 +35,7 @@ from swimnomad.scenario.files.network_file import read_named
 from swimnomad.scenario.files.outside import outside
 from swimnomad.scenario.files.program_file import find_program, with_files
 from swimnomad.scenario.files.programs import with_default_timings
-from swimnomad.scenario.files.reading import Reader, parse_or
+from swimnomad.scenario.files.reading import Reader, parse_or, show
 from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
@@ -48,7 +50,6 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import NODES_MAX, Duration, Settings
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.units import parse_duration
-from swimnomad.scenario.spec.validate_cluster import size_problems
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.kinds import (
     STEP_TIMEOUT,
@@ -62,6 +63,7 @@ from swimnomad.scenario.steps.base.kinds import (
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.links import ALL_NODES, LossStep, PartitionStep
 from swimnomad.scenario.steps.loops import LoopStep, all_steps
+from swimnomad.sim.model_limits import MEMBERS_MAX
 
 if TYPE_CHECKING:
     from swimnomad.scenario.files.like import Likeness
@@ -125,17 +127,8 @@ def load_tree(
     Raises:
         ConfigError: See `load_scenario`.
     """
-    return _load(
-        root,
-        str(path),
-        path.stem,
-        on,
-        path.parent,
-        program,
-        is_trusted=is_trusted,
-        found=found,
-        like=like,
-    )
+    reader = Reader(str(path), path.parent, is_trusted=is_trusted)
+    return load_nodes(root, reader, path.stem, on, program=program, found=found, like=like)
 
 
 def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenario:
@@ -148,7 +141,7 @@ def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenar
     """
     check_backend(on)
     root = compose(text.encode(errors="surrogatepass"), source)
-    return _load(root, source, source, on, None)
+    return load_nodes(root, Reader(source), source, on)
 
 
 def read_step(text: str, before: Scenario, on: str) -> TimedStep:
@@ -229,25 +222,26 @@ def check_backend(on: str) -> None:
         raise ConfigError(f"unknown backend {on!r}; expected one of {choices(on, ALL_BACKENDS)}")
 
 
-def _load(
+def load_nodes(
     root: yaml.MappingNode,
-    source: str,
+    reader: Reader,
     name: str,
-    on: str | None,
-    folder: Path | None,
-    program: str = "",
+    on: str | None = None,
     *,
-    is_trusted: bool = False,
+    program: str = "",
     found: AttachedCluster | None = None,
     like: Likeness | None = None,
 ) -> Scenario:
-    reader = Reader(source, folder, is_trusted=is_trusted)
+    """Like `load_tree`, with the caller's reader, which can then report errors at their lines.
+
+    `name` is the default name of the scenario.
+    """
     if found is not None and found.cluster.definition.packets == "tcp":
         reader.product = found.cluster.definition  # It changes the default of `loss`.
-    parser = _Parser(reader, folder)
+    parser = _Parser(reader)
     scenario = parser.scenario(root, name)
     if parser.has_misread_names(scenario):
-        parser = _Parser(reader, folder, numbers_are_names=True)
+        parser = _Parser(reader, numbers_are_names=True)
         scenario = parser.scenario(root, name)
     if like is not None:
         scenario = like.adapted(scenario)
@@ -285,17 +279,15 @@ class _Parser:
         errors: The errors in the parts that `scenario` skipped.
     """
 
-    def __init__(
-        self, reader: Reader, folder: Path | None = None, *, numbers_are_names: bool = False
-    ) -> None:
+    def __init__(self, reader: Reader, *, numbers_are_names: bool = False) -> None:
         self._reader = reader
         self._numbers_are_names = numbers_are_names
         self._start_counts: set[str] = set()
         """The values of `start` that were read as a number of nodes."""
-        self._folder = folder
+        self._folder = reader.folder
         self.errors = Errors()
         self.cluster = ScenarioCluster()
-        self._started: list[str] = []
+        self._started: Counter[str] = Counter()
         self._has_duration = False
         self._is_complete = True
         self._is_network_outside = False
@@ -321,8 +313,7 @@ class _Parser:
         defaults = {"description": "", "cluster": ScenarioCluster(), "network": NetworkSpec()}
         scenario = Scenario(**{**defaults, "duration": 0.0, "steps": (), "expect": (), **parts})
         cluster = scenario.cluster
-        # The nodes of a cluster that no backend can run must not be listed.
-        if not cluster.has_wan_pool or any(size_problems(cluster, "model")):
+        if not (cluster.has_wan_pool and cluster.can_be_listed):
             return scenario
         has_profile = "profile" in self._reader.pairs(found["cluster"], "cluster")
         return scenario if has_profile else with_tested_pool(scenario)
@@ -346,7 +337,7 @@ class _Parser:
                 node, key, f"unknown key; expected one of {validate_form.why_not_on_top(key, node)}"
             )
         if key == "cluster":
-            cluster = self.cluster = read_cluster(self._reader, node, self._folder)
+            cluster = self.cluster = read_cluster(self._reader, node)
             return with_files(cluster, self._folder, self._reader)
         if key == "network":
             return self._network(found)
@@ -454,10 +445,13 @@ class _Parser:
             reader.fail(where, key, reason)
         if reason := validate_form.why_misplaced(kind, word, found, known[word], others):
             reader.fail(where, key, reason)
-        special = {"steps": self._steps, "wait": self._after}
-        is_loop = issubclass(known[word], LoopStep)
+        special: dict[str, Callable[[yaml.Node, str], object]] = {}
+        if issubclass(known[word], LoopStep):
+            special = {"steps": self._steps, "wait": self._after}
+        elif issubclass(known[word], StartStep):
+            special = {"target": self._new_nodes}
         args: Word = self._short_form(known[word], where, key) or reader.struct(
-            where, known[word], key, special if is_loop else None
+            where, known[word], key, special
         )
         self.note_started(args)
         is_over_tcp = reader.product is not None and reader.product.packets == "tcp"
@@ -473,43 +467,56 @@ class _Parser:
     def note_started(self, args: StepKind | CheckKind) -> None:
         """Remember the nodes that a step starts, so that their names are not given out again."""
         if isinstance(args, StartStep):
-            self._started += args.target
+            self._started.update(args.target)
 
     def has_misread_names(self, scenario: Scenario) -> bool:
         """Return whether the file works only if `start: 3` names a node, as in version 0.6.0."""
         if not self._start_counts:
             return False
-        if len(set(self._started)) < len(self._started):
-            return True  # A later step starts a name that was generated for a count.
-        names = [*self.cluster.node_places, *self._started]
-        return any(
-            matching(target, self._start_counts) and not matching(target, names)
+        names = {*self.cluster.node_places, *self._started}
+        used = {
+            count
             for target in targets_in((scenario.steps, scenario.expect))
-        )
+            for count in matching(target, self._start_counts)
+            if not matching(target, names)
+        }
+        if any(float(count) > NODES_MAX for count in self._start_counts - used):
+            return False
+        # A name occurs twice if a later step starts one that was generated for a count.
+        return bool(used) or self._started.total() > len(self._started)
 
     def _short_form(self, kind: type, node: yaml.Node, key: str) -> Any:  # noqa: ANN401 - a `kind`
-        """Parse `start: 3` or `partition: [[a, b], [c]]`; return None for any other form."""
-        if kind is StartStep and isinstance(node, yaml.ScalarNode):
-            is_number = re.fullmatch(r"[1-9][0-9]{0,8}", node.value) and not node.style
-            return self._numbered_start(node, key) if is_number else None
+        """Parse `partition: [[a, b], [c]]`; return None for any other form."""
         items = node.value if isinstance(node, yaml.SequenceNode) else ()
         if kind is PartitionStep and any(isinstance(item, yaml.SequenceNode) for item in items):
             side, *others = self._reader.read(node, tuple[Targets, ...], key)
             return PartitionStep(side, others[0] if others else ALL_NODES, groups=tuple(others[1:]))
         return None
 
-    def _numbered_start(self, node: yaml.Node, key: str) -> StartStep | None:
-        """Return the start of a number of nodes, or None if the number can only be a name."""
-        if any(size_problems(self.cluster, "model")):  # Its nodes must not be listed.
-            return None
-        names = list(self.cluster.node_places)
-        if self._numbers_are_names or all(name.isdecimal() for name in names):
-            return None
-        number = int(node.value)
-        if len(names) + len(self._started) + number > NODES_MAX:
-            return None
+    def _new_nodes(self, node: yaml.Node, key: str) -> Targets:
+        """Parse the target of `start`, which is the names of the nodes or their number."""
+        is_plain = isinstance(node, yaml.ScalarNode) and not node.style
+        if not (is_plain and re.fullmatch(r"[1-9][0-9]*", node.value) and self._unused_names):
+            names: Targets = self._reader.read(node, Targets, key)
+            return names
         self._start_counts.add(node.value)
-        return StartStep(unused_names(common_prefix(names), {*names, *self._started}, number))
+        # Validation applies the backend's limit. `int` would reject thousands of digits.
+        if self.cluster.size + len(self._started) + float(node.value) > MEMBERS_MAX:
+            limits = f"{NODES_MAX} nodes, or {MEMBERS_MAX} on the model"
+            text = f"expected at most {limits}, got {show(node)} more; put a name in quotes"
+            self._reader.fail(node, key, text)
+        return tuple(islice(self._unused_names, int(node.value)))
+
+    @cached_property
+    def _unused_names(self) -> Iterator[str] | None:
+        """The names for a number of new nodes; None if a number can only be a name."""
+        if self._numbers_are_names or not self.cluster.can_be_listed:
+            return None
+        nodes = self.cluster.node_regions
+        if all(name.isdecimal() for name in nodes):
+            return None
+        names = names_besides(common_prefix(nodes), self.cluster.all_places)
+        return (name for name in names if name not in self._started)
 
     def _steps(self, node: yaml.Node, key: str) -> tuple[TimedStep, ...]:
         """Parse a list of steps, or a single step."""

@@ -75,6 +75,7 @@ class Reader:
         source: The document's name in error messages.
         folder: The directory for relative file names; None if the document cannot refer to files.
         is_trusted: Whether errors may quote files outside that directory.
+        has_nomad_clients: Whether `cluster.clients` are Nomad's, whatever the product.
 
     Attributes:
         quotable: The directory whose files errors may quote; None if they may quote any.
@@ -84,8 +85,14 @@ class Reader:
     """
 
     def __init__(
-        self, source: str, folder: Path | None = None, *, is_trusted: bool = False
+        self,
+        source: str,
+        folder: Path | None = None,
+        *,
+        is_trusted: bool = False,
+        has_nomad_clients: bool = False,
     ) -> None:
+        self.folder, self.has_nomad_clients = folder, has_nomad_clients
         self.lines: dict[str, int] = {}
         self._aliases: dict[str, str] = {}
         """Maps each field's dotted name, including aliases, to the name used in the file."""
@@ -106,6 +113,10 @@ class Reader:
         while place not in self.lines and place:
             place = place[: max(place.rfind("."), place.rfind("["), 0)]
         raise self._error(self.lines.get(place, 1), key, text)
+
+    def alias(self, key: str, written: str) -> None:
+        """Report the errors of a value under the dotted name that it has in the file."""
+        self._aliases[key] = written
 
     def report(self, problems: Iterable[Problem]) -> None:
         """Raise `InvalidFile` with the first problem of each value, if there are any."""

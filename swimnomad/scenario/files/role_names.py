@@ -8,7 +8,6 @@ from collections.abc import Collection
 from swimnomad.base.node_names import is_numbered, short_names
 from swimnomad.scenario.files.attaching import renamed, targets_in
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.spec.validate_cluster import size_problems
 from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import all_steps
@@ -52,7 +51,7 @@ def uses_role_names(scenario: Scenario) -> bool:
 def with_role_names(scenario: Scenario) -> Scenario:
     """Return the scenario with the real name for each such target."""
     # Listing the nodes takes seconds on the model, and must not be tried beyond its limit.
-    if not uses_role_names(scenario) or any(size_problems(scenario.cluster, "model")):
+    if not uses_role_names(scenario) or not scenario.cluster.can_be_listed:
         return scenario
     return renamed(scenario, role_names(scenario))
 

@@ -16,6 +16,8 @@ import math
 import re
 from collections.abc import Collection, Iterable, Sequence
 
+from msgspec.structs import replace
+
 from swimnomad.base.faults import Latency
 from swimnomad.base.names import OUTSIDE
 from swimnomad.base.suggestions import choices, did_you_mean
@@ -160,6 +162,10 @@ class _Validator(Survey):
         """Yield the errors in a step's arguments."""
         yield from _local(self._arguments(args, word, key))
         yield from args.problems(self, key)
+        # A real agent that has stopped still counts towards the limits, since it keeps its address.
+        if args.fault_kind.ends_process and not args.length and capabilities(self.on).is_simulated:
+            for target in getattr(args, "target", ()):  # A random target may select any node.
+                self.stopped.update(matching(target, self.places, self.places) or self.places)
         if isinstance(args, BootStep):
             yield from setting_name_problems(self._programs, args.changes, f"{key}.overrides")
         if isinstance(args, RestartStep):
@@ -422,7 +428,7 @@ class _Validator(Survey):
 
 
 def _local(found: Iterable[Problem]) -> Problems:
-    return (Problem(one.key, one.text, is_local=True) for one in found)
+    return (replace(one, is_local=True) for one in found)
 
 
 def _begin(step: TimedStep, earliest: float) -> float:

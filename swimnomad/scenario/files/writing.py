@@ -110,6 +110,10 @@ class _Dumper(yaml.SafeDumper):
     def ignore_aliases(self, data: object) -> bool:
         return True
 
+    def represent_scalar(self, tag: str, value: str, style: str | None = None) -> yaml.ScalarNode:
+        # Only double quotes preserve the line break U+0085.
+        return super().represent_scalar(tag, value, '"' if "\x85" in value else style)
+
     def represent_mapping(self, tag: str, mapping: Any, flow_style: bool | None = None) -> Any:  # noqa: ANN401 - as the base has it
         is_outside, self._is_outside = self._is_outside, False
         in_line = not is_outside and _is_line(mapping)

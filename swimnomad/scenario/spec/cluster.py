@@ -32,6 +32,7 @@ from swimnomad.scenario.spec.quantities import (
 )
 from swimnomad.scenario.spec.targets import NodePlaces, matching
 from swimnomad.sim.cluster import node_names
+from swimnomad.sim.model_limits import MEMBERS_MAX
 
 Targets = tuple[str, ...]
 """A selection of nodes; `targets.py` lists the forms."""
@@ -241,6 +242,16 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         if self.zones:  # Without listing the names: their number may be over the limit.
             return {"global": sum(map(size_of, self.zones.values()))}
         return {region: size_of(nodes) for region, nodes in self.groups.items()}
+
+    @property
+    def size(self) -> int:
+        """The number of nodes and clients."""
+        return sum(self.sizes.values()) + size_of(self.clients)
+
+    @property
+    def can_be_listed(self) -> bool:
+        """Whether any backend supports this size. Otherwise the names could fill the memory."""
+        return 0 < self.size <= MEMBERS_MAX
 
     @property
     def node_regions(self) -> dict[str, str]:

@@ -22,12 +22,14 @@ class Problem(Value, frozen=True):
         text: What is wrong, and how to fix it.
         is_local: Whether the error is certain even if another step could not be read.
         needs_raft: Whether servers would resolve it.
+        is_about_runs: Whether the real agents of `cluster up`, which runs no steps, are exempt.
     """
 
     key: str
     text: str
     is_local: bool = False
     needs_raft: bool = False
+    is_about_runs: bool = False
 
 
 Problems = Iterator[Problem]

@@ -27,8 +27,8 @@ _HOST_NAME = re.compile(r"([A-Za-z0-9][A-Za-z0-9-]*\.)+[A-Za-z][A-Za-z0-9-]*")
 _OF_STEP = re.compile(r"(not )?of (.+)")
 
 
-NO_NAME = "*?[ /.+"
-"""Characters that node and region names must not contain, as globs and addresses use them."""
+_NOT_IN_NAMES = re.compile(r"[*?\[ /.+\0\ud800-\udfff]")
+"""Characters that globs and addresses use, or that a file name or UTF-8 text cannot contain."""
 NAME_ALLOWED = "a name of letters, digits and hyphens"
 Places = Mapping[str, str]
 """The zone of each node, or its region if the cluster has no zones."""
@@ -113,7 +113,7 @@ def is_name(text: str) -> bool:
     """Return whether the text is a valid name for a node, zone or region."""
     if text == "follower":  # It was a valid name before it became a target.
         return True
-    return bool(text) and not is_late(text) and not any(one in text for one in NO_NAME)
+    return bool(text) and not is_late(text) and not _NOT_IN_NAMES.search(text)
 
 
 def is_host_name(text: str) -> bool:

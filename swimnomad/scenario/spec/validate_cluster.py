@@ -1,4 +1,4 @@
-"""Validation of the `cluster` section: size, names, settings, labels and servers.
+"""Validation of the `cluster` section: size, settings, labels and servers.
 
 A label (memberlist's packet label) separates clusters that can reach each other: a node rejects
 every packet and connection whose label differs from its own.
@@ -24,17 +24,18 @@ from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
-from swimnomad.scenario.spec.cluster import ScenarioCluster, size_of
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.settings import override_problems
-from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_host_name, is_name, is_random, matching
+from swimnomad.scenario.spec.targets import is_name, is_random, matching
+from swimnomad.scenario.spec.validate_names import initial_name_problems
 from swimnomad.sim.model_limits import MEMBERS_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 
 def size_problems(cluster: ScenarioCluster, on: str) -> Problems:
     """Yield an error if the backend does not support a cluster of this size."""
-    total = sum(cluster.sizes.values()) + size_of(cluster.clients)
+    total = cluster.size
     least, most = capabilities(on).nodes_min, capabilities(on).nodes_max
     if not least <= total <= most:
         hint = f", or up to {MEMBERS_MAX} with `run --on model`" if on == "sim" and total else ""
@@ -53,7 +54,8 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
         text = f"expected a number above 0 and at most 1000, got {cluster.scale:g}"
         yield Problem("cluster.scale", text)
     if cluster.regions and not capabilities(on).is_simulated:
-        yield Problem("cluster.regions", f"not supported on {on}; use nodes or zones")
+        text = f"not supported on {on}; use nodes or zones"
+        yield Problem("cluster.regions", text, is_about_runs=True)
     yield from _raft(cluster)
     yield from _app(cluster, on)
     if cluster.zones and cluster.regions:
@@ -62,7 +64,7 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
         for place in places:
             if not is_name(place):
                 yield Problem(f"cluster.{kind}s.{place}", f"not a name for a {kind}")
-    yield from _node_names(cluster)
+    yield from initial_name_problems(cluster, on)
     yield from _product(cluster, on)
     yield from _version(cluster)
     yield from _nomad_clients(cluster, on)
@@ -113,7 +115,8 @@ def _servers(cluster: ScenarioCluster) -> Problems:
     )
     places, regions = cluster.node_places, cluster.node_regions
     if isinstance(cluster.servers, int):
-        if not 1 <= cluster.servers <= (most := min(cluster.sizes.values())):
+        most = min(cluster.sizes.values())
+        if not 1 <= cluster.servers <= most:
             text = (
                 f"expected 1 to {most} of the nodes, got {cluster.servers}; servers count as nodes"
             )
@@ -142,24 +145,6 @@ def no_clients(title: str) -> str:
         f"the clients of {title} do not gossip, so they cannot be among the nodes; "
         "give only the servers as nodes, and the number of clients in `clients`"
     )
-
-
-def _node_names(cluster: ScenarioCluster) -> Problems:
-    seen: dict[str, str] = {}
-    section = "cluster.zones" if cluster.zones else "cluster.regions"
-    for region, nodes in (cluster.zones or cluster.groups).items():
-        key = f"{section}.{region}" if cluster.regions or cluster.zones else "cluster.nodes"
-        for name in () if isinstance(nodes, int) else nodes:
-            if not (is_name(name) or (is_host_name(name) and cluster.main_program.command)):
-                yield Problem(key, f"expected {NAME_ALLOWED}, got {name!r}")
-            if name in seen:
-                yield Problem(key, f"duplicate node name {name!r}")
-            seen[name] = region
-    numbered = sum(
-        nodes for nodes in (cluster.zones or cluster.groups).values() if isinstance(nodes, int)
-    )
-    if len(cluster.node_regions) != numbered + len(seen):
-        yield Problem(section, "a listed name conflicts with a generated node name")
 
 
 def _product(cluster: ScenarioCluster, on: str) -> Problems:
@@ -194,9 +179,6 @@ def _nomad_clients(cluster: ScenarioCluster, on: str) -> Problems:
         yield Problem(key, f"Nomad clients are not supported on {on}; use sim, live or --attach")
     elif clients and (cluster.regions or cluster.labels) and on != ATTACHED:
         yield Problem(key, "not supported with several regions or labelled clusters")
-    for name in clients:
-        if name in cluster.node_regions or not is_name(name):
-            yield Problem(key, f"expected {NAME_ALLOWED} that no server has, got {name!r}")
 
 
 def _version(cluster: ScenarioCluster) -> Problems:

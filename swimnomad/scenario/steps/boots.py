@@ -16,12 +16,12 @@ from swimnomad.protocol.gossip_settings import expand_lifeguard
 from swimnomad.scenario.facts.faults import RestartFinished
 from swimnomad.scenario.facts.nodes import NodeMoving
 from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
-from swimnomad.scenario.spec.cluster import NodeSettings
+from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Settings
 from swimnomad.scenario.spec.settings import setting_texts
-from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_host_name, is_name
 from swimnomad.scenario.spec.validate_cluster import setting_problems, text_problems
+from swimnomad.scenario.spec.validate_names import node_name_problems
 from swimnomad.scenario.steps.base.backend import Growth, ability
 from swimnomad.scenario.steps.base.kinds import NodeStep, Requirement, Survey
 from swimnomad.scenario.steps.base.step_context import StepContext
@@ -109,30 +109,38 @@ class StartStep(BootStep, frozen=True, tag="start"):
     server: bool = False
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """Require new names and a known region."""
+        """Require new names, a known region, and a cluster that stays within its limits."""
         yield from super().problems(survey, key)
         if self.server and not survey.cluster.raft:
             yield Problem(f"{key}.server", "requires Raft; set cluster.raft: true")
         if self.copy_of and not supports(survey.on, Rewiring):
             yield Problem(f"{key}.copy-of", refusal(survey.on, Rewiring))
-        limit, total = capabilities(survey.on).nodes_max, len(survey.places) + len(self.target)
-        if total > limit and not capabilities(survey.on).is_simulated:
-            yield Problem(key, f"expected at most {limit} nodes on {survey.on}, got {total}")
         regions = survey.cluster.groups
         if self.region not in regions:
             text = (
                 f"unknown region {self.region!r}; expected one of {choices(self.region, regions)}"
             )
             yield Problem(f"{key}.region", text)
+        regions_of_servers = (self.region for _ in self._servers(survey.cluster))
+        if too_many := list(survey.limit_problems(key, len(self.target), regions_of_servers)):
+            yield from too_many
+            for known in (survey.names, survey.places):  # Later steps may refer to them.
+                known.update(dict.fromkeys(self.target, self.region))
+            return
         for name in self.target:
-            if not (is_name(name) or (is_host_name(name) and survey.cluster.main_program.command)):
-                yield Problem(key, f"expected {NAME_ALLOWED}, got {name!r}")
-            if name in survey.names:
+            yield from node_name_problems(survey.cluster, name, self.region, key, survey.on)
+            if name in survey.places:
                 text = f"node {name!r} already exists; use restart for a dead node"
                 yield Problem(key, text)
-            if survey.cluster.runs_commands and not survey.cluster.main_program.command:
-                yield Problem(key, f"{name} has no command; set cluster.program")
             survey.names[name] = survey.places[name] = self.region
+        if self.target and survey.cluster.runs_commands and not survey.cluster.main_program.command:
+            yield Problem(key, f"{self.target[0]} has no command; set cluster.program")
+        survey.places.servers.update(self._servers(survey.cluster))
+
+    def _servers(self, cluster: ScenarioCluster) -> Iterator[str]:
+        """Yield the new nodes that run Raft."""
+        if cluster.raft:
+            yield from (name for name in self.target if self.server or cluster.is_server(name))
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         if self.copy_of and run.cluster.raft and self.copy_of not in run.facts.nodes.places.servers:
@@ -140,6 +148,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
         for name in self.target:
             if name in run.facts.nodes.processes:
                 raise UsageError(f"node {name} already exists; use restart for a dead node")
+        run.check_limits(len(self.target), [self.region for _ in self._servers(run.cluster)])
 
         async def boot(name: str) -> None:
             settings = self.applied(run, run.settings.for_new_node(run.cluster.node_settings(name)))
@@ -205,6 +214,9 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
             known = choices(self.address_of, survey.names)
             yield Problem(f"{key}.address-of", f"expected one of {known}, got {self.address_of!r}")
         yield from text_problems(self.label or "", f"{key}.label")
+        if stopped := survey.stopped and survey.stopped & survey.matching(self.target):
+            yield from survey.limit_problems(key, len(stopped), survey.server_regions(stopped))
+            survey.stopped -= stopped
 
     def requirements(self) -> Iterator[Requirement]:
         if self.address == "new" or not self.join:
@@ -212,9 +224,13 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
 
     def select(self, run: StepContext) -> tuple[str, ...]:
         try:
-            return super().select(run)
+            names = super().select(run)
         except UsageError:
-            return run.choose(self.target, *self.LIVES, "running", "paused", has_clients=True)
+            names = run.choose(self.target, *self.LIVES, "running", "paused", has_clients=True)
+        processes = run.facts.nodes.processes
+        stopped = [name for name in names if processes[name] in self.LIVES]
+        run.check_limits(len(stopped), run.facts.nodes.server_regions(stopped))
+        return names
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         if name in run.facts.clients.lives and self != RestartStep(self.target):

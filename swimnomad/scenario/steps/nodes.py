@@ -225,10 +225,17 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
         """Seconds until the old nodes are stopped."""
         return self.overlap
 
+    def problems(self, survey: Survey, key: str) -> Problems:
+        yield from super().problems(survey, key)
+        if self.overlap:
+            names = survey.matching(self.target) & survey.names.keys()
+            yield from survey.limit_problems(key, len(names), survey.server_regions(names))
+
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose([run.facts.nodes.successor(one) for one in self.target])
         if not self.overlap:
             await self._stop(run, names, place)
+        run.check_limits(len(names), run.facts.nodes.server_regions(names))
         await run.backend.for_each(partial(self._boot_successor, run), names)
         if self.overlap:
             stop = partial(self._stop, run, names, place)

@@ -2,23 +2,33 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-import yaml
 from msgspec.structs import replace
 
+from swimnomad.base.names import OUTSIDE
 from swimnomad.base.yaml_nodes import compose
 from swimnomad.errors import UsageError
+from swimnomad.live.cluster.spec import OWN_FILES
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.protocol.raft.config import SERVERS_MAX
 from swimnomad.scenario.files.capacity import RESERVE_BYTES, estimate, free_bytes
-from swimnomad.scenario.files.loader import load_tree, read_tree
+from swimnomad.scenario.files.loader import load_nodes, read_tree
 from swimnomad.scenario.files.reading import Reader
+from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
-from swimnomad.scenario.spec.quantities import Nodes
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import NODES_MAX
+from swimnomad.scenario.spec.validate_cluster import size_problems
+from swimnomad.scenario.spec.validate_names import (
+    FILE_NAME_BYTES_MAX,
+    duplicate_problems,
+    keyed_names,
+)
 from swimnomad.scenario.steps.base.kinds import Scenario
 
 CLIENT_BYTES = 60_000
@@ -31,87 +41,110 @@ def bare_scenario(cluster: ScenarioCluster, network: NetworkSpec | None = None) 
     return Scenario("cluster", "", cluster, network or NetworkSpec(), steps=(), expect=())
 
 
-def describe(path: Path | None, fields: Mapping[str, Any]) -> Scenario:
+def describe(path: Path | None, fields: Mapping[str, Any], on: str) -> Scenario:
     """Return the cluster of a file or else the default one, with `fields` replacing its own.
 
-    Nomad's servers elect a leader, unless there are too many or the file says otherwise.
-
     Raises:
-        UsageError: If the file is invalid.
+        UsageError: If the file is invalid, or the backend cannot run its cluster.
     """
-    cluster, network, has_raft_key = ScenarioCluster(), NetworkSpec(), False
-    if path is not None:
-        root = read_tree(path)
-        written = _load(root, path)
-        cluster, network = written.cluster, written.network
-        has_raft_key = any(key.value == "raft" for key, _ in _cluster_pairs(root))
-    if "nodes" in fields and (cluster.regions or cluster.zones):
+    if path is None:
+        return bare_scenario(_with_fields(ScenarioCluster(), fields, may_add_raft=True))
+    root = read_tree(path)
+    root.value = [pair for pair in root.value if pair[0].value not in ("steps", "expect")]
+    reader = Reader(str(path), path.parent, has_nomad_clients=True)
+    written = load_nodes(root, reader, path.stem)
+    if "nodes" in fields and (written.cluster.regions or written.cluster.zones):
         raise UsageError(f"--nodes cannot be combined with the regions or zones of {path}")
+    cluster = _with_fields(written.cluster, fields, may_add_raft="cluster.raft" not in reader.lines)
+    scenario = with_role_names(bare_scenario(cluster, written.network))
+    reader.report(_problems(scenario, on))
+    return scenario
+
+
+def _with_fields(
+    cluster: ScenarioCluster, fields: Mapping[str, Any], *, may_add_raft: bool
+) -> ScenarioCluster:
+    """Replace some fields. Nomad's servers then elect a leader, unless there are too many."""
     if fields.get("product", cluster.product) != cluster.product:
         cluster = cluster.with_product(fields["product"])
     overrides = {**cluster.overrides, **fields.get("overrides", {})}
     cluster = replace(cluster, **{**fields, "overrides": overrides})
-    if (
-        not has_raft_key
-        and cluster.definition.has_nomad_core
-        and max(cluster.sizes.values()) <= SERVERS_MAX
-    ):
-        cluster = replace(cluster, raft=True)
-    return bare_scenario(cluster if cluster.raft else replace(cluster, raft_protocol=None), network)
+    can_elect = cluster.definition.has_nomad_core and max(cluster.sizes.values()) <= SERVERS_MAX
+    if may_add_raft and can_elect:
+        return replace(cluster, raft=True)
+    if cluster.raft_protocol == "3" and not cluster.raft:  # A cluster that only gossips ignores it.
+        return replace(cluster, raft_protocol=None)
+    return cluster
 
 
 def parse_description(text: str) -> Scenario:
     """Return the description that `to_yaml` has written."""
-    return _load(compose(text.encode(), "cluster"), Path("cluster"))
-
-
-def _load(root: yaml.MappingNode, path: Path) -> Scenario:
-    """Load a file without its steps. Its `clients` are Nomad's, even if it names no product."""
-    root.value = [pair for pair in root.value if pair[0].value not in ("steps", "expect")]
-    pairs, clients = _cluster_pairs(root), 0
-    for key, value in list(pairs):
-        if key.value == "clients":
-            pairs.remove((key, value))
-            clients = Reader(str(path)).read(value, Nodes, "cluster.clients")
-    scenario = load_tree(root, path, None)
-    return replace(scenario, cluster=replace(scenario.cluster, clients=clients))
-
-
-def _cluster_pairs(root: yaml.MappingNode) -> list[tuple[yaml.Node, yaml.Node]]:
-    section = next((value for key, value in root.value if key.value == "cluster"), None)
-    return section.value if isinstance(section, yaml.MappingNode) else []
+    reader = Reader("cluster", has_nomad_clients=True)
+    return load_nodes(compose(text.encode(), "cluster"), reader, "cluster")
 
 
 def check_description(scenario: Scenario, on: str) -> None:
-    """Raise `UsageError` if a backend or this machine cannot run a cluster."""
+    """Raise `UsageError` if a backend or this machine cannot run a cluster that is in no file."""
+    for problem in _problems(scenario, on):
+        raise UsageError(f"{problem.key.removeprefix('cluster.')}: {problem.text}")
+
+
+def _problems(scenario: Scenario, on: str) -> Problems:
+    """Yield what only a local cluster cannot do, or else the errors that a run would have."""
+    if wrong_size := list(size_problems(scenario.cluster, on)):
+        hint = "; for more, add --on sim" if 0 < scenario.cluster.size <= NODES_MAX else ""
+        yield from (replace(one, text=one.text + hint) for one in wrong_size)
+    elif duplicates := list(duplicate_problems(scenario.cluster)):
+        yield from duplicates
+    elif refusal := _refusal(scenario, on):
+        yield refusal
+    else:
+        yield from (one for one in problems(scenario, on) if on == "sim" or not one.is_about_runs)
+        yield from _name_problems(scenario.cluster, on)
+
+
+def _refusal(scenario: Scenario, on: str) -> Problem | None:
     cluster = scenario.cluster
     if cluster.app or cluster.kind or cluster.main_program != OWN_AGENT:
-        raise UsageError("a local cluster runs only swimnomad's agents; use `swimnomad run`")
-    if cluster.clients and len(cluster.regions) > 1:
-        raise UsageError("clients: expected a single region")
+        text = "a local cluster runs only swimnomad's agents; use `swimnomad run`"
+        return Problem("cluster", text)
+    if cluster.clients and not cluster.definition.has_nomad_core:
+        text = f"a local cluster has only Nomad's clients; with {cluster.product}, use only nodes"
+        return Problem("cluster.clients", text)
     if cluster.has_clients:
-        raise UsageError("servers: a local cluster cannot mix servers with nodes that only gossip")
+        text = "a local cluster cannot mix servers with nodes that only gossip"
+        return Problem("cluster.servers", text)
     if on == "sim":
-        _check_memory(scenario)
-    elif not cluster.definition.has_nomad_core:
-        raise UsageError(f"the product {cluster.product} requires --on sim")
-    elif scenario.network != NetworkSpec():
-        raise UsageError("network requires --on sim; on real agents, use `swimnomad faults set`")
-    for problem in problems(scenario, on):
-        # A scenario allows fewer real agents, because it has to watch them all.
-        is_size = on == "live" and problem.key in ("cluster", "cluster.nodes", "cluster.regions")
-        if problem.key.startswith(("cluster", "network")) and not is_size:
-            raise UsageError(f"{problem.key.removeprefix('cluster.')}: {problem.text}")
+        return _memory_refusal(scenario)
+    if not cluster.definition.has_nomad_core:
+        return Problem("cluster.product", f"{cluster.product} requires --on sim")
+    if scenario.network != NetworkSpec():
+        return Problem("network", "requires --on sim; on real agents, use `swimnomad faults set`")
+    return None
 
 
-def _check_memory(scenario: Scenario) -> None:
-    members, clients = sum(scenario.cluster.sizes.values()), size_of(scenario.cluster.clients)
-    needed = estimate(scenario).memory_bytes + clients * CLIENT_BYTES
-    if needed > (free := free_bytes() - RESERVE_BYTES):
-        raise UsageError(
-            f"{members + clients:,} nodes need about {needed / 1e6:,.0f} MB of memory, "
-            f"but only {max(free, 0) / 1e6:,.0f} MB are free; use fewer nodes"
-        )
+def _memory_refusal(scenario: Scenario) -> Problem | None:
+    needed = estimate(scenario).memory_bytes + size_of(scenario.cluster.clients) * CLIENT_BYTES
+    if needed <= (free := free_bytes() - RESERVE_BYTES):
+        return None
+    return Problem(
+        "cluster",
+        f"{scenario.cluster.size:,} nodes need about {needed / 1e6:,.0f} MB of memory, "
+        f"but only {max(free, 0) / 1e6:,.0f} MB are free; use fewer nodes",
+    )
+
+
+def _name_problems(cluster: ScenarioCluster, on: str) -> Problems:
+    """Require names that suit the directory of a real agent, or the log of a simulated node."""
+    most = FILE_NAME_BYTES_MAX - len(".log" if on == "sim" else "")
+    reserved = (OUTSIDE,) if on == "sim" else ("", ".", "..", *OWN_FILES)
+    for key, name in keyed_names(cluster):
+        if name in reserved:
+            yield Problem(key, f"the name {name!r} is reserved in a local cluster")
+        elif re.search(r"[/\0\ud800-\udfff]", name):
+            yield Problem(key, f"expected a name that a directory can have, got {name!r}")
+        elif (size := len(name.encode())) > most:
+            yield Problem(key, f"expected a name of at most {most} bytes, got {size}")
 
 
 def with_short_names(cluster: ScenarioCluster) -> ScenarioCluster:

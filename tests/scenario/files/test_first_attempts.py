@@ -17,7 +17,11 @@ from swimnomad.scenario.run import NO_JOURNAL, run_scenario
         ("steps: [start: 3]", ("node-6", "node-7", "node-8")),
         ("steps: [start: node-7, start: 2]", ("node-6", "node-8")),
         ("cluster: {nodes: [s1, s2]}\nsteps: [start: 1]", ("s3",)),
+        ("cluster: {nodes: 1}\nsteps: [start: 2]", ("node-2", "node-3")),
+        ("steps: [start: {target: 2, join: false}]", ("node-6", "node-7")),
+        ("cluster: {product: nomad, clients: [node-6]}\nsteps: [start: 1]", ("node-7",)),
         ("steps: [start: '3']", ("3",)),
+        ("steps: [start: {target: '3'}]", ("3",)),
         ("cluster: {nodes: [1, 2]}\nsteps: [start: 3]", ("3",)),
     ],
 )
@@ -34,7 +38,13 @@ def test_started_number_is_a_name_if_the_file_refers_to_it(rest):
 
 @pytest.mark.parametrize(
     ("name", "rest"),
-    [("0", ""), ("007", ""), ("20240101", ""), ("1", ", start: node-6"), ("11", ", kill: '1*'")],
+    [
+        ("0", ""),
+        ("007", ""),
+        ("20240101", ", kill: 20240101"),
+        ("1", ", start: node-6"),
+        ("11", ", kill: '1*'"),
+    ],
 )
 def test_started_number_is_a_name_if_it_cannot_be_a_count(name, rest):
     assert load_text(f"steps: [start: {name}{rest}]").steps[0].args.target == (name,)

@@ -14,7 +14,7 @@ TIMED = "duration: 5s\n"
 @pytest.mark.parametrize(
     ("text", "line", "message"),
     [
-        ("cluster: {nodes: [a, b, a]}\n" + EXPECT, 1, "cluster.nodes: duplicate node name 'a'"),
+        ("cluster: {nodes: [a, b, a]}\n" + EXPECT, 1, "cluster.nodes[2]: duplicate node name 'a'"),
         (
             "cluster: {nodes: [a, 'b c']}\n" + EXPECT,
             1,
@@ -24,7 +24,7 @@ TIMED = "duration: 5s\n"
         (
             "cluster:\n  regions: {eu: [us-1], us: 2}\n" + EXPECT,
             2,
-            "cluster.regions: a listed name conflicts with a generated node name",
+            "cluster.regions.eu[0]: 'us-1' conflicts with a generated node name",
         ),
         (
             "cluster:\n  overrides:\n    suspicion_mul: 3\n" + EXPECT,

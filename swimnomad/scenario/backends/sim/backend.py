@@ -279,6 +279,8 @@ class SimBackend(Backend):
         self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
     ) -> None:
         """Boot a new node."""
+        if (nodes := len(self._facts.nodes.lives)).bit_count() == 1:
+            guard_memory(self.world, nodes)  # Check more often whenever the cluster has doubled.
         spec = self.cores.configure(name, settings, region, 0)
         self._names[spec.member_name] = name
         places = self.world.network.places

@@ -6,8 +6,9 @@ Steps and checks select nodes with targets, which `spec/targets.py` describes.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
+from itertools import chain
 from types import ModuleType
 from typing import ClassVar, Literal, NamedTuple, Self, TypeVar
 
@@ -21,7 +22,8 @@ from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import LEAVE, FaultKind
 from swimnomad.scenario.facts.topic import Aspect, Change
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster, Setup, Targets
-from swimnomad.scenario.spec.problem import Problems
+from swimnomad.scenario.spec.limits import exceeded_limit
+from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.units import show_seconds, show_short
 from swimnomad.scenario.steps.base.agenda import POLL
@@ -490,6 +492,8 @@ class Survey:
         """The steps so far by dotted name, including those inside loops."""
         self.ids: dict[str, TimedStep] = {}
         """The steps so far by ID."""
+        self.stopped: set[str] = set()
+        """The nodes that the steps so far may have stopped. They do not count towards a limit."""
 
     def matching(self, targets: Sequence[str]) -> set[str]:
         """Return the known nodes that match these names, globs, zones and regions."""
@@ -497,3 +501,17 @@ class Survey:
         if self.scenario.has_outside:
             names[OUTSIDE] = ""
         return {name for one in targets for name in matching(one, names, self.places)}
+
+    def limit_problems(self, key: str, added: int, server_regions: Iterable[str]) -> Problems:
+        """Yield an error if further nodes are certain to exceed a limit; see `exceeded_limit`.
+
+        `StepContext.check_limits` decides the cases that depend on the run.
+        """
+        nodes = len(self.places) - len(self.stopped) + added
+        regions = chain(self.server_regions(self.places.servers - self.stopped), server_regions)
+        if text := exceeded_limit(self.cluster, self.on, nodes, regions):
+            yield Problem(key, text)
+
+    def server_regions(self, names: set[str]) -> list[str]:
+        """Return the region of each server among some nodes, in alphabetical order."""
+        return sorted(self.names[name] for name in names & self.places.servers)

@@ -6,6 +6,7 @@ import random
 from collections.abc import Container, Sequence
 from copy import copy
 from dataclasses import dataclass
+from operator import countOf
 from typing import Self, TypeVar
 
 import msgspec
@@ -17,6 +18,7 @@ from swimnomad.scenario.facts.nodes import LabelChanged, NodeAdded, NodesChosen
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.limits import exceeded_limit
 from swimnomad.scenario.spec.targets import TARGET_FIELDS, of_step, raft_role, resolve
 from swimnomad.scenario.steps.base.active_faults import LastingFaults, StepIdentity
 from swimnomad.scenario.steps.base.agenda import Agenda
@@ -155,6 +157,16 @@ class StepContext:
     def seeds(self, name: str) -> list[str]:
         """Return the nodes that a booting node joins: the first few running in its cluster."""
         return self.facts.nodes.running_with(name, JOIN_SEEDS_MAX)
+
+    def check_limits(self, added: int, server_regions: Sequence[str]) -> None:
+        """Raise `UsageError` if further nodes would exceed a limit; see `exceeded_limit`."""
+        nodes = self.facts.nodes
+        lives = nodes.processes.values()
+        live = countOf(lives, "running") + countOf(lives, "paused")
+        regions = nodes.server_regions(filter(nodes.is_live, nodes.places.servers))
+        regions += server_regions
+        if text := exceeded_limit(self.cluster, self.backend.name, live + added, sorted(regions)):
+            raise UsageError(text)
 
     async def boot(
         self,

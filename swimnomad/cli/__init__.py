@@ -46,19 +46,23 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if error.errno not in DISK_FULL:
             raise
         _drop_output(sys.stdout)
-        target = printable(str(error.filename or "the output"))
-        click.echo(f"swimnomad: cannot write {target}: {os.strerror(error.errno)}", err=True)
+        target = error.filename or "the output"
+        _echo_error(f"swimnomad: cannot write {target}: {os.strerror(error.errno)}")
         return OPERATION_FAILED
     except Exception as error:
         if (status := exit_status(error)) is None:
             raise
-        try:
-            with output_escaped():
-                click.echo(describe(error, words), err=True, color=True)
-        except BrokenPipeError:
-            _drop_output(sys.stderr)
+        _echo_error(describe(error, words))
         return status
     return outcome if isinstance(outcome, int) else 0
+
+
+def _echo_error(text: str) -> None:
+    try:
+        with output_escaped():
+            click.echo(text, err=True, color=True)
+    except BrokenPipeError:
+        _drop_output(sys.stderr)
 
 
 def _command_line() -> list[str]:

@@ -282,6 +282,8 @@ def test_numpy_values_are_accepted():
     sim.pause(np.array(["node-1"]), duration=np.float32(0.5))
     assert "loss: 0.001%" in sim.scenario()
     assert "{target: node-1, for: 500ms}" in sim.scenario()
+    sim.event(np.str_("deploy"))
+    assert "deploy" in sim.scenario()
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,8 @@ def scalar_text(value: object) -> str:
         case bool():
             return str(value).lower()
         case str() | os.PathLike():
-            return os.fsdecode(value)
+            # YAML cannot write a subclass, such as NumPy's strings or a member of a `StrEnum`.
+            return str.__str__(os.fsdecode(value))
         case timedelta():
             return f"{scalar_text(value.total_seconds())}s"
         case Integral():

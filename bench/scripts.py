@@ -1,4 +1,4 @@
-"""The CPU time of a script with 100 calls of `expect`, and of the same run without them.
+"""The CPU time of scripts: with and without 100 calls of `expect`, and with ten times the steps.
 
 python -m bench scripts
 """
@@ -13,6 +13,7 @@ from swimnomad import Simulation, checks
 CALLS = 100
 ROUND_SECONDS = 20
 REPEATS = 3
+STEPS = (200, 2000)
 Expect = Callable[..., object]
 Round = Callable[[Simulation, Expect, int], None]
 
@@ -47,8 +48,42 @@ def cpu_seconds(nodes: int, play: Round, *, has_checks: bool) -> float:
     return time.process_time() - start
 
 
+def pause_briefly(sim: Simulation) -> None:
+    """Take one step, and let little time pass, so that the calls' own cost shows."""
+    sim.pause("s2", duration="10ms")
+    sim.run("200ms")
+
+
+def send_event(sim: Simulation) -> None:
+    """Take one step, and check it."""
+    name = f"event-{sim.now}"
+    sim.event(name)
+    sim.expect(checks.event_delivered(name), within="30s")
+
+
+def pause_and_converge(sim: Simulation) -> None:
+    """Take one step, and check the cluster after its fault has ended."""
+    sim.pause("node-2", duration="1s")
+    sim.expect(checks.converged(), within="1m")
+
+
+def steps_seconds(step: Callable[[Simulation], None], steps: int) -> float:
+    """Return the CPU time of a script with this many steps."""
+    sim = Simulation(3, start="converged")
+    start = time.process_time()
+    for _ in range(steps):
+        step(sim)
+    return time.process_time() - start
+
+
 def main() -> None:
     """Print the best of a few runs for each script."""
+    print(f"{'CPU s, by number of steps':28} {STEPS[0]:8} {STEPS[1]:8} {'ratio':>8}")
+    for step in (pause_briefly, send_event, pause_and_converge):
+        few, many = (min(steps_seconds(step, steps) for _ in range(REPEATS)) for steps in STEPS)
+        label = step.__name__.replace("_", " ")
+        print(f"{label:28} {few:8.2f} {many:8.2f} {many / few:8.2f}", flush=True)
+    print()
     print(f"{'CPU s':28} {'without':>8} {'with':>8} {'ratio':>8}")
     for nodes in (5, 20):
         for play in (quiet, after_each_step, after_a_wait):

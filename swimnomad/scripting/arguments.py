@@ -24,6 +24,7 @@ from swimnomad.scenario.files.errors import InvalidFile
 from swimnomad.scenario.files.loader import load_nodes
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.spec.problem import Problems
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, timed
 from swimnomad.scenario.steps.base.kinds import Scenario
 
@@ -187,11 +188,15 @@ def parse(document: Mapping[str, object], *, has_nomad_clients: bool = False) ->
         raise _error(*message.removeprefix(f"{_SOURCE}:1: ").split(": ", 1)) from None
 
 
-def validate(scenario: Scenario, on: str, part: str = "") -> None:
-    """Raise `ConfigError` for the first error in a part of a scenario, such as `steps[2]`."""
-    for problem in problems(scenario, on):
-        if problem.key.startswith(part) or problem.key == "steps":
-            raise _error(problem.key, problem.text)
+def validate(scenario: Scenario, on: str) -> None:
+    """Raise `ConfigError` for the first error in a scenario."""
+    raise_first(problems(scenario, on))
+
+
+def raise_first(found: Problems) -> None:
+    """Raise `ConfigError` for the first of some validation errors."""
+    for problem in found:
+        raise _error(problem.key, problem.text)
 
 
 def _error(key: str, text: str) -> ConfigError:

@@ -410,7 +410,7 @@ class Cluster(StepMethods[StepResult]):
         self._write(path, self.scenario())
 
     def __repr__(self) -> str:
-        nodes, steps = plural(len(self.nodes), "node"), plural(len(self._script.steps), "step")
+        nodes, steps = plural(len(self.nodes), "node"), plural(len(self._script.actions), "step")
         where = f"seed {self._seed}" if self._driver.on == "sim" else f"on {self._driver.on}"
         return f"<{type(self).__name__} of {nodes}, {where}: {steps} in {show_seconds(self.now)}>"
 

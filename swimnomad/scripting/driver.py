@@ -126,7 +126,7 @@ class Driver(ABC):
         """Return a scenario with this cluster's names in its steps and checks."""
         if not uses_role_names(part):
             return part
-        whole = replace(self.script.setup, steps=(*self.script.steps, *part.steps))
+        whole = replace(self.script.setup, steps=(*self.script.starts, *part.steps))
         names = role_names(whole, self.script.aliases)
         targets = targets_in((part.steps, part.expect))
         self.script.aliases.update(name for name in targets if names.get(name, name) != name)
@@ -134,7 +134,8 @@ class Driver(ABC):
 
     def names(self) -> dict[str, str]:
         """Return the node that each name stands for."""
-        names = role_names(self.script.scenario(), self.script.aliases)
+        starts = replace(self.script.setup, steps=tuple(self.script.starts))
+        names = role_names(starts, self.script.aliases)
         return names | {name: name for name in self.read(Playback.lives)}
 
     def node_named(self, name: str) -> str:

@@ -99,8 +99,8 @@ class Playback:
         def is_settled() -> bool:
             if last.check is not None:
                 return not (last.is_open and last.is_watching)
-            may_start = any(action.ended == math.inf for action in run.actions)
-            return not (last.is_open and (may_start or run.checker.awaits_faults))
+            has_ended = (action.ended < math.inf for action in reversed(run.actions))
+            return not (last.is_open and (run.checker.awaits_faults or not all(has_ended)))
 
         await run.loop.wait_until(math.inf, is_settled)
         await run.wait_until(earliest)

@@ -17,6 +17,8 @@ from swimnomad.scenario.steps.base.kinds import (
     Scenario,
     TimedStep,
 )
+from swimnomad.scenario.steps.boots import StartStep
+from swimnomad.scenario.steps.loops import all_steps
 
 PLACES = 9
 """Decimal places of a time, which remove the rounding errors of the simulated clock."""
@@ -33,6 +35,7 @@ class Script:
         is_real_time: Whether a condition takes another time in each run.
         now: The run's time, in seconds.
         aliases: The names such as `s3` that it has used, and that therefore keep their nodes.
+        starts: The steps that have started nodes.
     """
 
     setup: Scenario
@@ -40,6 +43,7 @@ class Script:
     now: float = 0.0
     actions: list[Action] = field(default_factory=list)
     aliases: set[str] = field(default_factory=set)
+    starts: list[TimedStep] = field(default_factory=list)
     _checks: list[Expectation] = field(default_factory=list)
     _opened: float = 0.0
     _condition: tuple[Condition, float] | None = None
@@ -51,6 +55,11 @@ class Script:
     def steps(self) -> tuple[TimedStep, ...]:
         """The steps so far, without their times."""
         return tuple(action.step for action in self.actions)
+
+    @property
+    def duration(self) -> float:
+        """The run's time, without the rounding errors of the simulated clock."""
+        return round(self.now, PLACES)
 
     @property
     def has_waited(self) -> bool:
@@ -78,6 +87,8 @@ class Script:
         after, timeout = self._awaited() or (None, STEP_TIMEOUT)
         action.step = replace(action.step, after=after, timeout=timeout)
         self.actions.append(action)
+        if any(isinstance(step.args, StartStep) for step in all_steps((action.step,))):
+            self.starts.append(action.step)
         self.now, self._condition, self._delay = action.released, None, 0.0
 
     def add_check(self, expectation: Expectation, decided: float, *, has_passed: bool) -> None:
@@ -95,9 +106,9 @@ class Script:
         self.waited(decided, condition)
 
     def scenario(self) -> Scenario:
-        """Return the steps and checks so far, for validation and replay."""
-        duration = round(self.now, PLACES)
-        return replace(self.setup, steps=self.steps, expect=tuple(self._checks), duration=duration)
+        """Return the steps and checks so far, for a replay."""
+        checks = tuple(self._checks)
+        return replace(self.setup, steps=self.steps, expect=checks, duration=self.duration)
 
     def finished(self) -> Scenario:
         """Return the scenario that leads to the current state."""

@@ -24,9 +24,8 @@ from swimnomad.scenario.spec.targets import raft_role
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
-from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, Scenario, TimedStep
+from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, Scenario
 from swimnomad.scenario.steps.boots import StartStep
-from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scripting.arguments import (
     CheckSpec,
     StepResult,
@@ -34,11 +33,11 @@ from swimnomad.scripting.arguments import (
     given,
     parse,
     python_name,
-    validate,
 )
 from swimnomad.scripting.driver import Driver
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import PLACES, Script
+from swimnomad.scripting.validation import ScriptValidator
 
 MOMENT = 0.001
 """Seconds between a step and a check that follows it immediately."""
@@ -69,6 +68,7 @@ class Session:
 
     def __init__(self, driver: Driver, seed: int) -> None:
         self._driver, self._seed = driver, seed
+        self._validator = ScriptValidator(driver.script, driver.on)
         self._reported = self._app_reported = 0
         """Numbers of the playback's failures and application errors that have been raised."""
         with driver.advancing():
@@ -86,10 +86,9 @@ class Session:
     def step(self, spec: StepSpec) -> StepResult:
         """Run a step, after the wait that its `at` or `after` asks for."""
         script = self.updated_script()
-        steps = script.steps
         (step,) = self._parse("steps", self._with_names(spec)).steps
-        step = replace(step, id=step.id or f"step-{len(steps) + 1}")
-        self._validate(step)
+        step = replace(step, id=step.id or f"step-{len(script.actions) + 1}")
+        self._validator.check_step(script, step)
         before = copy(script)
         if isinstance(step.after, Condition):
             self.wait_for(step.after, step.timeout)
@@ -108,8 +107,8 @@ class Session:
     ) -> CheckResult:
         """Add a check, and advance until it is decided; see `Cluster.expect`."""
         script = self.updated_script()
-        if within is not None and not of and script.steps:
-            of = script.steps[-1].id
+        if within is not None and not of and script.actions:
+            of = script.actions[-1].step.id
         timing = given({"within": timed(within), "always": always, "of": of})
         (expectation,) = self._parse(
             "expect", {check.name: given(check.arguments), **timing}
@@ -129,14 +128,13 @@ class Session:
         end = self.now if script.has_waited or within else round(self.now + MOMENT, PLACES)
         if within is None and not always:
             expectation = replace(expectation, at=end)
-        scenario = replace(script.scenario(), expect=(expectation,), duration=end)
-        validate(scenario, self._driver.on, "expect[0]")
+        self._validator.check_expectation(script, expectation, end)
         kind = expectation.args
-        if within is not None and (kind.KIND == "state" or kind.FOLLOWS_FAULTS):
-            for step in all_steps(scenario.steps):
-                if step.id == of and step.args.period and not getattr(step.args, "times", None):
-                    text = f"{step.word} recurs without end, and `within` counts from its end"
-                    raise ConfigError(f"within: {text}; pass `times` to the step")
+        if within is not None and of and (kind.KIND == "state" or kind.FOLLOWS_FAULTS):
+            step = self._validator.ids[of]
+            if step.args.period and not getattr(step.args, "times", None):
+                text = f"{step.word} recurs without end, and `within` counts from its end"
+                raise ConfigError(f"within: {text}; pass `times` to the step")
         with self._driver.advancing():
             result = self._driver.expect(expectation, end)
             script.add_check(expectation, self._driver.now, has_passed=result.passed)
@@ -185,7 +183,7 @@ class Session:
         """Parse and validate a check as a condition. An error names `argument`."""
         try:
             (step,) = self._parse("steps", {"heal": {}, "after": check}).steps
-            self._validate(step)
+            self._validator.check_step(self._script, step)
         except ConfigError as error:
             raise ConfigError(f"{argument}{str(error).removeprefix('after')}") from None
         assert isinstance(step.after, Condition)
@@ -248,11 +246,6 @@ class Session:
         product = self._script.setup.cluster.product  # Some defaults depend on it.
         part = parse({"cluster": {"product": product or None}, section: [entry]})
         return self._driver.resolved(part)
-
-    def _validate(self, step: TimedStep) -> None:
-        before = self._script.scenario()
-        scenario = replace(before, steps=(*before.steps, step), expect=())
-        validate(scenario, self._driver.on, f"steps[{len(before.steps)}]")
 
     def _try_waiting(self, condition: Condition, timeout: float) -> CheckResult | None:
         if timeout <= 0:

@@ -127,13 +127,18 @@ class SimDriver(Driver):
         return action
 
     def expect(self, expectation: Expectation, earliest: float) -> CheckResult:
-        before = self.script.scenario()
-        scenario = replace(before, expect=(*before.expect, expectation))
-        if _build_of(scenario) == _build_of(before):
+        if not self._needs_another_build(expectation):
             with suppress(PastNotKept):
                 return self.call(Playback.expect, expectation, earliest)
-        self._replay(scenario)
+        self._replay(_with_check(self.script.scenario(), expectation))
         return self.call(Playback.last_check, earliest)
+
+    def _needs_another_build(self, expectation: Expectation) -> bool:
+        def is_changed(scenario: Scenario) -> bool:
+            return _build_of(_with_check(scenario, expectation)) != _build_of(scenario)
+
+        # The first test does not read the script's earlier checks, and usually decides.
+        return is_changed(self.script.setup) and is_changed(self.script.scenario())
 
     def members(self, node: str) -> list[MemberView]:
         with self._read_lock:
@@ -234,6 +239,10 @@ class SimDriver(Driver):
         for time, request in self._requests.actions_after(steps) if self._requests else ():
             self.call(Playback.wait_until, time)
             request()
+
+
+def _with_check(scenario: Scenario, expectation: Expectation) -> Scenario:
+    return replace(scenario, expect=(*scenario.expect, expectation))
 
 
 def _build_of(scenario: Scenario) -> tuple[bool, tuple[Expectation, ...]]:

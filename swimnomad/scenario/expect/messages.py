@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import ClassVar
 
 from swimnomad.base.prose import listed, plural
@@ -17,7 +18,7 @@ from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, TargetNodes, named, some
-from swimnomad.scenario.steps.base.kinds import CheckKind, Survey, word_of
+from swimnomad.scenario.steps.base.kinds import CheckKind, Survey, TimedStep, word_of
 from swimnomad.scenario.steps.requests import EventStep, QueryStep
 
 
@@ -39,12 +40,14 @@ class ArrivalCheck(CheckKind):
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Require a name that an earlier step has sent."""
-        steps = (step.args for step in survey.steps.values())
-        known = {step.name: None for step in steps if type(step) is self.SENT_BY}
-        if self.name not in known:
+        if self.name not in self._names_sent(reversed(survey.steps.values())):
+            known = dict.fromkeys(self._names_sent(survey.steps.values()))
             word, sent = word_of(self.SENT_BY), choices(self.name, known)
             text = f"no earlier step sends the {word} {self.name!r}; sent so far: {sent}"
             yield Problem(f"{key}.name", text)
+
+    def _names_sent(self, steps: Iterable[TimedStep]) -> Iterator[str]:
+        return (step.args.name for step in steps if type(step.args) is self.SENT_BY)
 
     def waits_from(self, facts: Facts, now: float) -> float:
         """Return the send time, so that deliveries before the wait are also counted."""

@@ -230,7 +230,7 @@ class WritesCheck(CheckKind):
         if expectation.always or expectation.within is not None:
             text = "checks the whole history; use `at`, or omit the timing to check at the end"
             yield Problem(key, text)
-        if not any(step.args.WRITES for step in survey.steps.values()):
+        if not any(step.args.WRITES for step in reversed(survey.steps.values())):
             yield Problem(f"{key}.{expectation.word}", "requires a `write` step")
 
     def begin(self, scene: Scene) -> None:

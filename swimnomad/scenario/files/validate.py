@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from swimnomad.base.faults import Latency
 from swimnomad.base.names import OUTSIDE
 from swimnomad.base.suggestions import choices, did_you_mean
+from swimnomad.products.program import Program
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.attaching import network_refusals, refusals
@@ -91,23 +92,36 @@ def problems(scenario: Scenario, on: str) -> Problems:
         yield from model_capacity_problems(scenario)
     if on == "sim":
         yield from capacity_problems(scenario)
-    yield from _Validator(scenario, on).all()
+    yield from Validator(scenario, on).all()
 
 
-class _Validator(Survey):
-    """The validation state of one scenario."""
+class Validator(Survey):
+    """The validation state of one scenario. A step must cost the same, however many precede it."""
 
     def __init__(self, scenario: Scenario, on: str) -> None:
         super().__init__(scenario, on)
-        programs = programs_of(scenario)
-        self._programs = [one for one in programs if one.launcher or one.command or on == ATTACHED]
+        self._programs: list[Program] = []
         """The programs that nodes run, without the unknown ones."""
+        self._add_programs(scenario)
+        self._last: TimedStep | None = None
+        """The latest step outside of loops."""
+        self._executed = 0
+        """The number of steps so far, including repetitions."""
+        self._has_replaced = False
         self._begins: dict[str, float] = {}
         """The earliest possible start of each step that has an ID."""
         self._earliest = 0.0
         """The earliest time at which all steps so far can be done; conditions count as 0 s."""
 
+    def _add_programs(self, scenario: Scenario) -> None:
+        self._programs = self._programs + [
+            one
+            for one in programs_of(scenario)
+            if (one.launcher or one.command or self.on == ATTACHED) and one not in self._programs
+        ]
+
     def all(self) -> Problems:
+        """Yield the errors of the whole scenario."""
         scenario = self.scenario
         started = [
             step.args for step in all_steps(scenario.steps) if isinstance(step.args, StartStep)
@@ -122,14 +136,22 @@ class _Validator(Survey):
         if scenario.attached and not wrong_network:
             yield from network_refusals(scenario, scenario.attached)
         for place, step in enumerate(scenario.steps):
-            yield from self._step(step, f"steps[{place}]", is_repeated=False)
-        if (count := self._count(scenario.steps)) > STEPS_MAX:
-            text = f"expected at most {STEPS_MAX} steps including repetitions, got {count}"
-            yield Problem("steps", text)
+            yield from self._next_step(step, f"steps[{place}]")
+        yield from self._too_many_steps()
         for place, expectation in enumerate(scenario.expect):
             yield from self._expectation(expectation, f"expect[{place}]")
 
     # --- steps ------------------------------------------------------------------------------------
+
+    def _next_step(self, step: TimedStep, key: str) -> Problems:
+        yield from self._step(step, key, is_repeated=False)
+        self._last = step
+        self._executed += self._count((step,))
+
+    def _too_many_steps(self) -> Problems:
+        if self._executed > STEPS_MAX:
+            text = f"expected at most {STEPS_MAX} steps including repetitions, got {self._executed}"
+            yield Problem("steps", text)
 
     def _step(self, step: TimedStep, key: str, *, is_repeated: bool) -> Problems:
         if step.at is not None:
@@ -150,13 +172,14 @@ class _Validator(Survey):
         begin = self._earliest if is_repeated else _begin(step, self._earliest)
         yield from self._action(step.args, step.word, f"{key}.{step.word}")
         self.steps[key] = step
+        self._has_replaced |= step.args.replaces_nodes
         if not is_repeated:
             self._earliest = begin + (0.0 if step.background else _length(step))
         if step.id:
             if step.id in self.ids:
                 yield Problem(f"{key}.id", f"duplicate step ID {step.id!r}")
-            self.ids[step.id] = step
-            self._begins[step.id] = begin
+            self.ids.setdefault(step.id, step)
+            self._begins.setdefault(step.id, begin)
 
     def _action(self, args: StepKind, word: str, key: str) -> Problems:
         """Yield the errors in a step's arguments."""
@@ -323,7 +346,7 @@ class _Validator(Survey):
         if args.KIND == "count" and within is not None:
             text = "not supported for counts; use always or at, or omit it to check at the end"
             yield Problem(f"{key}.within", text)
-        last = self.scenario.steps[-1] if self.scenario.steps and within is not None else None
+        last = None if within is None else self._last
         yield from args.problems_expected(expectation, self.ids.get(of, last), self, key)
 
     def _takes_time(self) -> bool:
@@ -372,8 +395,7 @@ class _Validator(Survey):
 
     def _may_match(self, target: str, names: Collection[str]) -> bool:
         """Return whether a target matches a known node, or one that may have replaced it."""
-        has_replaced = any(step.args.replaces_nodes for step in self.steps.values())
-        forms = (target, _REPLACEMENT.sub("", target)) if has_replaced else (target,)
+        forms = (target, _REPLACEMENT.sub("", target)) if self._has_replaced else (target,)
         return any(matching(form, names, self.places) for form in forms)
 
     def _unknown_target(self, target: str, key: str) -> str:

@@ -61,6 +61,8 @@ class Checker(CheckInputs):
         self._followers: Followers = {}
         self._origin = scenario.settle
         self._pending = list(map(self._new_pending, scenario.expect))
+        self._unfinished = list(self._pending)
+        """The checks that may still take inputs. A long script has many that do not."""
         self._watching: list[Pending] = []
         self._unexpired: list[_Unexpired] = []
         self._time = 0.0
@@ -167,7 +169,10 @@ class Checker(CheckInputs):
                 self._update_watching()
 
     def _update_watching(self) -> None:
-        self._watching = [pending for pending in self._pending if pending.is_watching]
+        self._unfinished = [
+            pending for pending in self._unfinished if pending.result is None or pending.is_watching
+        ]
+        self._watching = [pending for pending in self._unfinished if pending.is_watching]
 
     async def _sample(self, pending: Pending) -> None:
         moment = Moment(self._backend.now, self._is_converged)
@@ -257,7 +262,7 @@ class Checker(CheckInputs):
                 return expectation.of == step.id
             return is_last and not _follows_faults(expectation)
 
-        return [one for one in self._pending if one.result is None and is_tied(one.expectation)]
+        return [one for one in self._unfinished if one.result is None and is_tied(one.expectation)]
 
     def _needs_end_of(self, step: TimedStep) -> bool:
         return any(pending.check is None for pending in self._tied_to(step))

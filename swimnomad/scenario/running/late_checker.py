@@ -72,6 +72,7 @@ class LateChecker(Checker):
             self._reusable[key] = pending.check
             self._followers[key] = self._followers.pop(pending)  # Its result must not stop it.
         self._pending.append(pending)
+        self._unfinished.append(pending)
         self._update_watching()
         self._evaluate(Moment)
 

@@ -390,9 +390,8 @@ class HealStep(StepKind, frozen=True, tag="heal"):
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Require the IDs of earlier steps that can be healed."""
-        known = [name for name, step in survey.ids.items() if step.args.is_ended_by(HealStep)]
         for one in self.step:
-            if one in known:
+            if one in survey.ids and survey.ids[one].args.is_ended_by(HealStep):
                 continue
             if one in survey.ids:
                 step = survey.ids[one]
@@ -403,6 +402,7 @@ class HealStep(StepKind, frozen=True, tag="heal"):
             elif one in ("all", "*"):
                 yield Problem(key, f"unknown step ID {one!r}; leave this empty to heal everything")
             else:
+                known = [key for key, step in survey.ids.items() if step.args.is_ended_by(HealStep)]
                 allowed = choices(one, known, "(no step that can be healed has an ID)")
                 yield Problem(key, f"unknown step ID {one!r}; expected one of {allowed}")
 

@@ -31,7 +31,7 @@ from pathlib import Path
 from bench import agents
 
 ROOT = Path(__file__).resolve().parent.parent
-BASELINE = "24a8e314"
+BASELINE = "2c8f1cfe"
 """The previous release, 0.7.0."""
 PEER = "peer"
 AGENTS = 5

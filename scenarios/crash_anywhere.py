@@ -1,31 +1,38 @@
-"""Crash a server and restart it, on the cluster that the command line names.
+"""Crash the leader, check the failover and restart it, on the cluster that the command line names.
 
 python crash_anywhere.py                 # simulated nodes
 python crash_anywhere.py --on live       # local processes
 python crash_anywhere.py --attach .      # the running Compose project in this directory
+
+The script writes a report to crash.html in the current directory.
 """
 
 import argparse
 
 from swimnomad import Cluster, checks
 
-parser = argparse.ArgumentParser(description="Crash a server and restart it.")
+parser = argparse.ArgumentParser(description="Crash the leader, check the failover and restart it.")
 where = parser.add_mutually_exclusive_group()
 where.add_argument("--on", choices=["sim", "live", "hosts", "compose"], help="Backend.")
 where.add_argument("--attach", metavar="TARGET", help="Running cluster.")
 given = parser.parse_args()
 
-with Cluster(3, raft=True, start="ready", on=given.on, attach=given.attach) as cluster:
-    cluster.kill("s3")
+# A new cluster has five servers by default. An attached cluster keeps its own size.
+with Cluster(raft=True, start="ready", on=given.on, attach=given.attach) as cluster:
+    (old_leader,) = cluster.kill("leader").nodes
+    print("killed the leader,", old_leader)
     print(cluster.expect(checks.leader(), within="60s").measured)
-    # The leader may force the server out as soon as it has marked it failed.
-    print(cluster.expect(checks.status("s3", ["failed", "left"]), within="90s").measured)
-    for member in cluster.members("s1"):
-        print(f"  {member.name:10} {member.address:20} {member.status}")
-    print("s1 follows", cluster.http("s1").get("/v1/status/leader").json())
+    # The new leader may force the old one out as soon as it has marked it failed.
+    print(cluster.expect(checks.status(old_leader, ["failed", "left"]), within="90s").measured)
 
-    cluster.restart("s3")
+    follower = cluster.node("follower").name
+    for member in cluster.members(follower):
+        print(f"  {member.name:10} {member.address:20} {member.status}")
+    print(follower, "follows", cluster.http(follower).get("/v1/status/leader").json())
+
+    cluster.restart(old_leader)
     print(cluster.expect(checks.converged(), within="90s").measured)
 
-cluster.report("crash.html")
 print(*cluster.result().summary, sep="\n")
+cluster.report("crash.html")
+print("wrote the report to crash.html")

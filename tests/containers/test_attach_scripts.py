@@ -7,7 +7,7 @@ import pytest
 from tests.containers.containers_support import ROOT
 from tests.containers.projects import our_cluster, project_up
 from tests.scenario.files.test_role_names import TRANSITIONS
-from tests.scripting.test_cluster import run_script
+from tests.scripting.test_cluster import assert_failover, run_script
 
 pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
 
@@ -25,4 +25,4 @@ def test_script_passes_on_the_consul_example(tmp_path):
     with project_up(tmp_path, ROOT / "examples/consul/compose.yaml") as project:
         project.wait_until_healthy(5, has_leader=True)
         output = run_script(tmp_path, "--attach", project.name, env=project.environment)
-        assert "all peers listed server-3 as failed" in output
+        assert_failover(output)

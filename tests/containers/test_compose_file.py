@@ -27,6 +27,7 @@ from tests.containers.containers_support import (
     wait_until_seen,
 )
 from tests.containers.shipped_cluster import copy_compose_files
+from tests.scripting.test_cluster import assert_failover
 
 pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
 SERVERS = {f"s{number}.global" for number in range(1, 6)}
@@ -77,7 +78,7 @@ def test_readme_compose_example_runs_from_an_installed_wheel(tmp_path):
     finally:
         shell("docker compose down --volumes --timeout 0")
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "all peers listed s3 as failed" in done.stdout
+    assert_failover(done.stdout)
     members = json.loads(done.stdout.splitlines()[-1])["Members"]
     assert [member["Status"] for member in members] == ["alive"] * 5
     assert (directory / "crash.html").exists()

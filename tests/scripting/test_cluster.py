@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pickle
+import re
 import signal
 import socket
 import subprocess
@@ -39,6 +40,16 @@ def run_script(directory, *words, env=None):
     return done.stdout
 
 
+def assert_failover(output):
+    """Check that the example has killed the leader, and that another server has taken over."""
+    old = re.search(r"^killed the leader, (\S+)$", output, re.M)[1]
+    new = re.search(r"^all servers agreed on (\S+) as the leader", output, re.M)[1]
+    assert new != old
+    assert f"all peers listed {old} as failed" in output
+    assert "ignored" not in output
+    assert "wrote the report to crash.html" in output
+
+
 def is_listening(url):
     with socket.socket() as probe:
         return probe.connect_ex((url.host, url.port)) == 0
@@ -48,7 +59,7 @@ def is_listening(url):
     "on", ["sim", pytest.param("live", marks=[pytest.mark.live, pytest.mark.slow])]
 )
 def test_example_passes(tmp_path, on):
-    assert "all peers listed node-3 as failed" in run_script(tmp_path, "--on", on)
+    assert_failover(run_script(tmp_path, "--on", on))
 
 
 @pytest.mark.parametrize(

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.live.hosts.isolation import sandboxed
+from tests.scripting.test_cluster import assert_failover
 from tests.tools.served.gossip import real_peers
 
 pytestmark = [pytest.mark.live, pytest.mark.long, pytest.mark.needs("namespaces", "ip")]
@@ -76,7 +77,7 @@ def test_shell_example_prints_what_its_comments_say(tmp_path, script):
 def test_readme_script_and_query_run_on_served_nodes(tmp_path):
     (tmp_path / "scenarios").symlink_to(real_peers.ROOT / "scenarios")
     output = in_namespace(tmp_path, README_SCRIPT)
-    assert "all peers listed s3 as failed" in output
+    assert_failover(output)
     assert output.count('"Status":"alive"') == 5
 
 

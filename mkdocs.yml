@@ -33,6 +33,7 @@ nav:
       - tutorial.md
       - tutorial-flaps.md
   - How-to guides:
+      - how-to/first-scenario.md
       - how-to/repair.md
       - how-to/diagnose.md
       - how-to/probe.md

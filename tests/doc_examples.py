@@ -1,8 +1,8 @@
 """Run the commands in the docs and compare their output with the documented output.
 
 A `console` block contains one command after `$ `, followed by its standard output. If the
-output is just `…`, only the exit status is checked. A `yaml` block that starts with
-`# NAME.yaml` is saved as an input file.
+output is just `…`, only the exit status is checked. Among other lines, a line with only `…` stands
+for any number of lines. A `yaml` block that starts with `# NAME.yaml` is saved as an input file.
 
 After changing the program's output, update the docs with `python -m tests.doc_examples`.
 """
@@ -22,6 +22,7 @@ ROOT = Path(__file__).resolve().parent.parent
 PAGES = (
     "README.md",
     "docs/tutorial-flaps.md",
+    "docs/how-to/first-scenario.md",
     "docs/how-to/rolling-restart.md",
     "docs/how-to/ci.md",
     "docs/explanation/swim.md",
@@ -75,6 +76,16 @@ def comparable(output: str) -> list[str]:
     return [line.rstrip() for line in _REAL_TIME.sub("", output).splitlines()]
 
 
+def elided(output: str, shown: str) -> list[str]:
+    """Return the comparable output lines, without those that `shown` replaces by `…`.
+
+    If the remaining lines do not match `shown`, return all lines.
+    """
+    lines, wanted = comparable(output), comparable(shown)
+    pattern = "".join(r"(?:.*\n)*" if line == "…" else f"{re.escape(line)}\n" for line in wanted)
+    return wanted if re.fullmatch(pattern, "".join(f"{line}\n" for line in lines)) else lines
+
+
 def update(page: str) -> None:
     """Replace each outdated output on a page with the current one."""
 
@@ -86,7 +97,7 @@ def update(page: str) -> None:
             done = run(page, command, Path(directory))
         if not done.stdout:
             sys.exit(f"{page}: {command}: {done.stderr}")
-        if comparable(done.stdout) == comparable(shown):
+        if elided(done.stdout, shown) == comparable(shown):
             return block[0]
         output = "".join(f"{line.rstrip()}\n" for line in done.stdout.splitlines())
         return f"```console\n$ {command}\n{output}```"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.doc_examples import PAGES, VARIES, Example, comparable, examples, run
+from tests.doc_examples import PAGES, VARIES, Example, comparable, elided, examples, run
 
 
 def marks(example: Example) -> list[pytest.MarkDecorator]:
@@ -26,9 +26,16 @@ def test_command_output_matches_the_docs(example, tmp_path):
     assert done.returncode == example.status, done.stdout + done.stderr
     if example.output != VARIES:
         hint = "update the page with `make generate`"
-        assert comparable(done.stdout) == comparable(example.output), hint
+        assert elided(done.stdout, example.output) == comparable(example.output), hint
 
 
 @pytest.mark.parametrize("page", PAGES)
 def test_every_page_has_examples(page):
     assert examples(page)
+
+
+def test_ellipsis_stands_only_for_whole_lines():
+    assert elided("a\nb\nc\nd\n", "a\n…\nd\n") == ["a", "…", "d"]
+    assert elided("a\nb\nc\n", "a\n…\nd\n") == ["a", "b", "c"]
+    assert elided("a\nb\n", "a\n") == ["a", "b"]
+    assert elided("1 to 2\n", "1 … 2\n") == ["1 to 2"]

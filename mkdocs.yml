@@ -64,6 +64,7 @@ nav:
       - explanation/swim.md
       - explanation/accuracy.md
       - explanation/diagnosis.md
+      - explanation/exploration.md
       - explanation/architecture.md
       - explanation/server-design.md
       - explanation/safe-rules.md
@@ -81,6 +82,7 @@ nav:
       - reference/programs.md
       - reference/simulated-python.md
       - reference/attach.md
+      - reference/kubernetes.md
       - reference/networks.md
       - reference/cluster-state.md
       - reference/diagnose.md
@@ -93,6 +95,8 @@ nav:
       - reference/packets.md
       - reference/settings.md
       - reference/addresses.md
+      - reference/agents.md
+      - reference/compose.md
       - reference/metrics.md
       - reference/agent-api.md
       - reference/rpc.md

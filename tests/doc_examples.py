@@ -45,7 +45,7 @@ class Example(NamedTuple):
     @property
     def status(self) -> int:
         """Return the exit status implied by the documented output."""
-        return int("FAILED" in self.output)
+        return int("FAILED" in self.output or "lowest failing seed" in self.output)
 
 
 def examples(page: str) -> list[Example]:

@@ -144,8 +144,8 @@ class LabSession(ABC):
         return {"type": "lesson", "position": position}
 
     def describe_partitions(self) -> Json:
-        """Return the node groups formed by the active partitions."""
-        return {"type": "partitions", "groups": self.stage.partition_groups()}
+        """Return the links that are cut, and the groups of nodes that they connect."""
+        return {"type": "partitions", **msgspec.to_builtins(self.stage.cuts())}
 
     @abstractmethod
     async def node(self, name: str) -> NodeDetails:

@@ -19,6 +19,7 @@ from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.step_log import StepFailed
 from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.scenario.steps.base.kinds import Scenario, TimedStep
+from swimnomad.tools.lab.cuts import Cuts, find_cuts
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker, header_of
 
@@ -98,15 +99,17 @@ class Stage:
         ]
         return [*steps, *map(action_json, self.coming)]
 
-    def partition_groups(self) -> list[list[int]]:
-        """Group node numbers by partition side; return no groups if there is no partition."""
-        sides = [set(side) for partition in self.run.lasting.partitions() for side in partition]
-        if not sides:
-            return []
-        groups: dict[tuple[bool, ...], list[int]] = {}
-        for name, number in self.record.numbers.items():
-            groups.setdefault(tuple(name in side for side in sides), []).append(number)
-        return list(groups.values())
+    def cuts(self) -> Cuts:
+        """Return the links that are cut now."""
+        if not (blocked := self.run.lasting.cut_links()):
+            return Cuts()
+        nodes = self.facts.nodes
+        zones = {
+            name: nodes.places[name]
+            for name, region in nodes.regions.items()
+            if nodes.places.get(name, region) != region
+        }
+        return find_cuts(blocked, self.record.numbers, zones)
 
     async def play(self) -> None:
         """Start the cluster, run the scenario's steps, and then keep running indefinitely."""

@@ -94,7 +94,7 @@ async def test_partition_lesson() -> None:
         return sum(list(view.values()).count("failed") for view in views)
 
     await go_to(session, 2)
-    assert (failed_pairs(), [len(side) for side in session.stage.partition_groups()]) == (0, [3, 7])
+    assert (failed_pairs(), [len(side) for side in session.stage.cuts().groups]) == (0, [3, 7])
     await go_to(session, 3)
     assert 21 <= failed_pairs() < 42
     for step in (4, 5):

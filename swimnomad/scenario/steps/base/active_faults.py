@@ -302,6 +302,17 @@ class LastingFaults:
         rules = (*self._standing.values(), *self._rules.values())
         return any(rule.blocks_tcp(one, other) for rule in rules)
 
+    def cut_links(self) -> list[Links]:
+        """Return the senders and the receivers of the links on which a fault drops all packets."""
+        links: list[Links] = []
+        for rule in self._rules.values():
+            if rule.blocks and rule.fault.transport == "both":
+                if rule.direction != "in":
+                    links.append((rule.targets, rule.peers))
+                if rule.direction != "out":
+                    links.append((rule.peers, rule.targets))
+        return links
+
     def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
         """Return the two sides of each active partition."""
         return [(rule.targets, rule.peers) for rule in self._rules.values() if rule.is_partition]

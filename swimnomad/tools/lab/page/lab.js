@@ -198,8 +198,8 @@ world.on("lines", ({ lines }) => {
   if (summary && lines.length) showCounts($("counts"), summary, world);
   drawChartsIfDue(lines.length > 0);
 });
-world.on("partitions", ({ groups }) => {
-  ring.groups = groups;
+world.on("partitions", ({ groups, cuts, is_split: isSplit }) => {
+  Object.assign(ring, { groups, cuts, isSplit });
   drawRing();
 });
 world.on("summary", (latest) => {

@@ -1,6 +1,7 @@
 // The cluster as a ring. Each node shows its actual state, surrounded by its peers' views.
 
 import { faultsAt } from "./conditions.js";
+import { drawCuts } from "./cuts.js";
 import { fitName, rect, svg, text, textWidth } from "./draw.js";
 import { conditionAt, stateAt, viewsAt } from "./record.js";
 import { count } from "./words.js";
@@ -19,7 +20,9 @@ export class Ring {
   constructor(world, selection) {
     this.world = world;
     this.selection = selection;
-    this.groups = []; // node numbers on each side of the active partitions
+    this.groups = []; // numbers of the nodes that have lost the same links
+    this.cuts = []; // the cuts between those groups
+    this.isSplit = false; // whether no group can send to any other
     this.highlights = []; // parts highlighted by a lesson, such as `node NAME`
     this.places = [];
     this.members = []; // each node's SVG elements and their mutable state
@@ -46,7 +49,8 @@ export class Ring {
     this.focused = Math.min(this.focused, Math.max(nodes.length - 1, 0));
     this.members = nodes.map((node, number) => this.makeMember(node, number));
     this.picture.replaceChildren(
-      ...this.drawGaps(width / 2, height / 2),
+      ...(this.isSplit ? this.drawGaps(width / 2, height / 2) : []),
+      ...drawCuts(this, width / 2, height / 2),
       ...this.members.map(({ group }) => group),
       this.frame,
     );
@@ -55,7 +59,7 @@ export class Ring {
   }
 
   /**
-   * Order the nodes around the circle, with a gap after each side of a partition.
+   * Order the nodes around the circle, with a gap after each group.
    *
    * Set `order` (node numbers, clockwise) and `gaps` (angles). Return each node's angle, and the
    * angle between neighbours.
@@ -108,6 +112,7 @@ export class Ring {
       : half - label - size;
     this.isNamed = this.isUpright || step * named >= READABLE;
     const radius = this.isNamed ? named : half - size - 4;
+    this.radius = radius;
     this.size = sizeAt(radius);
     this.isCrowded = step * (radius + this.size + label / 2) < label - 8;
     // If nodes would overlap, move every second one inward.

@@ -6,8 +6,11 @@ from collections.abc import Mapping, Sequence
 from itertools import combinations_with_replacement
 
 from swimnomad.base.names import Value
-from swimnomad.base.prose import some_names
+from swimnomad.base.prose import plural
 from swimnomad.scenario.facts.faults import Links
+
+NAMES_MAX = 2
+"""Number of nodes beyond which a caption counts a group instead of naming it."""
 
 
 class Cut(Value, frozen=True):
@@ -22,9 +25,9 @@ class Cut(Value, frozen=True):
 class Cuts(Value, frozen=True):
     """What the ring draws. Both lists are empty if no link is cut."""
 
-    groups: list[list[int]] = []
+    groups: Sequence[Sequence[int]] = ()
     """The numbers of the nodes. All nodes of a group have lost the same links."""
-    cuts: list[Cut] = []
+    cuts: Sequence[Cut] = ()
     is_split: bool = False
     """Whether there are several groups, and none of them can send to any other."""
 
@@ -79,4 +82,4 @@ def _title(group: Sequence[str], zones: Mapping[str, str]) -> str:
     zone = zones.get(group[0])
     if zone and {name for name in zones if zones[name] == zone} == set(group):
         return f"zone {zone}"
-    return some_names(group)
+    return ", ".join(group) if len(group) <= NAMES_MAX else plural(len(group), "node")

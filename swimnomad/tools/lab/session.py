@@ -145,7 +145,7 @@ class LabSession(ABC):
 
     def describe_partitions(self) -> Json:
         """Return the links that are cut, and the groups of nodes that they connect."""
-        return {"type": "partitions", **msgspec.to_builtins(self.stage.cuts())}
+        return {"type": "partitions", **msgspec.structs.asdict(self.stage.cuts())}
 
     @abstractmethod
     async def node(self, name: str) -> NodeDetails:

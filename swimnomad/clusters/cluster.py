@@ -48,6 +48,8 @@ class RunningCluster:
     Attributes:
         selected: The datacenter or region that the user has selected, if any.
         comparison: Whether the latest run has left it as it was; None if that was not checked.
+        is_watching: Whether it was opened to `watch`, and this process does not have control.
+        undo_if_killed: What the cleaner of a run calls.
     """
 
     def __init__(self, place: Place, *, keeps_faults: bool = False) -> None:
@@ -56,6 +58,10 @@ class RunningCluster:
         self.keeps_faults = keeps_faults
         self.selected = ""
         self.comparison: Comparison | None = None
+        self.is_watching = False
+        self.undo_if_killed: Callable[[], object] = lambda: None
+        self._control = ExitStack()
+        """The lock and the cleaner, from `take_control` until `release_control`."""
         self._faults = Faults(place) if isinstance(place, ControlledPlace) else None
 
     @property
@@ -123,6 +129,35 @@ class RunningCluster:
         self.place.notes.append(printable(f"{note}; with --attach, --datacenter selects another."))
         return self.place.notes[-1]
 
+    async def take_control(self) -> None:
+        """Stop watching, and become the run that may inject faults.
+
+        The ledger is empty at that point, so all faults in it are ours until `release_control`.
+
+        Raises:
+            ClusterRefusal: If another run or command is active, or has left faults.
+        """
+        faults, title = self.faults, self.place.title
+        with ExitStack() as stack:
+            stack.enter_context(faults.ledger.locked(title, is_exclusive=True, waits=False))
+            await faults.place.check_unused()
+            await self.place.refresh()
+            faults.check_none_active(has_all_nodes=False)
+            stack.enter_context(cleaned_up_if_killed(self.undo_if_killed))
+            await faults.place.mark_used(is_used=True)
+            self._control, self.is_watching = stack.pop_all(), False
+
+    async def release_control(self) -> None:
+        """Watch again, so that other runs can start. Call this only without active faults."""
+        self.is_watching = True
+        with self._control:
+            await self.faults.place.mark_used(is_used=False)
+
+    def close(self) -> None:
+        """Release the connections to the nodes, and then the lock of `take_control`."""
+        with self._control:
+            self.place.close()
+
     @asynccontextmanager
     async def bound(self) -> AsyncIterator[trio.Nursery]:
         """Bind the cluster to a new HTTP client, and yield the nursery for its tasks."""
@@ -166,15 +201,17 @@ def open_cluster(
     cluster = RunningCluster(place, keeps_faults=options.keep_faults)
     with ExitStack() as stack:
         try:
-            if use != "read":
+            if use in ("run", "change"):
                 faults = cluster.faults
                 stack.enter_context(faults.ledger.locked(place.title, is_exclusive=use == "run"))
                 run_interruptible(faults.place.check_unused)
                 run_interruptible(place.reload)
-            if use == "run":
-                program = next(iter(place.roster.nodes.values())).program
+            if use in ("run", "watch"):
+                program = next(iter(cluster.faults.place.roster.nodes.values())).program
                 undo = partial(_undo_killed_run, replace(options, target=place.target), program)
-                stack.enter_context(cleaned_up_if_killed(undo))
+                cluster.undo_if_killed, cluster.is_watching = undo, use == "watch"
+            if use == "run":
+                stack.enter_context(cleaned_up_if_killed(cluster.undo_if_killed))
             if options.datacenter:
                 cluster.select(options.datacenter)
                 if use == "read":  # The other commands must know the faults of all nodes.
@@ -182,7 +219,7 @@ def open_cluster(
             yield cluster
         finally:
             with interrupts_deferred():
-                place.close()
+                cluster.close()
 
 
 def _undo_killed_run(options: AttachOptions, program: Program) -> None:

@@ -290,9 +290,17 @@ class Faults:
         """The advice for faults that are left."""
         return f"run `swimnomad cluster heal --attach {shlex.quote(self.place.target)}`"
 
-    def check_none_active(self) -> None:
-        """Raise `ClusterRefusal` if an earlier command has left faults."""
-        if texts := self.describe():
+    def check_none_active(self, *, has_all_nodes: bool = True) -> None:
+        """Raise `ClusterRefusal` if an earlier command has left faults.
+
+        Unless the roster `has_all_nodes`, the faults of the nodes that it lacks count too.
+        """
+        texts = self.describe()
+        if not has_all_nodes:
+            faults = self.ledger.read()
+            texts += [f"kill {name}" for name in faults.killed if name not in self._nodes]
+            texts += [f"pause {name}" for name in sorted(faults.paused - self._nodes.keys())]
+        if texts:
             raise ClusterRefusal(
                 f"{self.place.title} has active faults ({', '.join(texts)}); {self.remedy}"
             )

@@ -138,13 +138,14 @@ class Ledger:
                 raise OperationError(text, may_have_happened=False) from None
 
     @contextmanager
-    def locked(self, title: str, *, is_exclusive: bool) -> Iterator[None]:
+    def locked(self, title: str, *, is_exclusive: bool, waits: bool = True) -> Iterator[None]:
         """Wait for the commands that are changing the cluster, and keep others from changing it.
 
         They wait for the block, unless it `is_exclusive`: during a run, they are refused.
 
         Raises:
             ClusterInUse: If a run is active.
+            ClusterRefusal: If a command is changing the cluster, and `waits` is false.
         """
         assert self._directory is not None
         with ExitStack() as files:
@@ -152,6 +153,8 @@ class Ledger:
                 change = files.enter_context((self._directory / "change.lock").open("w"))
                 run = files.enter_context((self._directory / "run.lock").open("w"))
             if not _try_lock(change, fcntl.LOCK_EX):
+                if not waits:
+                    raise ClusterRefusal(f"another command is changing {title}; try again later")
                 logger.warning("note: another command is changing %s; waiting for it", title)
                 fcntl.flock(change, fcntl.LOCK_EX)
             if not _try_lock(run, fcntl.LOCK_EX if is_exclusive else fcntl.LOCK_SH):
@@ -173,4 +176,7 @@ class ClusterInUse(ClusterRefusal):
     """The error for a cluster into which a run is injecting faults. Its argument is the title."""
 
     def __str__(self) -> str:
-        return f"another run is active on {self.args[0]}; wait for it, or stop it"
+        return (
+            f"another run is active on {self.args[0]}; wait for it, or stop it "
+            "(a lab counts as a run while it has faults of its own)"
+        )

@@ -107,7 +107,8 @@ def command(
 
     SCENARIO is a file, or a name listed by `swimnomad scenarios`. Its steps run automatically, and
     you can add your own faults. Without it, the lab starts with a healthy cluster. With --attach,
-    the buttons act on your running cluster. Press Ctrl-C to stop.
+    the buttons act on your running cluster, and the lab also shows the faults of other runs. Press
+    Ctrl-C to stop.
     """
     import trio
 
@@ -139,7 +140,9 @@ def command(
         async with cancelled_by_signals():
             await run_lab(scenario, backend, seed, Address(bind, port), show, running)
 
-    with attached(attach, "run", file.path if file else None) as running:
+    with attached(attach, "watch", file.path if file else None) as running:
+        if running is not None and file is not None:  # Its steps start at once, as in a run.
+            running.run(running.take_control)
         found = described(running)
         scenario = (
             _attached_scenario(file, found)

@@ -64,6 +64,8 @@ class ContainerPlace(ControlledPlace):
         self.ledger = ledger
         self._attached_at = time.time()
         self._helpers = HelperPool(f"{project}/{use}")
+        self._markers = HelperPool(f"{project}/run")
+        """The helper that makes a watching command count as a run, while it has faults."""
         self._containers: dict[str, Container] = {}
         """The last known state of each container, by name."""
         self._adopt(nodes, containers)
@@ -222,6 +224,7 @@ class ContainerPlace(ControlledPlace):
 
     def close(self) -> None:
         self._helpers.close()
+        self._markers.close()
 
     # --- logs -------------------------------------------------------------------------------------
 
@@ -250,6 +253,13 @@ class ContainerPlace(ControlledPlace):
                 await trio.sleep(0.2)
             return
         raise ClusterInUse(self.title)
+
+    async def mark_used(self, *, is_used: bool) -> None:
+        if is_used:
+            await self._markers.find_image()
+            await self._markers.on_network("none").wait_started()
+        else:
+            await trio.to_thread.run_sync(self._markers.close)
 
     def describe_process(self, node: AttachedNode) -> str:
         return f"container {node.container}"

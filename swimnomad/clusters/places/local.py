@@ -145,6 +145,9 @@ class LocalPlace(GrowingPlace):
         if host == node.host:
             raise UsageError(f"{node.name} cannot get a new address; add loopback aliases")
         self.cluster.move(node.agent_name, AgentAddresses(host, node.addresses.ports))
+        self._set_host(node, host)
+
+    def _set_host(self, node: AttachedNode, host: str) -> None:
         node.host = host
         node.public_url = node.http_url
         self.roster.index_addresses()
@@ -155,8 +158,25 @@ class LocalPlace(GrowingPlace):
 
     async def refresh(self) -> None:
         self.cluster.refresh()
+        self._update_hosts()
         for node in self.roster.nodes.values():
-            node.condition = self.cluster.condition(node.agent_name)
+            is_removed = node.agent_name not in self.cluster.nodes
+            node.condition = "stopped" if is_removed else self.cluster.condition(node.agent_name)
+
+    def _update_hosts(self) -> None:
+        """Take the addresses of the nodes that another run has moved."""
+        for node in self.roster.nodes.values():
+            record = self.cluster.nodes.get(node.agent_name)
+            if record and record.place.host != node.host:
+                self._set_host(node, record.place.host)
+
+    async def find_added(self) -> list[AttachedNode]:
+        self.cluster.refresh()
+        known = {node.agent_name for node in self.roster.nodes.values()}
+        added = [self._node_for(name, name) for name in self.cluster.nodes if name not in known]
+        if added:
+            self.roster.extend(added)
+        return added
 
     async def save_logs(self, directory: Path, *, is_whole: bool) -> None:
         for name, (source, start) in self._logs.items():
@@ -287,6 +307,8 @@ class SimulatedPlace(LocalPlace):
         return self.cluster.update().outside
 
     async def refresh(self) -> None:
+        self.cluster.refresh()
+        self._update_hosts()
         conditions = self.cluster.update().conditions
         for name, node in self.roster.nodes.items():
             node.condition = conditions.get(name, "stopped")  # A new node may not have started.

@@ -25,8 +25,11 @@ from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.program import Program
 from swimnomad.protocol.cluster_views import OutsideReport
 
-Use = Literal["run", "change", "read"]
-"""How a command uses a cluster. Changes take turns, and are refused during a `run`."""
+Use = Literal["run", "change", "read", "watch"]
+"""How a command uses a cluster. Changes take turns, and are refused during a `run`.
+
+`watch` is like `read` until `RunningCluster.take_control` makes it a run.
+"""
 LinkFaults = Mapping[str, Mapping[str, LinkFault]]
 """The link faults of each node, by name."""
 
@@ -225,6 +228,10 @@ class ControlledPlace(Place):
         return
 
     # The defaults below suit a place without containers.
+
+    async def mark_used(self, *, is_used: bool) -> None:
+        """Make the `check_unused` of other commands fail, or stop that. A `run` needs no call."""
+        return
 
     async def container_states(self) -> dict[str, ContainerState]:
         """Read the state of every container by name, including those that are not nodes."""

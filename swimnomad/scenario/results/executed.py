@@ -103,6 +103,8 @@ def describe_steps(run: ObservedRun) -> str:
     nodes = _product(cluster, run.result) + _size(cluster) + _profile(cluster, run.result)
     ran = f"Ran {nodes}{network}"
     phrases = list(_phrases(run))
+    if not phrases and run.scenario.attached and run.facts.faults.all and not network:
+        return f"{ran} for {show_seconds(run.now)} with external faults."
     if not phrases:
         return f"{ran} for {show_seconds(run.now)}{'' if network else ' without faults'}."
     if len(phrases) > PHRASES_MAX:

@@ -7,10 +7,12 @@ record lines. A session can therefore be saved as a scenario file that reproduce
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from contextlib import suppress
 
 import msgspec
 
+from swimnomad.scenario.facts.faults import Links
 from swimnomad.scenario.files.loader import read_step
 from swimnomad.scenario.run import RunOptions
 from swimnomad.scenario.running.actions import Action, scenario_of_actions
@@ -70,6 +72,10 @@ class Stage:
         self.failures: list[str] = []
         self.is_open = False
         """Whether the cluster is ready to accept actions."""
+        self.has_played = False
+        """Whether all steps of the scenario have run."""
+        self.other_cuts: Sequence[Links] = ()
+        """The links that another run has cut, on an attached cluster."""
         self.changes = 0
         """Number of changes to the lists of actions."""
         self.answered: set[Action] = set()
@@ -101,7 +107,7 @@ class Stage:
 
     def cuts(self) -> Cuts:
         """Return the links that are cut now."""
-        if not (blocked := self.run.lasting.cut_links()):
+        if not (blocked := [*self.run.lasting.cut_links(), *self.other_cuts]):
             return Cuts()
         nodes = self.facts.nodes
         zones = {
@@ -121,6 +127,7 @@ class Stage:
         await player.wait_for_timed_faults()
         with suppress(StepFailed):  # The summary reports it.
             await run.wait_for_recovery()
+        self.has_played = True
         await run.wait_until(math.inf)
 
     def _on_action(self, action: Action) -> None:

@@ -96,6 +96,9 @@ class AgentsBackend(Backend):
         """Start all agents, wait until they see each other, and subscribe to their events."""
         await self.fleet.up(cluster)
         self._nursery.start_soon(self._busy.run)
+        await self._start_watch(cluster)
+
+    async def _start_watch(self, cluster: ScenarioCluster) -> None:
         await self._watch.start(self.fleet.roster, cluster)
 
     async def close(self) -> None:

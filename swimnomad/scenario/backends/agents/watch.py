@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import time  # noqa: TID251 - real agents run in real time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from pathlib import Path
 
@@ -64,11 +64,15 @@ class AgentsWatch:
 
     Attributes:
         slowed: The nodes that are starved or have a CPU limit, and so may not respond for long.
+        followed: The nodes for whose current process `follow` has been called, and has not failed.
+        disconnected: The nodes whose event stream has ended, although no step has stopped them.
         leaving: The sampler of members that are listed as leaving, from `start` on.
     """
 
     def __init__(self, stream: EventStream, nursery: trio.Nursery) -> None:
         self.slowed: set[str] = set()
+        self.followed: set[str] = set()
+        self.disconnected: set[str] = set()
         self._stream, self._emit, self._facts = stream, stream.emit, stream.facts
         self._nursery = nursery
         self._zero = time.time()
@@ -96,8 +100,13 @@ class AgentsWatch:
         """Seconds since the cluster was ready."""
         return time.time() - self._zero
 
-    async def start(self, roster: Roster[ProgramNode], cluster: ScenarioCluster) -> None:
-        """Set the clock to zero, and follow the running nodes."""
+    async def start(
+        self, roster: Roster[ProgramNode], cluster: ScenarioCluster, *, is_shared: bool = False
+    ) -> None:
+        """Set the clock to zero, and follow the running nodes.
+
+        If the cluster `is_shared`, another run may have just stopped a node, which is no error.
+        """
         facts, self._roster, self._zero = self._facts, roster, time.time()
         nodes = [roster.members[name] for name in cluster.node_regions]
         self._queues = QueueSampler(self._stream, roster, lambda: self.now)
@@ -112,7 +121,8 @@ class AgentsWatch:
             self.add(node.name)
         self._tasks.append(self._start_task(self._poll_addresses))
         for name in facts.nodes.running:
-            await self.follow(name)
+            with suppress(OperationError) if is_shared else nullcontext():
+                await self.follow(name)
         self._tasks += [self._start_task(self._queues.run), self._start_task(self.leaving.run)]
         if facts.clients.lives:
             self._tasks.append(self._start_task(self._poll_clients))
@@ -140,13 +150,21 @@ class AgentsWatch:
         self._silences.forget(name)
         for moved in self._facts.lists.wrong_addresses:  # It may learn the old address from a peer.
             self._emit(AddressSeen(self.now, name, moved, is_right=False))
-        await (self._subscribe(node) if node.is_own else self._start_polling(node))
+        self.followed.add(name)
+        self.disconnected.discard(name)
+        try:
+            await (self._subscribe(node) if node.is_own else self._start_polling(node))
+        except OperationError:
+            self.followed.discard(name)
+            raise
 
     def stopped(self, name: str, *, is_paused: bool = False) -> None:
         """Note that a node was paused or has exited."""
         if name in self._facts.clients.lives:
             return
         if not is_paused:
+            self.followed.discard(name)
+            self.disconnected.discard(name)
             self._silences.forget(name)
             self._queues.forget(name)
             self._emit(LeadershipClaimed(self.now, name, is_leader=False))
@@ -303,6 +321,7 @@ class AgentsWatch:
         if not is_started:
             raise failure
         if self._facts.nodes.ended.get(node.name) == previous_exit:  # No step has stopped it.
+            self.disconnected.add(node.name)
             self._silences.sampled(self.now, node.name, "members")
 
     def _on_snapshot(self, name: str, snapshot: Snapshot) -> None:

@@ -6,7 +6,7 @@ import logging
 import secrets
 import time  # noqa: TID251 - real agents run in real time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
@@ -18,7 +18,7 @@ from swimnomad.base.prose import abbreviated
 from swimnomad.clusters.baseline import Comparison, compare_with_baseline, record_baseline
 from swimnomad.clusters.cluster import RunningCluster, bind
 from swimnomad.clusters.faults import Faults
-from swimnomad.clusters.ledger import Ledger
+from swimnomad.clusters.ledger import Baseline, Ledger
 from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.clusters.written_data import keys_url
@@ -40,6 +40,7 @@ from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBacken
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
 from swimnomad.scenario.backends.attach.added import AddedMembers
+from swimnomad.scenario.backends.attach.other_runs import OtherRuns
 from swimnomad.scenario.facts.events import CheckResult, OnProgress
 from swimnomad.scenario.facts.history import TokenAnswer, TokenRequest
 from swimnomad.scenario.facts.stream import EventStream
@@ -87,13 +88,17 @@ class AttachedFleet(Fleet):
         self.roster, self.faults = running.roster, running.faults
         self._running = running
         self._is_up = False
+        self._baseline: Baseline | None = None
+        """The baseline that this run has stored in the ledger."""
 
     async def up(self, cluster: ScenarioCluster) -> None:
         """Check that the cluster is healthy. Nodes are not joined, since they may be kept apart."""
         if (previous := self._running.comparison) and not previous.is_same:
             raise ClusterRefusal(previous.text)
         self._running.comparison = None
-        self.faults.check_none_active()
+        is_watching = self._running.is_watching
+        if not is_watching:
+            self.faults.check_none_active()
         await self.faults.place.check_real_time()
         if clients := list(cluster.client_places):
             logger.warning("note: the clients %s take part too", abbreviated(clients, 50))
@@ -101,11 +106,23 @@ class AttachedFleet(Fleet):
             await self.faults.place.shim_faults(clients)
         for node in self._running.roster.members.values():
             self._running.place.follow_log(node, time.time())
-        await self._running.survey.wait_converged()
-        await record_baseline(self.faults.place)
+        if not is_watching:
+            await self._running.survey.wait_converged()
+            await self.keep_baseline()
         self.faults.announce_sidecars([*self.roster.members, *clients])
         self.faults.start_run(clients)
         self._is_up = True
+
+    @property
+    def _has_baseline(self) -> bool:
+        """Whether the ledger still has this run's baseline, which a later run would replace."""
+        return self._baseline is not None and self._baseline == self.faults.ledger.read().baseline
+
+    async def keep_baseline(self) -> None:
+        """Store the cluster's state in the ledger, unless this run's earlier state is there."""
+        if not self._has_baseline:
+            await record_baseline(self.faults.place)
+            self._baseline = self.faults.ledger.read().baseline
 
     async def down(self) -> None:
         """Undo all faults and compare the cluster with its earlier state, even if cancelled."""
@@ -113,6 +130,12 @@ class AttachedFleet(Fleet):
             return
         self._is_up = False
         self.faults.end_run()
+        if self._running.is_watching and self._has_baseline:
+            # Our faults have ended, but may have left damage. Another run checks that by itself.
+            with suppress(SwimnomadError):
+                await run_shielded(self._running.take_control)
+        if self._running.is_watching:
+            return
         if self._running.keeps_faults:
             await run_shielded(self.faults.remove_written)
             if kept := ", ".join(self.faults.describe()):
@@ -152,6 +175,8 @@ class AttachedFleet(Fleet):
 class AttachedBackend(AgentsBackend):
     """Implements `Backend` on a running cluster, and keeps its steps and writes in the ledger."""
 
+    fleet: AttachedFleet
+
     def __init__(
         self,
         running: RunningCluster,
@@ -161,13 +186,14 @@ class AttachedBackend(AgentsBackend):
         *,
         logs_waits: bool,
     ) -> None:
-        self._faults, self._notice = running.faults, WaitNotice()
+        self._running, self._faults, self._notice = running, running.faults, WaitNotice()
         if logs_waits:
             stream.on_progress = partial(self._on_progress, stream.on_progress)
         self._ledger = running.faults.ledger
-        stream.sink = fan_out([partial(_note_in_ledger, self._ledger), stream.sink])
+        stream.sink = fan_out([self._note_own_event, stream.sink])
         bind(running.place, client, nursery)
         super().__init__(stream, AttachedFleet(running), nursery)
+        self.other_runs = OtherRuns(running.faults.place, stream, self._watch, nursery)
         self._prefix = ""
         """The prefix of everything that this run writes."""
         self._fence = ""
@@ -176,6 +202,23 @@ class AttachedBackend(AgentsBackend):
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         await super().open(cluster, network)
         self.do_at(self.now, AddedMembers(self._faults.place, self._stream, self._watch).follow)
+
+    async def _start_watch(self, cluster: ScenarioCluster) -> None:
+        is_shared = self._running.is_watching
+        if is_shared:
+            self.other_runs.note_stopped()
+        await self._watch.start(self.fleet.roster, cluster, is_shared=is_shared)
+
+    async def take_control(self) -> None:
+        """Prepare a watched cluster for a step of this run; see `RunningCluster.take_control`."""
+        if self._running.is_watching:
+            await self._running.take_control()
+            await self.other_runs.update()
+            await self.fleet.keep_baseline()
+
+    def _note_own_event(self, event: RunEvent) -> None:
+        if not self._running.is_watching:
+            _note_in_ledger(self._ledger, event)
 
     def outside(self) -> OutsideReport | None:
         return self._faults.place.outside()

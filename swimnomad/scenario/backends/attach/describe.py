@@ -74,6 +74,8 @@ def _program(options: AttachOptions, scenario: Path | None) -> Program | None:
 def describe(running: RunningCluster) -> AttachedCluster:
     """Describe a cluster for a scenario, in which only the running members take part.
 
+    A cluster that is only watched may have faults. Their nodes then take part too.
+
     Raises:
         ClusterRefusal: If it has faults, or cannot be observed.
     """
@@ -85,7 +87,7 @@ async def _describe(running: RunningCluster) -> AttachedCluster:
     members, notes = running.roster.members, list(running.place.notes)
     cluster = await cluster_of(running.roster, notes)
     refusals = _refusals(await running.faults.place.limits())
-    first = next(iter(members.values()))
+    first = next(node for node in members.values() if node.condition == "running")
     product = first.program.definition
     has_store = first.is_own or bool(cluster.raft and keys_url(first, ""))
     if has_store and (why := await why_unwritable(first)):
@@ -124,17 +126,23 @@ async def _describe(running: RunningCluster) -> AttachedCluster:
 
 
 async def _keep_running_members(running: RunningCluster) -> None:
-    running.faults.check_none_active()
+    faulty: set[str] = set()
+    if running.is_watching:
+        faults = running.faults.ledger.read()
+        faulty = {*faults.killed, *faults.paused}
+    else:
+        running.faults.check_none_active()
     await running.survey.drop_non_members()
     members = running.roster.members
     for name, node in members.items():
-        if node.condition == "paused":
+        if node.condition == "paused" and not running.is_watching:
             raise ClusterRefusal(f"{name} is paused; resume it with `swimnomad cluster resume`")
     if note := await running.keep_one_datacenter():
         logger.warning("%s", note)
-    for name in [name for name, node in members.items() if node.condition != "running"]:
-        del members[name]
-    if not members:
+    for name, node in list(members.items()):
+        if node.condition == "stopped" and name not in faulty:
+            del members[name]
+    if all(node.condition != "running" for node in members.values()):
         raise ClusterRefusal(f"no member of {running.place.title} is running")
 
 

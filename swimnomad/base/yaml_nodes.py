@@ -171,6 +171,15 @@ def _syntax_errors(document: str, source: str) -> Iterator[None]:
         raise ConfigError(f"{source}: not YAML: {error}") from None
 
 
+def plain_bool(node: yaml.Node) -> bool | None:
+    """Return the value of a YAML 1.2 boolean, or None for any other node."""
+    if not isinstance(node, yaml.ScalarNode) or node.style:
+        return None
+    if node.value in ("true", "True", "TRUE"):
+        return True
+    return False if node.value in ("false", "False", "FALSE") else None
+
+
 def is_empty(node: yaml.Node) -> bool:
     """Return whether a node has no value, as in `heal:` or `{converged}`."""
     return isinstance(node, yaml.ScalarNode) and not node.style and node.value in ("", "~", "null")

@@ -19,6 +19,11 @@ def test_values_replace_those_of_the_file(run):
     assert (result["nodes"], result["flaps"]) == (3, 1)
 
 
+def test_argument_can_be_set_on_a_step_whose_value_is_true(run):
+    outcome = run("--set", "steps={loss: true}", "--set", "steps[0].loss.for=1s")
+    assert (outcome.status, outcome.err) == (0, "")
+
+
 def test_command_that_repeats_a_failed_seed_has_the_values(run):
     outcome = run("--set", "steps[0].pause.for=30s", "--seeds", "1..2", "--jobs", "1")
     assert "--set 'steps[0].pause.for=30s' --seed 1" in " ".join(outcome.out.split())

@@ -22,7 +22,7 @@ import yaml
 from swimnomad.base.node_names import common_prefix, names_besides
 from swimnomad.base.suggestions import choices
 from swimnomad.base.texts import read_file
-from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty
+from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty, plain_bool
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files import validate_form
@@ -445,6 +445,11 @@ class _Parser:
             reader.fail(where, key, reason)
         if reason := validate_form.why_misplaced(kind, word, found, known[word], others):
             reader.fail(where, key, reason)
+        if validate_form.accepts_true(known[word]) and (flag := plain_bool(where)) is not None:
+            if not flag:
+                remedy = f"a {kind} cannot be negated or turned off, so remove it instead"
+                reader.fail(where, key, f"expected true, got false; {remedy}")
+            where = yaml.ScalarNode("", "", where.start_mark, where.end_mark)
         special: dict[str, Callable[[yaml.Node, str], object]] = {}
         if issubclass(known[word], LoopStep):
             special = {"steps": self._steps, "wait": self._after}

@@ -21,6 +21,7 @@ from swimnomad.products.catalog import BY_NAME, PRODUCTS
 from swimnomad.products.program import BUILT_IN, Program
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files.reading import LATENCIES, QUANTILES, TRACES
+from swimnomad.scenario.files.validate_form import accepts_true
 from swimnomad.scenario.spec.cluster import Adaptation, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.settings import SETTING_KINDS
@@ -189,7 +190,11 @@ def _arguments(word: Word) -> Json:
         forms.append(form["properties"]["groups"])
     if not _required(word):
         forms.append(_NOTHING)
-    return {"description": first_line(word), "anyOf": forms}
+    schema: Json = {"description": first_line(word), "anyOf": forms}
+    if accepts_true(word):
+        forms.append({"const": True})
+        schema["not"] = {"const": False}  # A short form that is text would allow it.
+    return schema
 
 
 def _struct(kind: type[msgspec.Struct]) -> Json:

@@ -13,7 +13,7 @@ import msgspec
 import yaml
 
 from swimnomad.base.suggestions import choices
-from swimnomad.base.yaml_nodes import is_empty
+from swimnomad.base.yaml_nodes import is_empty, plain_bool
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files.reading import DISTRIBUTIONS
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
@@ -136,13 +136,21 @@ def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequ
     return _with_form(text, _form(word, given | moved))
 
 
+def accepts_true(known: Word) -> bool:
+    """Return whether `true` stands for a step or check without arguments.
+
+    It does not for a check that limits a count: `flaps: true` would mean that there are no flaps.
+    """
+    return known.SHORT != "max" and not any(field.required for field in fields_of(known).values())
+
+
 def why_misplaced(kind: str, word: str, found: Nodes, known: Word, beside: Sequence[str]) -> str:
     """Return the error for misplaced arguments of a step or check; empty if there is none."""
     given, fields = arguments_of(known, found[word]), _fields(known)
     if kind == "check" and not fields and isinstance(found[word], yaml.ScalarNode):
         time = found[word].value.removeprefix("within ")
         if time == "bound" or is_duration(time):
-            return f"the time limit goes next to {word}; write `{{{word}: , within: {time}}}`"
+            return f"the time limit goes next to {word}; write `{{{word}: true, within: {time}}}`"
         return ""
     strays = {name: node for name, node in given.items() if name not in fields}
     rest = {name: node for name, node in given.items() if name in fields}
@@ -216,7 +224,9 @@ def _with_form(text: str, form: str) -> str:
 
 
 def _form(word: str, arguments: Nodes) -> str:
-    return f"{word}: {{{_pairs(arguments)[:-2]}}}" if arguments else f"{word}: "
+    if arguments:
+        return f"{word}: {{{_pairs(arguments)[:-2]}}}"
+    return f"{word}: true" if accepts_true(CHECKS.get(word) or STEPS[word]) else f"{word}: "
 
 
 def _pairs(arguments: Nodes) -> str:
@@ -232,6 +242,8 @@ def arguments_of(word: type[msgspec.Struct], node: yaml.Node) -> dict[str, yaml.
         if further := items[2:]:
             sides["groups"] = yaml.SequenceNode(node.tag, further, node.start_mark, None)
         return sides
+    if plain_bool(node) and issubclass(word, StepKind | CheckKind) and accepts_true(word):
+        return {}
     short = getattr(word, "SHORT", "")
     given = {short: node} if short and not is_empty(node) else {}
     if isinstance(node, yaml.MappingNode):

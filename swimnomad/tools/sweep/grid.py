@@ -20,14 +20,14 @@ from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices
-from swimnomad.base.yaml_nodes import compose, is_empty
+from swimnomad.base.yaml_nodes import compose, is_empty, plain_bool
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_tree, read_adaptation, read_tree
 from swimnomad.scenario.files.network_file import network_tree
 from swimnomad.scenario.files.reading import TRACES, show
-from swimnomad.scenario.files.validate_form import TOP_KEYS
+from swimnomad.scenario.files.validate_form import TOP_KEYS, accepts_true
 from swimnomad.scenario.spec.cluster import Adaptation, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import STANDARD_KEYS, fields_of
 from swimnomad.scenario.spec.quantities import LARGE
@@ -430,6 +430,8 @@ def _pairs(node: yaml.Node | None, part: str, at: str) -> list[tuple[yaml.Node, 
         return [(node, yaml.ScalarNode("", "", _MARK, _MARK))]
     word = at.rpartition(".")[2]
     kind = STEPS.get(word) or CHECKS.get(word)
+    if kind is not None and accepts_true(kind) and plain_bool(node):
+        return []
     if kind is None or not kind.SHORT:
         raise UsageError(
             f"--set {at}.{part}: {at} is {show(node)}, not a mapping; set {at} instead"

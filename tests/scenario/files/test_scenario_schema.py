@@ -24,7 +24,7 @@ TYPES: dict[str, Any] = {
     "null": type(None),
 }
 KEYWORDS = {"$schema", "$defs", "$ref", "title", "description", "type", "enum", "const"} | {
-    *("oneOf", "anyOf", "properties", "required", "additionalProperties"),
+    *("oneOf", "anyOf", "not", "properties", "required", "additionalProperties"),
     *("minProperties", "maxProperties", "items", "prefixItems", "minItems", "maxItems"),
     *("pattern", "minimum", "maximum"),
 }
@@ -58,7 +58,8 @@ class Validator:
         return (
             (not kinds or any(self._is_type(value, kind) for kind in kinds))
             and ("enum" not in schema or value in schema["enum"])
-            and ("const" not in schema or value == schema["const"])
+            and ("const" not in schema or self._is_same(value, schema["const"]))
+            and ("not" not in schema or not self.is_valid(value, schema["not"]))
             and (
                 "pattern" not in schema
                 or not isinstance(value, str)
@@ -67,6 +68,9 @@ class Validator:
             and (not is_number or schema.get("minimum", value) <= value)
             and (not is_number or value <= schema.get("maximum", value))
         )
+
+    def _is_same(self, value: Any, other: Any) -> bool:
+        return value == other and isinstance(value, bool) == isinstance(other, bool)
 
     def _is_type(self, value: Any, kind: str) -> bool:
         if isinstance(value, bool) and kind != "boolean":

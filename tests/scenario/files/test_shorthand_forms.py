@@ -55,8 +55,8 @@ def test_no_error_message_ends_in_an_empty_list(word: str) -> None:
 @pytest.mark.parametrize(
     ("text", "form"),
     [
-        ("expect: [{converged: {within: 5s}}]", "{converged: , within: 5s}"),
-        ("expect: [{agree: {at: 5s, always: true}}]", "{agree: , at: 5s, always: true}"),
+        ("expect: [{converged: {within: 5s}}]", "{converged: true, within: 5s}"),
+        ("expect: [{agree: {at: 5s, always: true}}]", "{agree: true, at: 5s, always: true}"),
         ("expect: [{health-score: {max: 1, at: 5s}}]", "{health-score: {max: 1}, at: 5s}"),
         ("steps: [{loss: 20%, target: node-3}]", "loss: {rate: 20%, target: node-3}"),
         ("steps: [{loss: 20%, for: 9s}]", "loss: {rate: 20%, for: 9s}"),
@@ -79,8 +79,8 @@ def test_no_error_message_ends_in_an_empty_list(word: str) -> None:
         ("steps: [{repeat: 3, steps: [heal]}]", "repeat: {times: 3, steps: [heal]}"),
         ("expect: [{status: {node-1: failed}}]", "status: {of: node-1, as: failed}"),
         ("expect: [{status: node-1, as: failed}]", "status: {of: node-1, as: failed}"),
-        ("expect: {converged: within 5s}", "{converged: , within: 5s}"),
-        ("expect: [{agree: bound}]", "{agree: , within: bound}"),
+        ("expect: {converged: within 5s}", "{converged: true, within: 5s}"),
+        ("expect: [{agree: bound}]", "{agree: true, within: bound}"),
         ("nodes: 3", "cluster: {nodes: 3}"),
         ("loss: 3%", "network: {loss: 3%}"),
         ("steps: [{kill: node-1, id: crash}, {restart: crash}]", "of crash"),

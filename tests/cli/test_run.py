@@ -193,6 +193,7 @@ def test_json_on_stdout_is_a_single_object(swimnomad: CommandLine, tmp_path: Pat
             "limit_s",
             "step",
             "late_s",
+            "limit_from",
         }
 
 

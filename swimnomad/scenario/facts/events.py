@@ -41,6 +41,7 @@ class CheckResult(Value, frozen=True):
     `after_s`: seconds from its step (or from the start of the step's processes) until it passed;
     null unless it passed within a time limit. `limit_s`: that limit, or null. `step`: the ID of
     its step, or null. `late_s`: seconds by which it missed its limit, if it passed later.
+    `limit_from`: the moment from which the limit counts, as human-readable text, or null.
     """
 
     name: str
@@ -51,6 +52,7 @@ class CheckResult(Value, frozen=True):
     limit_s: float | None = None
     step: str | None = None
     late_s: float | None = None
+    limit_from: str | None = None
 
 
 ObservedState = Literal["members", "raft"]

@@ -12,5 +12,6 @@ def check_lines(check: CheckResult) -> list[str]:
     """Return a check's status with what was measured and, if it failed, what was expected."""
     if not check.passed:
         return [f"FAIL  {check.name}: {check.measured}", f"{INDENT}expected: {check.expected}"]
-    limit = "" if check.limit_s is None else f" (limit {show_seconds(check.limit_s)})"
+    origin = f" from {check.limit_from}" if check.limit_from else ""
+    limit = "" if check.limit_s is None else f" (limit {show_seconds(check.limit_s)}{origin})"
     return [f"PASS  {check.measured}{limit}"]

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from swimnomad.base.prose import plural
 from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.flap_text import flap_rows
+from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.messages import DROP_TEXTS, WARNING_TEXTS
 from swimnomad.scenario.results.check_text import INDENT, check_lines
 from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP, Result
@@ -84,16 +85,21 @@ def _wrap(text: str, width: int, indent: str) -> list[str]:
     return [line.replace(_NO_BREAK, " ") for line in lines]
 
 
+def _claim(check: CheckResult) -> tuple[str, str]:
+    """Return what a check claims, apart from its times and what they count from."""
+    return check.name, _DURATION.sub("", check.expected.removesuffix(check.limit_from or ""))
+
+
 def _check_list(result: Result) -> Iterator[str]:
     """Yield the lines of the checks, without the times that the summary has stated."""
     summary = " ".join([result.headline, *(result.facts or {}).values()])
     stated = set(_DURATION.findall(summary))
     skipped = [check for check in result.checks if check.measured in (NOT_REACHED, NOT_SET_UP)]
-    claims = Counter((check.name, _DURATION.sub("", check.expected)) for check in result.checks)
+    claims = Counter(map(_claim, result.checks))
     for check in result.checks:
         if check in skipped:
             continue
-        if check.step and claims[check.name, _DURATION.sub("", check.expected)] > 1:
+        if check.step and claims[_claim(check)] > 1:
             check = replace(check, measured=f'after "{printable(check.step)}", {check.measured}')
         time = show_seconds(check.after_s or 0.0)
         if check.passed and time in stated:

@@ -225,6 +225,7 @@ class Checker(CheckInputs):
         self.before_change(self._backend.now)
         for pending in self._pending:
             if pending.check is None and _follows_faults(pending.expectation):
+                pending.limit_from = "the end of the last step or fault"
                 pending.begin(self.scene(end))
         self._update_watching()
 

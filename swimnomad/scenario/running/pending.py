@@ -82,6 +82,8 @@ class Pending:
         self.due = math.inf
         """When it must be evaluated even if no fact changes."""
         self.start, self.deadline = 0.0, math.inf
+        self.limit_from = "the start of the run"
+        """The moment from which `within` counts, as part of a sentence."""
         self.has_looked = False
         """Whether the check ever had any data to evaluate."""
         self._acted = 0.0
@@ -132,6 +134,7 @@ class Pending:
         """Take a phase of the step that the check is tied to."""
         step, phase = event.step, event.phase
         if self.check is None and phase == self.first_phase(step):
+            self.limit_from = _moment_text(step, phase == "ended" or self._waits_for_loop(step))
             self.begin(event.scene)
             self._is_in_step, self._faults = phase == "started", event.faults
             self._follows_disturbance = step.args.DISTURBS or phase == "ended"
@@ -246,7 +249,7 @@ class Pending:
 
     def _evaluate_limit(self, moment: Moment) -> None:
         now, since = moment.time, self._since
-        when = f"within {show_seconds(self.deadline - self.start)}"
+        when = f"within {show_seconds(self.deadline - self.start)} of {self.limit_from}"
         is_due = now >= self.deadline - EPSILON
         was_unconfirmed, self._is_unconfirmed = self._is_unconfirmed, False
         if since is not None and since <= self.deadline + EPSILON and self._latest.looked:
@@ -343,6 +346,7 @@ class Pending:
             measured=measured,
             limit_s=None if self.deadline == math.inf else round(self.deadline - self.start, 6),
             step=self.expectation.of or None,
+            limit_from=None if self.deadline == math.inf else self.limit_from,
         )
 
     def _measured(self) -> str:
@@ -379,3 +383,15 @@ class Pending:
             measured += f"; at the limit, {result.measured}"
             self.result = replace(result, measured=measured, late_s=round(late, 6))
         self.stop()
+
+
+def _moment_text(step: TimedStep, is_end: bool) -> str:
+    """Name the start or the end of a step, as in `the end of the fault`."""
+    args, edge = step.args, "end" if is_end else "start"
+    if args.DISTURBS and args.period and not args.RUNS_STEPS:
+        return f"the {edge} of the {'last' if is_end else 'first'} fault"
+    if args.DISTURBS and args.length and not (args.RUNS_STEPS or args.TAKES_TIME):
+        return f"the {edge} of the fault"
+    if args.RUNS_STEPS or args.TAKES_TIME or args.length:
+        return f"the {edge} of the {step.word} step"
+    return f"the {step.word} step"

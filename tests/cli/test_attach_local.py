@@ -193,3 +193,14 @@ def test_idle_traffic_is_within_the_predicted_range(cluster_at, tmp_path):
     with cluster_at("127.62.31.1", "-n", "5"):
         words = "--on", "sim", "--attach", "local", "--sim-runs", "20"
         assert "bytes sent by a node" in run("compare", tmp_path / "idle.yaml", *words)
+
+
+def test_attached_run_does_not_claim_to_start_nodes(cluster_at, tmp_path):
+    (tmp_path / "s.yaml").write_text("duration: 1s")
+    with (
+        cluster_at("127.62.120.1", "-n", "3", "--on", "sim"),
+        start("compare", tmp_path / "s.yaml", "--attach=local", "--sim-runs=2") as process,
+    ):
+        output = process.communicate(timeout=300)[0]
+    assert "attaching to 3 nodes" in output
+    assert "starting" not in output

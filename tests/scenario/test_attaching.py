@@ -159,3 +159,9 @@ async def test_predicted_traffic_matches_agents_with_the_compose_settings():
 )
 async def test_attached_agents_have_coordinates_unless_turned_off(name, text, has_coordinates):
     assert (await cluster_with({name: text})).overrides["coordinates"] is has_coordinates
+
+
+def test_zones_with_too_few_nodes_are_explained(load):
+    why = "the zones have 2 nodes, but the project has 3, so web-10 would be in no zone; add 1 node"
+    with pytest.raises(ConfigError, match=why):
+        load("cluster: {zones: {a: 1, b: 1}}\nsteps: [partition: a]")

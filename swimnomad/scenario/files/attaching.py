@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swimnomad.base.node_names import common_prefix, numbered_names, real_name, unused_names
-from swimnomad.base.prose import abbreviated, listed
+from swimnomad.base.prose import abbreviated, listed, plural
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.spec.targets import (
@@ -74,7 +74,12 @@ def fitted(
     elif given.zones:
         places = {aliases[name]: zone for name, zone in given.node_places.items()}
         if others := [name for name in attached.members if name not in places]:
-            problems.append(Problem("cluster.zones", f"no zone has {abbreviated(others)}"))
+            text = (
+                f"the zones have {plural(len(places), 'node')}, but {attached.title} has "
+                f"{len(attached.members)}, so {abbreviated(others)} would be in no zone; "
+                f"add {plural(len(others), 'node')} to the zones"
+            )
+            problems.append(Problem("cluster.zones", text))
         zones = {
             zone: tuple(name for name in places if places[name] == zone) for zone in given.zones
         }

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from swimnomad.base.prose import listed, some_names
+from swimnomad.base.prose import listed, plural, some_names
 from swimnomad.errors import OperationError
 from swimnomad.scenario.facts.events import ClusterReady
 from swimnomad.scenario.facts.lists import ConvergenceTracked
 from swimnomad.scenario.facts.nodes import ClusterDeclared
 from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.spec.wiring import given_of
@@ -27,7 +27,8 @@ async def start_cluster(run: StepContext, scenario: Scenario, seed: int) -> None
         OperationError: If the cluster could not be started.
     """
     backend, cluster, network = run.backend, scenario.cluster, scenario.network
-    run.stream.on_progress(f"starting {len(cluster.node_regions)} nodes")
+    verb = "attaching to" if backend.name == ATTACHED else "starting"
+    run.stream.on_progress(f"{verb} {plural(len(cluster.node_regions), 'node')}")
     declare_cluster(run.stream, cluster, has_outside=scenario.has_outside)
     await backend.open(cluster, network)
     origin = scenario.settle

@@ -17,6 +17,13 @@ function make(element, attributes, children) {
 export const html = (tag, attributes = {}, ...children) =>
   make(document.createElement(tag), attributes, children);
 
+/** Return the parts of one of our messages, with each `term` in backticks as a code element. */
+export const withCode = (message) =>
+  message.split(/`([^`]+)`/).map((part, index) => (index % 2 ? html("code", {}, part) : part));
+
+/** Return one of our messages without its backticks, for places that take only text. */
+export const withoutCode = (message) => message.replace(/`([^`]+)`/g, "$1");
+
 /** Create an SVG element. */
 export const svg = (tag, attributes = {}, ...children) =>
   make(document.createElementNS(SVG, tag), attributes, children);

@@ -2,7 +2,7 @@
 
 import { ClientLanes } from "./client_lanes.js";
 import { isTargeted } from "./conditions.js";
-import { html, line, picture, rect, svg, text, textWidth, ticks } from "./draw.js";
+import { html, line, picture, rect, svg, text, textWidth, ticks, withoutCode } from "./draw.js";
 import { drawChecks, drawLeaders, drawNode, drawSteps, groupChecks, placeSteps } from "./lanes.js";
 import { QueueLane } from "./queue_lane.js";
 import { conditionAt, doubtsAt, lastAt, nameOf } from "./record.js";
@@ -331,7 +331,7 @@ export class Timeline {
     }
     const group = extra?.groups?.find((one) => Math.abs(one.x - x) < 16);
     return (group?.checks ?? []).map(
-      ({ name, held, measured }) => `${held ? "✓" : "✗"} ${name}: ${measured}`,
+      ({ name, held, measured }) => `${held ? "✓" : "✗"} ${name}: ${withoutCode(measured)}`,
     );
   }
 

@@ -16,7 +16,7 @@ from swimnomad.tools.diagnose.diagnosis import DiagnosedLogs, Diagnosis
 from swimnomad.tools.diagnose.findings import Finding, Repair, Unexplained
 from swimnomad.tools.diagnose.reproduction import Reproduction
 from swimnomad.tools.diagnose.state.table import who_sees_what
-from swimnomad.tools.report.markup import document, table, tag
+from swimnomad.tools.report.markup import document, table, tag, with_code
 from swimnomad.tools.report.overview import overview_style
 
 _FINDINGS_MAX = 100
@@ -81,11 +81,11 @@ def _finding(finding: Finding) -> Element:
         tag("p", " · ".join([*facts, *descriptions.facts(finding)]), class_="quiet"),
         tag("p", tag("b", "Impact: "), f"{finding.impact.summary}.") if finding.impact else None,
         tag("p", tag("b", "Also possible: "), ", ".join(others)) if others else None,
-        tag("p", tag("b", "To decide: "), *_with_code(finding.decide)) if finding.decide else None,
+        tag("p", tag("b", "To decide: "), *with_code(finding.decide)) if finding.decide else None,
         *_evidence(finding),
         tag("h4", descriptions.advice_title(finding)),
         *map(_repair, finding.repairs),
-        tag("ul", *(tag("li", *_with_code(advice)) for advice in finding.advice)),
+        tag("ul", *(tag("li", *with_code(advice)) for advice in finding.advice)),
         class_=f"finding {finding.confidence}",
     )
 
@@ -94,10 +94,10 @@ def _repair(repair: Repair) -> Element:
     steps = []
     for step in repair.steps:
         text = descriptions.step_text(step)
-        what = [tag("code", text)] if step.command else _with_code(text)
+        what = [tag("code", text)] if step.command else with_code(text)
         content = tag("pre", step.content) if step.action == "write" else None
         steps.append(tag("li", "On ", tag("b", shlex.quote(step.node)), ": ", *what, content))
-    heading = tag("p", *_with_code(descriptions.repair_title(repair)))
+    heading = tag("p", *with_code(descriptions.repair_title(repair)))
     return tag("div", heading, tag("ol", *steps), class_="repair")
 
 
@@ -133,7 +133,7 @@ def _unexplained(groups: Sequence[Unexplained]) -> Iterator[Element]:
                 "span",
                 tag("code", descriptions.message_of(group.example), title=group.example.text),
                 tag("br"),
-                *_with_code(f"{group.meaning} {group.check}".strip() or "Not in the catalog."),
+                *with_code(f"{group.meaning} {group.check}".strip() or "Not in the catalog."),
             ),
         )
         for group in groups[:_FINDINGS_MAX]
@@ -141,11 +141,6 @@ def _unexplained(groups: Sequence[Unexplained]) -> Iterator[Element]:
     if rows:
         yield tag("h2", "Other warnings and errors")
         yield table(("Logged", "Rating", "Message"), rows)
-
-
-def _with_code(text: str) -> list[Element | str]:
-    """Format the parts of a text that are in backticks as code."""
-    return [tag("code", part) if index % 2 else part for index, part in enumerate(text.split("`"))]
 
 
 def _key(heading: str, *entries: tuple[str, str]) -> Element:

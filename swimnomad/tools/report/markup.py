@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import TypeAlias
 from xml.etree.ElementTree import Element, tostring
@@ -31,6 +32,12 @@ def tag(name: str, *children: Child, **attributes: str | float | None) -> Elemen
         elif child is not None:
             element.append(child)
     return element
+
+
+def with_code(message: str) -> list[Element | str]:
+    """Return the parts of one of our messages, with each term in backticks as a code element."""
+    parts = re.split("`([^`]+)`", message)
+    return [tag("code", part) if index % 2 else part for index, part in enumerate(parts)]
 
 
 def _add_text(element: Element, text: str) -> None:

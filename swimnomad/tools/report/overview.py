@@ -21,7 +21,7 @@ from swimnomad.tools.batch.measures import show_figure
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import Estimate, wilson_interval
 from swimnomad.tools.report.distributions import distributions_of, histogram
-from swimnomad.tools.report.markup import document, table, tag
+from swimnomad.tools.report.markup import document, table, tag, with_code
 from swimnomad.tools.report.page import page_style
 
 SQUARES_MAX = 2000
@@ -87,7 +87,11 @@ def overview_page(runs: RunSet) -> str:
         overview_style(),
         tag("h1", runs.name),
         tag("p", runs.description, class_="about"),
-        tag("p", " ".join(summarize_runs(runs.results, is_rollout=runs.is_rollout)), id="summary"),
+        tag(
+            "p",
+            *with_code(" ".join(summarize_runs(runs.results, is_rollout=runs.is_rollout))),
+            id="summary",
+        ),
         _figures(runs),
         tag("h2", "All runs"),
         _key(),
@@ -123,7 +127,9 @@ def scenarios_page(sets: Sequence[RunSet], addresses: Sequence[str]) -> str:
                 _errors([result.false_positives for result in runs.results]),
                 _longest(result.detection.max_s for result in runs.results),
                 _nearest(runs.results),
-                _what_failed(first_failed) if first_failed else runs.description,
+                tag("span", *with_code(_what_failed(first_failed)))
+                if first_failed
+                else runs.description,
             )
         )
     failed = sum(runs.passed < len(runs.results) for runs in sets)
@@ -233,7 +239,7 @@ def _square(runs: RunSet, group: Sequence[Result], *, is_numbered: bool) -> Elem
     failed = [result for result in group if not result.passed]
     shown = failed[0] if failed else max(group, key=lambda one: (one.flaps, one.false_positives))
     if failed:
-        kind, outcome = "failed", f"FAILED: {_what_failed(shown)}"
+        kind, outcome = "failed", f"FAILED: {_what_failed(shown).replace('`', '')}"
     elif shown.flaps or shown.false_positives:
         counts = plural(shown.flaps, "flap"), plural(shown.false_positives, "false positive")
         kind, outcome = "false", f"passed with {' and '.join(counts)}"
@@ -258,7 +264,7 @@ def _worst(runs: RunSet) -> Element:
     rows = []
     for seed, reasons in runs.reasons.items():
         result = by_seed[seed]
-        what = [] if result.passed else [tag("div", _what_failed(result))]
+        what = [] if result.passed else [tag("div", *with_code(_what_failed(result)))]
         rows.append(
             (
                 tag("a", f"seed {seed}", href=runs.address_of(seed)),

@@ -14,7 +14,7 @@ from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.report.contents import figures_in
 from swimnomad.tools.report.epidemic import spread_charts
 from swimnomad.tools.report.line_chart import Axis, line_chart
-from swimnomad.tools.report.markup import document, table, tag
+from swimnomad.tools.report.markup import document, table, tag, with_code
 from swimnomad.tools.report.record import CheckLine, PoolLine, RunRecord, StepLine
 
 STEPS_MAX = 50
@@ -60,13 +60,16 @@ def _section(title: str, *parts: Element | None) -> Element | None:
 
 
 def _summary(result: Result) -> Element:
-    facts = ((tag("dt", label), tag("dd", text)) for label, text in (result.facts or {}).items())
+    facts = (
+        (tag("dt", label), tag("dd", *with_code(text)))
+        for label, text in (result.facts or {}).items()
+    )
     verdict = tag("b", "Passed" if result.passed else "Failed")
     return tag(
         "div",
-        tag("p", result.headline, class_="headline"),
+        tag("p", *with_code(result.headline), class_="headline"),
         tag("dl", *(element for pair in facts for element in pair)),
-        tag("p", " ".join(result.notes), class_="faint"),
+        tag("p", *with_code(" ".join(result.notes)), class_="faint"),
         tag("p", verdict, class_="good" if result.passed else "bad") if result.checks else None,
         class_="result-summary",
         id="summary",
@@ -134,7 +137,11 @@ def _checks(record: RunRecord) -> Element | None:
             tag("b", "PASS" if line.passed else "FAIL", class_="good" if line.passed else "bad"),
             line.name,
             show_seconds(line.time),
-            line.measured if line.passed else f"{line.measured}; expected: {line.expected}",
+            tag(
+                "span",
+                *with_code(line.measured),
+                *with_code("" if line.passed else f"; expected: {line.expected}"),
+            ),
         )
         for line in record.lines
         if isinstance(line, CheckLine)

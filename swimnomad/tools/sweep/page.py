@@ -12,7 +12,7 @@ from xml.etree.ElementTree import Element
 
 from swimnomad.tools.batch.measures import MEASURES
 from swimnomad.tools.report.epidemic import TITLES, epidemic_chart
-from swimnomad.tools.report.markup import document, tag
+from swimnomad.tools.report.markup import document, tag, with_code
 from swimnomad.tools.sweep.charts import MAPS_MAX, Picture, draw
 from swimnomad.tools.sweep.grid import Setting
 from swimnomad.tools.sweep.outcomes import Combination, SweepTable
@@ -66,8 +66,8 @@ def sweep_page(
         sweep_style(),
         tag("h1", table.scenario),
         tag("p", description, class_="about") if description else None,
-        tag("p", answer, class_="conclusion"),
-        tag("ul", *(tag("li", detail) for detail in details), class_="conclusion"),
+        tag("p", *with_code(answer), class_="conclusion"),
+        tag("ul", *(tag("li", *with_code(detail)) for detail in details), class_="conclusion"),
         *_epidemics(table, {key: headings[key] for key in keys}),
         tradeoff_chart(table, headings, pages),
         tag(

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from xml.etree.ElementTree import Element
 
 from swimnomad.scenario.results.result import Quantity
-from swimnomad.tools.report.markup import document, tag
+from swimnomad.tools.report.markup import document, tag, with_code
 from swimnomad.tools.report.markup import table as html_table
 from swimnomad.tools.sweep.tradeoff import Point, scatter_chart, sweep_style
 from swimnomad.tools.tune.advice import Advice, row_name
@@ -32,13 +32,13 @@ def advice_page(advice: Advice) -> str:
         title,
         sweep_style() + _STYLE,
         tag("h1", title),
-        tag("p", first, class_="conclusion"),
-        tag("ul", *(tag("li", one) for one in others), class_="conclusion"),
+        tag("p", *with_code(first or ""), class_="conclusion"),
+        tag("ul", *(tag("li", *with_code(one)) for one in others), class_="conclusion"),
         tag("pre", advice.configuration) if advice.configuration else None,
         _chart(advice),
         html_table(headings, rows),
         tag("h2", "Assumptions and limits"),
-        tag("ul", *(tag("li", one) for one in advice.notes[len(advice.conclusion) :])),
+        tag("ul", *(tag("li", *with_code(one)) for one in advice.notes[len(advice.conclusion) :])),
     )
 
 

@@ -18,7 +18,7 @@ from swimnomad.products.syntax import hcl_lines
 from swimnomad.scenario.spec.settings import setting_texts
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.kinds import Scenario
-from swimnomad.tools.report.markup import document, table, tag
+from swimnomad.tools.report.markup import document, table, tag, with_code
 from swimnomad.tools.sweep.tradeoff import sweep_style
 from swimnomad.tools.tune.rollout_changes import WorkloadChanges
 from swimnomad.tools.tune.rollout_search import READINESS, Procedure, RolloutChoice, Trial
@@ -202,9 +202,9 @@ def rollout_page(product: Product, advice: RolloutAdvice) -> str:
         title,
         sweep_style(),
         tag("h1", title),
-        *(tag("p", sentence, class_="conclusion") for sentence in advice.conclusion),
+        *(tag("p", *with_code(sentence), class_="conclusion") for sentence in advice.conclusion),
         tag("pre", changes) if changes else None,
         table(headings, rows),
         tag("h2", "Assumptions and limits"),
-        tag("ul", *(tag("li", note) for note in advice.notes)),
+        tag("ul", *(tag("li", *with_code(note)) for note in advice.notes)),
     )

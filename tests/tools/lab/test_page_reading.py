@@ -130,3 +130,15 @@ async def test_timeline_charts_a_backlog_while_it_grows(tmp_path: Path) -> None:
             await lab.reads("#sentences", "200 events were queued on node-1")
             await lab.reads("#sentences", "of 200 deploy events so far")
             assert await lab.overflowing() == []
+
+
+async def test_terms_in_backticks_are_shown_as_code_and_never_as_markup(tmp_path: Path) -> None:
+    scenario = load_text("cluster: {nodes: 3, raft: true, start: ready}")
+    with trio.fail_after(LIMIT):
+        async with open_lab(3, tmp_path, scenario=scenario) as lab:
+            await lab.advance(10)
+            await lab.reads("#sentences code", "at")
+            assert "`" not in await lab.tab.evaluate(f"{select('#sentences')}.textContent")
+            parts = await lab.tab.evaluate("""import("/page/draw.js").then(({ html, withCode }) =>
+              html("p", {}, withCode("<b>1</b> `<i>` 2 ` 3")).innerHTML)""")
+            assert parts == "&lt;b&gt;1&lt;/b&gt; <code>&lt;i&gt;</code> 2 ` 3"

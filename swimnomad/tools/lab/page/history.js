@@ -1,6 +1,6 @@
 // The list of actions: performed, undone by a rewind, and still planned by the scenario.
 
-import { html } from "./draw.js";
+import { html, withCode } from "./draw.js";
 import { visible } from "./record.js";
 import { clock } from "./words.js";
 
@@ -38,7 +38,7 @@ export class ActionHistory {
       "li",
       { class: kind, title: waits ? visible(waits) : null },
       canRewind ? html("button", link, time) : html("span", {}, time),
-      html("span", {}, [visible(text), ...details].filter(Boolean).join(" ")),
+      html("span", {}, withCode([visible(text), ...details].filter(Boolean).join(" "))),
     );
   }
 

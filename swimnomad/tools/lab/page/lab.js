@@ -1,7 +1,7 @@
 // Assembles the lab's page and feeds it the server's events.
 
 import { Actions } from "./actions.js";
-import { html } from "./draw.js";
+import { html, withCode } from "./draw.js";
 import { EventLog, describeCluster } from "./event_log.js";
 import { Flights } from "./flights.js";
 import { ActionHistory } from "./history.js";
@@ -31,7 +31,7 @@ const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
 let noticeTimer = null;
 function warn(message) {
-  $("notice").textContent = visible(message);
+  $("notice").replaceChildren(...withCode(visible(message)));
   $("notice").hidden = !message;
   clearTimeout(noticeTimer);
   if (message) noticeTimer = setTimeout(() => warn(""), NOTICE_TIME);

@@ -1,6 +1,6 @@
 // Saves the session as a scenario file, and asks before unsaved work is discarded.
 
-import { html } from "./draw.js";
+import { html, withCode } from "./draw.js";
 import { visible } from "./record.js";
 import { askText } from "./server.js";
 
@@ -68,7 +68,7 @@ export class Save {
 
   show(file, status) {
     this.file = file;
-    this.status.textContent = status;
+    this.status.replaceChildren(...withCode(status));
     this.text.textContent = file?.text ?? "";
     this.text.hidden = !file;
     for (const one of this.buttons) one.disabled = !file;

@@ -1,6 +1,6 @@
 // Gossip settings: replay the session with other values, to compare with it or replace it.
 
-import { html } from "./draw.js";
+import { html, withCode } from "./draw.js";
 import { CompactTimeline } from "./panels.js";
 import { readRecord, visible } from "./record.js";
 import { tell } from "./server.js";
@@ -82,7 +82,7 @@ export class Settings {
           { "data-part": `setting ${name}` },
           html("code", {}, name),
           input,
-          html("small", {}, text),
+          html("small", {}, withCode(text ?? "")),
         ),
       ),
     );

@@ -5,7 +5,7 @@ import { drawCloseCalls } from "./calls.js";
 import { OUTCOMES } from "./client_lanes.js";
 import { Cursor } from "./cursor.js";
 import { Curves } from "./curves.js";
-import { html } from "./draw.js";
+import { html, withCode } from "./draw.js";
 import { drawFlaps, markFlaps } from "./flaps.js";
 import { drawIncidents, markRecoveries } from "./incidents.js";
 import { makeLongTable } from "./long_table.js";
@@ -14,7 +14,7 @@ import { findMoments } from "./moments.js";
 import { readRecord, visible } from "./record.js";
 import { Sees } from "./sees.js";
 import { closeCalls, findEpisodes, worstMoment } from "./story.js";
-import { showResultSummary } from "./result_summary.js";
+import { sentenceParts, showResultSummary } from "./result_summary.js";
 import { makeTable } from "./table.js";
 import { Timeline } from "./timeline.js";
 import { clock, count, listed } from "./words.js";
@@ -77,8 +77,7 @@ function showHead(run, summary) {
     showResultSummary($("summary"), run.result);
     return;
   }
-  const sentences = summary.map(visible).join(" ");
-  $("summary").textContent = sentences.replace(/(\d) (ms|s|min|h)\b/g, "$1\u00a0$2");
+  $("summary").replaceChildren(...sentenceParts(summary.join(" ")));
 }
 
 function drawFigures(figures) {
@@ -145,7 +144,7 @@ function showChecks(run) {
       ["Check", "Result", "At", "Expected", "Measured"],
       failedFirst.map(({ at, name, held, expected, measured }) => ({
         isBad: !held,
-        cells: [name, held ? "PASS" : "FAIL", clock(at, 1), expected, measured],
+        cells: [name, held ? "PASS" : "FAIL", clock(at, 1), withCode(expected), withCode(measured)],
       })),
     ),
   );

@@ -1,5 +1,6 @@
 // Notable events as sentences; the buttons beside the time slider jump between them.
 
+import { withoutCode } from "./draw.js";
 import { isInitialLeader, nameOf, visible } from "./record.js";
 import { duration, listed, refutation } from "./words.js";
 
@@ -15,7 +16,7 @@ export function findMoments(run, episodes, incidents) {
     })),
     ...run.checks
       .filter(({ held }) => !held)
-      .map(({ at, name, measured }) => ({ at, text: `check ${name} fails: ${measured}` })),
+      .map(({ at, name, measured }) => ({ at, text: `check ${name} fails: ${withoutCode(measured)}` })),
     ...[...run.leaders.values()].flat().map(({ from, state, term }) => ({
       at: from,
       text: state === null ? "no leader" : leaderText(run, state, from, term),

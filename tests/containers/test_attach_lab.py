@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from swimnomad import Cluster
-from tests.containers.containers_support import wait_for
-from tests.containers.projects import our_cluster
+from tests.containers.containers_support import ROOT, wait_for
+from tests.containers.projects import our_cluster, project_up
+from tests.scripting.test_cluster import run_script
 from tests.tools.lab.test_attached import attached_lab, is_free
 
 pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]
@@ -39,3 +40,14 @@ def test_lab_shares_a_project_with_other_runs(tmp_path, monkeypatch):
                 lab.shows("kill s3")
             lab.shows("restart s3")
         assert not project.helpers()
+
+
+@pytest.mark.needs("consul")
+def test_lab_watches_a_script_on_the_consul_example(tmp_path, monkeypatch):
+    with project_up(tmp_path, ROOT / "examples/consul/compose.yaml") as project:
+        project.wait_until_healthy(5, has_leader=True)
+        monkeypatch.setenv("XDG_STATE_HOME", project.environment["XDG_STATE_HOME"])
+        with attached_lab(target=project.name) as lab:
+            run_script(tmp_path, "--attach", project.name, env=project.environment)
+            wait_for("the restart", lambda: len(lab.steps()) >= 2)
+            assert [text.split()[0] for text in lab.steps()] == ["kill", "restart"]

@@ -186,7 +186,7 @@ def test_page_shows_another_run_and_refuses_a_fault(cluster_at, tmp_path):
                 await page.reads("#timeline", "kill s5")
                 cut = partial(script.partition, "s1", against="s2", one_way=True)
                 await trio.to_thread.run_sync(cut)
-                await page.reads("#stage .cut text", "cut from s1 to s2")
+                await page.reads("#cuts", "cut from s1 to s2")
                 await page.reads("#log", "partition s1 from s2 (one way) (external)")
                 await page.click_node("s3")
                 await page.click_button("Kill")

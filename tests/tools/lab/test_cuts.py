@@ -65,7 +65,7 @@ async def test_page_draws_one_arrow_towards_the_receivers(tmp_path):
     with trio.fail_after(120):
         async with open_lab(5, tmp_path, scenario=scenario_with(tmp_path, ONE_WAY)) as lab:
             await lab.advance(5)
-            await lab.reads("#stage .cut text", "cut from zone a to zone b")
+            await lab.reads("#cuts", "cut from zone a to zone b")
             count = "document.querySelectorAll('#stage :is(.cut, .gap)').length"
             assert await lab.tab.evaluate(count) == 1
             head = await lab.tab.evaluate(MIDDLE % select("#stage .heads"))

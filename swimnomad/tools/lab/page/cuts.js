@@ -1,17 +1,23 @@
 // The links that are cut, as crossed-out arrows between the groups of the ring.
 
-import { fitName, svg, text } from "./draw.js";
+import { html, svg } from "./draw.js";
 import { visible } from "./record.js";
 
 const HEAD = 9; // px; length of an arrowhead
 const CROSS = 5; // px; half the width of a cross
 const INSET = 8; // px between a group's nodes and its bracket
-const LINE_HEIGHT = 14; // px
-const CAPTIONS_MAX = 3; // with more cuts, each has only a tooltip
+
+/** Return a ring's cuts, except those that the walls of a split ring already show. */
+const withoutWalls = ({ cuts, isSplit }) =>
+  cuts.filter(({ source, target }) => !isSplit || source === target);
+
+/** Return a list item that names each cut, for the legend. */
+export const listCuts = (ring) =>
+  withoutWalls(ring).map(({ text }) => html("li", {}, visible(text)));
 
 /** Return an element for each cut of a ring with the centre `x`, `y`. */
 export function drawCuts(ring, x, y) {
-  const { groups, places, size, isSplit } = ring;
+  const { groups, places, size } = ring;
   if (groups.flat().some((number) => !places[number])) return []; // A new node is not drawn yet.
   const radius = Math.max(ring.radius - size - INSET, 1);
   const at = (angle) => [x + radius * Math.cos(angle), y + radius * Math.sin(angle)];
@@ -23,19 +29,15 @@ export function drawCuts(ring, x, y) {
   const bracket = ([from, to]) =>
     `M${at(from)}A${radius} ${radius} 0 ${Number(to - from > Math.PI)} 1 ${at(to)}`;
   const middle = ([from, to]) => at((from + to) / 2);
-  // The walls of a split ring already show the cuts between its groups.
-  const cuts = ring.cuts.filter(({ source, target }) => !isSplit || source === target);
-  return cuts.map((cut, index) => {
+  return withoutWalls(ring).map((cut) => {
     const [from, to] = [spans[cut.source], spans[cut.target]];
     const words = visible(cut.text);
-    const caption = text(2, (index + 1) * LINE_HEIGHT, "", fitName(words, 1.8 * x, 11));
     return svg(
       "g",
       { class: "cut", role: "img", "aria-label": words },
       svg("title", {}, words),
       svg("path", { d: bracket(from) + bracket(to) }),
       from === to ? cross(middle(from)) : arrow(middle(from), middle(to), cut.is_one_way),
-      cuts.length <= CAPTIONS_MAX ? caption : [],
     );
   });
 }

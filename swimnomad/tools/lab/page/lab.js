@@ -1,6 +1,7 @@
 // Assembles the lab's page and feeds it the server's events.
 
 import { Actions } from "./actions.js";
+import { listCuts } from "./cuts.js";
 import { html, withCode } from "./draw.js";
 import { EventLog, describeCluster } from "./event_log.js";
 import { Flights } from "./flights.js";
@@ -200,6 +201,7 @@ world.on("lines", ({ lines }) => {
 });
 world.on("partitions", ({ groups, cuts, is_split: isSplit }) => {
   Object.assign(ring, { groups, cuts, isSplit });
+  $("cuts").replaceChildren(...listCuts(ring));
   drawRing();
 });
 world.on("summary", (latest) => {

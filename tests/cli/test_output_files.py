@@ -15,7 +15,7 @@ import pytest
 from swimnomad.errors import UsageError
 from swimnomad.tools.sweep.grid import parse_setting
 from tests.cli.cli_support import CommandLine
-from tests.cli.test_run_on_agents import read_all
+from tests.cli.run.test_run_on_agents import read_all
 
 SCENARIO = "cluster: {nodes: 3, profile: lan}\nduration: 2s\nexpect: agree\n"
 HOUR = """\

@@ -77,7 +77,7 @@ def test_result_serializes_to_the_cli_json_object(lab: Lab) -> None:
     result = lab.run(KILL.replace("WITHIN", "60s"), seed=3)
     found = json.loads(result.to_json())
     released = [*RESULT_KEYS, "flaps", "flap_episodes", "warnings", "summary"]
-    assert list(found)[: len(released)] == released  # tests/cli/test_run.py lists every field.
+    assert list(found)[: len(released)] == released  # tests/cli/run/test_run.py lists every field.
     assert list(found["checks"][0]) == [
         "name",
         "passed",

@@ -14,7 +14,7 @@ from swimnomad.tools.explore.repertoire import RECOVERY_FAULTS
 from tests.cli.cli_support import CommandLine
 from tests.tools.explore import undone_fixes
 
-HOW_TO = Path(__file__).parents[2] / "docs" / "how-to" / "ci.md"
+HOW_TO = Path(__file__).parents[3] / "docs" / "how-to" / "ci.md"
 ONE_FAILS = """
 cluster: {nodes: 3, start: converged}
 steps: [{kill: node-3, id: crash}]

@@ -80,6 +80,6 @@ def test_logs_require_a_single_simulated_run(run, words):
 def test_flag_that_the_model_rejects_is_documented(run, option):
     flag = option.split()[0]
     run("--on", "model", *option.split()).assert_usage_error(flag)
-    page = Path(__file__).parents[2] / "docs" / "explanation" / "scale.md"
+    page = Path(__file__).parents[3] / "docs" / "explanation" / "scale.md"
     (row,) = [line for line in page.read_text("utf-8").split("\n") if "flags of `run`" in line]
     assert f"`{flag}`" in row

@@ -61,7 +61,9 @@ class Project:
         self.name, self.directory = f"attach-{secrets.token_hex(3)}", directory
         self.files = [f"--file={file}" for file in files]
         text = "".join(Path(file).read_text() for file in files)
-        images = {key: image_of(*one) for key, one in IMAGES.items() if key in text}
+        images = {
+            key: image_of(*one) for key, one in IMAGES.items() if re.search(rf"\b{key}", text)
+        }
         state = str(directory / "state")
         self.environment = {**os.environ, **images, "XDG_STATE_HOME": state, "COLUMNS": "200"}
 

@@ -288,6 +288,7 @@ class _Parser:
         self.errors = Errors()
         self.cluster = ScenarioCluster()
         self._started: Counter[str] = Counter()
+        self._ids: set[str] = set()
         self._has_duration = False
         self._is_complete = True
         self._is_network_outside = False
@@ -399,7 +400,7 @@ class _Parser:
     def step(self, node: yaml.Node, key: str) -> TimedStep:
         """Parse one step; `key` is its dotted name."""
         found = self._entry(node, key)
-        return TimedStep(
+        step = TimedStep(
             **_read_parts(
                 args=partial(self._word, "step", found, STEPS, validate_form.STEP_KEYS, node, key),
                 at=partial(self._read, found, key, "at", Duration, None),
@@ -411,6 +412,8 @@ class _Parser:
                 background=partial(self._read, found, key, "background", bool, False),
             )
         )
+        self._ids.add(step.id)
+        return step
 
     def _after(self, node: yaml.Node, key: str) -> float | Condition:
         """Parse a duration, a condition name, or a mapping with one condition."""
@@ -445,7 +448,8 @@ class _Parser:
             reader.fail(where, key, reason)
         if reason := validate_form.why_misplaced(kind, word, found, known[word], others):
             reader.fail(where, key, reason)
-        if validate_form.accepts_true(known[word]) and (flag := plain_bool(where)) is not None:
+        flag = plain_bool(where) if validate_form.accepts_true(known[word]) else None
+        if flag is not None and not (known[word].SHORT and self._is_name(where.value)):
             if not flag:
                 remedy = f"a {kind} cannot be negated or turned off, so remove it instead"
                 reader.fail(where, key, f"expected true, got false; {remedy}")
@@ -468,6 +472,11 @@ class _Parser:
         if is_endless and not self._has_duration:
             return msgspec.structs.replace(args, times=RECURRENCES)
         return args
+
+    def _is_name(self, text: str) -> bool:
+        """Return whether a node, a zone, a region or an earlier step has this name."""
+        places = self.cluster.all_places if self.cluster.can_be_listed else {}
+        return any(text in names for names in (self._ids, self._started, places, places.values()))
 
     def note_started(self, args: StepKind | CheckKind) -> None:
         """Remember the nodes that a step starts, so that their names are not given out again."""

@@ -43,3 +43,14 @@ def test_check_of_a_count_needs_a_number():
 def test_quoted_true_is_a_name():
     scenario = load_text("steps: [{partition: node-1, id: 'true'}, {after: 5s, heal: 'true'}]")
     assert scenario.steps[1].args.step == ("true",)
+
+
+@pytest.mark.parametrize("name", ["true", "false"])
+def test_true_is_a_name_if_the_file_defines_it(name):
+    scenario = load_text(
+        f"cluster: {{nodes: [a, {name}]}}\nsteps: [kill: {name}]\n"
+        f"expect: [{{detected: {name}, within: 60s}}]"
+    )
+    assert scenario.expect[0].args.of == (name,)
+    scenario = load_text(f"steps: [{{partition: node-1, id: {name}}}, {{after: 5s, heal: {name}}}]")
+    assert scenario.steps[1].args.step == (name,)

@@ -6,6 +6,7 @@ import random
 from typing import Literal
 
 from swimnomad.base.names import Value
+from swimnomad.nomad.config.agent import NODE_ID_BITS
 from swimnomad.nomad.gossip.core import NomadCore, ServersOnly
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.node import SerfNode
@@ -14,9 +15,6 @@ from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.effects import Core
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.keyring import Keyring
-
-NODE_ID_BITS = 128
-"""Random bits that a simulated server consumes for its ID before creating its core."""
 
 
 class Recipe(Value, frozen=True):
@@ -42,7 +40,7 @@ def generator(seed: str) -> random.Random:
     The bits of the node ID are always consumed first, even if the server already has an ID.
     """
     rng = random.Random(seed)
-    rng.getrandbits(NODE_ID_BITS)
+    rng.getrandbits(NODE_ID_BITS)  # A simulated server takes its ID before it creates its core.
     return rng
 
 

@@ -13,8 +13,7 @@ import msgspec
 
 from swimnomad.base.names import Address, Operation, Value
 from swimnomad.errors import UsageError
-from swimnomad.journal.recipe import NODE_ID_BITS
-from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.agent import NODE_ID_BITS, AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, ServerConfig
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.serf.config import SerfConfig

@@ -13,14 +13,12 @@ import math
 import random
 from collections.abc import Callable, Hashable
 from functools import partial
-from typing import Any, ClassVar, Protocol
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from swimnomad.base.faults import FaultTable, Latency
 from swimnomad.base.names import Address, Stream, Value
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import UsageError
-from swimnomad.journal.recipe import recipe_of
-from swimnomad.journal.writer import Journal
 from swimnomad.protocol.serf.idle import ROUTINE_TIMERS
 from swimnomad.protocol.swim.effects import (
     CloseStream,
@@ -43,12 +41,15 @@ from swimnomad.protocol.swim.inputs import (
 )
 from swimnomad.sim.clock import Clock
 from swimnomad.sim.cores import find_gossip_node
-from swimnomad.sim.cpu_limit import LimitedProcess
 from swimnomad.sim.network import Network
 from swimnomad.sim.schedule import Jump, Schedule
 from swimnomad.sim.starvation import Action, LateReader
 from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
 from swimnomad.sim.traffic import Traffic
+
+if TYPE_CHECKING:
+    from swimnomad.journal.writer import Journal
+    from swimnomad.sim.cpu_limit import LimitedProcess
 
 RECEIVE_BUFFER_BYTES = 425_984
 """Effective UDP buffer size when a socket requests more than Linux's default 208 KiB limit."""
@@ -255,6 +256,8 @@ class Host:
         self.core = core
         self._inspector = None if self.inspect is None else self.inspect(self)
         if self._journal is not None:
+            from swimnomad.journal.recipe import recipe_of
+
             recipe = recipe_of(core, core_seed(self._seed, self.name, self.boots))
             self._note("boot", address=self.address, recipe=recipe)
         self.boots += 1
@@ -334,6 +337,8 @@ class Host:
         Raises:
             UsageError: If the process is not running.
         """
+        from swimnomad.sim.cpu_limit import LimitedProcess
+
         if self.core is None and not self.runs_app:
             raise UsageError(f"{self.name} is not running")
         self.feed()

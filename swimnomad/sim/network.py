@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 from zlib import crc32
 
 from swimnomad.base.faults import (
@@ -25,10 +25,12 @@ from swimnomad.base.faults import (
 )
 from swimnomad.base.names import OUTSIDE_HOST, Address, Value
 from swimnomad.errors import UsageError
-from swimnomad.journal.writer import Journal
-from swimnomad.sim.packet_log import PacketLog
 from swimnomad.sim.schedule import Schedule
 from swimnomad.sim.traffic import MtuCounts
+
+if TYPE_CHECKING:
+    from swimnomad.journal.writer import Journal
+    from swimnomad.sim.packet_log import PacketLog
 
 HELD_MAX = 65_536
 """Maximum number of datagrams that a node's faults can hold; the excess is dropped."""

@@ -5,17 +5,20 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address
+from typing import TYPE_CHECKING
 
 from swimnomad.base.faults import LinkFault, Transport, partition_faults
 from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
-from swimnomad.journal.writer import Journal
 from swimnomad.protocol.swim.remarks import Remark
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host, Inspector, Observer, core_seed
 from swimnomad.sim.network import Link, Network
 from swimnomad.sim.schedule import Jump, new_schedule
 from swimnomad.sim.streams import StreamNetwork
+
+if TYPE_CHECKING:
+    from swimnomad.journal.writer import Journal
 
 GOSSIP_PORT = 4648
 HOSTS_MAX = 65_536

@@ -30,6 +30,8 @@ from swimnomad.protocol.swim.config import PROFILES, SwimConfig, profile_setting
 
 Service = Literal["http", "rpc", "serf"]
 """The services that an agent listens on."""
+NODE_ID_BITS = 128
+"""The size of a node ID, which is a UUID."""
 
 _HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
 _HEADER_VALUE = re.compile(r"[\t\x20-\x7e\xa0-\xff]*")

@@ -16,7 +16,6 @@ from swimnomad.base.cpu_quotas import quota_of
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Value, host_of_ip
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.journal.writer import Journal, OnLines
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.protocol.serf.inputs import (
@@ -53,6 +52,7 @@ from swimnomad.sim.traffic import Traffic
 from swimnomad.sim.world import World
 
 if TYPE_CHECKING:
+    from swimnomad.journal.writer import OnLines
     from swimnomad.scenario.backends.sim.application import Application
     from swimnomad.scenario.backends.sim.client_nodes import ClientNodes
     from swimnomad.scenario.backends.sim.clients import OutsideClients
@@ -98,6 +98,8 @@ class SimBackend(Backend):
         self._app_traffic = Traffic()
         self._journal = None
         if has_journal:
+            from swimnomad.journal.writer import Journal
+
             self._journal = Journal(seed, journal_path, on_disk_full, on_journal_lines)
         self.world = World(seed, self._journal)
         self._observe = partial(observe, self.world) if observe else None

@@ -11,8 +11,7 @@ from uuid import UUID
 
 from msgspec.structs import replace
 
-from swimnomad.journal.recipe import NODE_ID_BITS
-from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.agent import NODE_ID_BITS, AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.products.program import Program

@@ -30,10 +30,10 @@ steps:
     id: heal
 expect:
   - {status: {of: of crash, as: [failed, left]}, within: bound, of: crash}
-  - {converged: , within: bound, of: restart}
+  - {converged: true, within: bound, of: restart}
   - {status: {of: of pause, as: [failed, left]}, within: bound, of: pause}
-  - {converged: , within: bound, of: resume}
+  - {converged: true, within: bound, of: resume}
   - status: {of: of partition, as: [failed, left], seen-by: not of partition}
     within: bound
     of: partition
-  - {converged: , within: bound, of: heal}
+  - {converged: true, within: bound, of: heal}

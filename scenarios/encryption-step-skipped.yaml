@@ -23,4 +23,4 @@ steps:
       steps: [{kill: each}, {restart: {target: each, overrides: {encrypt_verify_outgoing: true, encrypt_verify_incoming: true}}}]
 expect:
   - {status: {of: node-1, as: failed, seen-by: node-10}, at: 75s}
-  - {converged: , within: 1m}
+  - {converged: true, within: 1m}

@@ -19,4 +19,4 @@ steps:
   - after: converged
     pause: {target: node-3, for: 8s, every: 1m, times: 5}
 expect:
-  - {converged: , within: 30s}
+  - {converged: true, within: 30s}

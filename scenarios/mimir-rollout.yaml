@@ -25,5 +25,5 @@ steps:
     id: rollout
 duration: 90s
 expect:
-  - {converged: , within: 10s, of: rollout}
+  - {converged: true, within: 10s, of: rollout}
   - flaps: 0

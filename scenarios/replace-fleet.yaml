@@ -17,5 +17,5 @@ cluster: {product: consul, zones: {old: 500, rest: 4500}, start: converged}
 steps:
   - rolling: {target: old, batch: 50, wait: 10s, steps: [{replace: {target: each, how: leave}}]}
 expect:
-  - {converged: , within: 10m}
+  - {converged: true, within: 10m}
   - false-positives: 0

@@ -19,4 +19,4 @@ steps:
         - leave: each
         - {after: 2s, restart: each}
 expect:
-  - {converged: , within: 60s}
+  - {converged: true, within: 60s}

@@ -19,5 +19,5 @@ steps:
   - {at: 1s, leave: random 10%}
 duration: 1m
 expect:
-  - {converged: , within: 5m}
+  - {converged: true, within: 5m}
   - false-positives: 0

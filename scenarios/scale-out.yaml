@@ -19,5 +19,5 @@ cluster: {product: consul, nodes: 5000, start: converged}
 steps:
   - {at: 1s, start: 500}
 expect:
-  - {converged: , within: 10m}
+  - {converged: true, within: 10m}
   - false-positives: 0

@@ -18,5 +18,5 @@ steps:
   - after: converged
     partition: {side: az-c, for: 2m}
 expect:
-  - {detected: , within: 2m}
-  - {converged: , within: bound}
+  - {detected: true, within: 2m}
+  - {converged: true, within: bound}

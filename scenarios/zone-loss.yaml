@@ -19,4 +19,4 @@ steps:
     loss: {target: az-c, rate: 30%, transport: both, for: 2m}
 expect:
   - flaps: 0
-  - {converged: , within: 60s}
+  - {converged: true, within: 60s}

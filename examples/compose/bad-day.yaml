@@ -17,6 +17,6 @@ steps:
     heal:
     id: healed
 expect:
-  - {leader: , within: 20s, of: crash}
-  - {converged: , within: bound, of: healed}
+  - {leader: true, within: 20s, of: crash}
+  - {converged: true, within: bound, of: healed}
   - no-lost-writes:

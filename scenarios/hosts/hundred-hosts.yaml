@@ -34,5 +34,5 @@ steps:
     id: last
 expect:
   # Membership has converged: every surviving node lists all twenty as failed.
-  - {converged: , within: 40s, of: last}
+  - {converged: true, within: 40s, of: last}
   - {false-positives: 0, always: true}

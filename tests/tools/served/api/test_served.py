@@ -130,4 +130,4 @@ def test_unsupported_options_and_sizes_are_refused(monkeypatch):
         pass
     monkeypatch.setattr(description, "free_bytes", lambda: 300e6)
     with pytest.raises(UsageError, match=r"5,005 nodes need about .* MB .*; use fewer nodes"):
-        description.check_description(description.describe(None, {"clients": 5000}), "sim")
+        description.check_description(description.describe(None, {"clients": 5000}, "sim"), "sim")

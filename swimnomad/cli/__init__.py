@@ -39,6 +39,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
         with broken_pipes_deferred() if writes_files else nullcontext(), output_escaped():
             outcome = root.main(args=words, prog_name="swimnomad", standalone_mode=False)
         sys.stdout.flush()
+    except SystemExit:
+        # After a broken pipe, Click silences the streams and exits, but it saw only their wrappers.
+        for stream in filter(None, (sys.stdout, sys.stderr)):
+            try:
+                stream.flush()
+            except BrokenPipeError:
+                _drop_output(stream)
+        raise
     except OSError as error:
         if is_broken_pipe(error):
             _drop_output(sys.stdout)

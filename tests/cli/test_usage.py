@@ -163,7 +163,9 @@ for line in sys.argv[1:]:
     subprocess.run([sys.executable, "-c", script, *lines], check=True)
 
 
-def test_closed_stdout_does_not_crash() -> None:
+@pytest.mark.parametrize("unbuffered", ["", "1"])
+def test_closed_stdout_does_not_crash(unbuffered: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTHONUNBUFFERED", unbuffered)
     with subprocess.Popen(
         [sys.executable, "-m", "swimnomad", "--help"],
         stdout=subprocess.PIPE,

@@ -21,7 +21,7 @@ from swimnomad.scenario.steps.links import HealStep
 from tests.scenario.builtin.test_shipped_scenarios import FILES, failure_message
 
 LEADER_WITHIN = 60.0
-SEEDS_TO_TRY = (16, 19, *range(1, 61))
+SEEDS_TO_TRY = (4, 19, *range(1, 201))
 """Seeds known to cause divergence are tried first."""
 REDUCED = {
     # Exceeds the server limit of a region.
@@ -94,17 +94,22 @@ def test_raft_peers_converge_to_gossip_members(path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("name", "difference"),
+    ("name", "start", "difference"),
     [
-        ("two-clusters-labels", "unexpected Raft peers"),
-        ("two-clusters-merge", "missing Raft peers: b-"),
+        # The old cluster needs a leader, which must reach the machine before the new one does.
+        ("two-clusters-labels", "ready", "unexpected Raft peers"),
+        ("two-clusters-merge", "empty", "missing Raft peers: b-"),
     ],
 )
-def test_raft_peers_can_differ_permanently_from_gossip_members(name: str, difference: str) -> None:
+def test_raft_peers_can_differ_permanently_from_gossip_members(
+    name: str, start: str, difference: str
+) -> None:
     """Try several seeds, because a protocol change may alter which one diverges."""
     assert name in DIVERGENT
     (path,) = [path for path in FILES if path.stem == name]
     scenario = with_servers(path)
+    cluster = msgspec.structs.replace(scenario.cluster, start=start)
+    scenario = msgspec.structs.replace(scenario, cluster=cluster)
 
     def peers(seed: int) -> CheckResult:
         checks = run_scenario(scenario, seed, NO_JOURNAL).checks

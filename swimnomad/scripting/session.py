@@ -68,7 +68,7 @@ class Session:
 
     def __init__(self, driver: Driver, seed: int) -> None:
         self._driver, self._seed = driver, seed
-        self._validator = ScriptValidator(driver.script, driver.on)
+        self._validation = ScriptValidator(driver.script, driver.on)
         self._reported = self._app_reported = 0
         """Numbers of the playback's failures and application errors that have been raised."""
         with driver.advancing():
@@ -82,6 +82,13 @@ class Session:
     @property
     def _script(self) -> Script:
         return self._driver.script
+
+    @property
+    def _validator(self) -> ScriptValidator:
+        """The validator, which starts again if an attached cluster has gained members."""
+        if self._validation.setup != self._script.setup:
+            self._validation = ScriptValidator(self._script, self._driver.on)
+        return self._validation
 
     def step(self, spec: StepSpec) -> StepResult:
         """Run a step, after the wait that its `at` or `after` asks for."""

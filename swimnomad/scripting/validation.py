@@ -21,6 +21,7 @@ class ScriptValidator(Validator):
 
     def __init__(self, script: Script, on: str) -> None:
         super().__init__(script.setup, on)
+        self.setup = script.setup
         self._known = 0
         """The number of the script's steps that are part of the state."""
 
@@ -39,7 +40,7 @@ class ScriptValidator(Validator):
         raise_first(self._expectation(expectation, "expect[0]"))
 
     def _catch_up(self, script: Script) -> None:
-        self.scenario = replace(script.setup, duration=script.duration)
+        self.scenario = replace(self.setup, duration=script.duration)
         for action in script.actions[self._known :]:
             self._add_programs(replace(self.scenario, steps=(action.step,)))
             list(self._next_step(action.step, f"steps[{self._known}]"))

@@ -112,6 +112,20 @@ def test_clients_register_with_the_servers() -> None:
 
 @pytest.mark.usefixtures("cluster")
 @pytest.mark.smoke
+def test_monitor_streams_the_gossip_messages() -> None:
+    wait_until_seen("s1", ALL_ALIVE)
+    monitor = [sys.executable, "-m", "swimnomad", "monitor", "--level", "trace"]
+    command = ["timeout", "120", *monitor, "--address", f"http://127.0.0.1:{PORTS['s1']}"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            for pattern in (r"s1\S* > s[2-5]\S* +udp +ping seq=", r"> s1\S* +udp +ack seq="):
+                assert any(re.search(pattern, line) for line in process.stdout), pattern
+        finally:
+            process.terminate()
+
+
+@pytest.mark.usefixtures("cluster")
+@pytest.mark.smoke
 def test_killed_server_is_marked_failed_until_it_restarts() -> None:
     composed("kill", "s3")
     others = [service for service in PORTS if service != "s3"]

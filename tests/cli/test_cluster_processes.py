@@ -103,7 +103,9 @@ def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
     with starts[0] as one, starts[1] as other:
         for process in (one, other):
             output, _ = process.communicate(timeout=STOP_SECONDS)
-            assert output.startswith("Started "), output
+            *notes, started = output.splitlines()
+            assert started.startswith("Started "), output
+            assert all(note.endswith("waiting for it") for note in notes), output
     after = cluster.status()
     assert after["c1"]["node_status"] == "ready"
     assert node.read_text() == node_id

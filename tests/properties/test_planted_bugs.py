@@ -63,8 +63,8 @@ def obeys_a_force_leave(monkeypatch):
     """This bug needs a force-leave of a node that is still running."""
     on_leave = SerfMembership.on_leave_intent
 
-    def wrong(self, name, ltime, now, *, prune=False, is_alive=False):
-        return on_leave(self, name, ltime, now, prune=prune, is_alive=False)
+    def wrong(self, name, ltime, now, **options):
+        return on_leave(self, name, ltime, now, **{**options, "is_alive": False})
 
     monkeypatch.setattr(SerfMembership, "on_leave_intent", wrong)
 

@@ -57,7 +57,7 @@ def test_live_run_shows_its_steps_and_keeps_agent_files(
     assert machine.agents() == []
     told = [text.find(words) for words in ("starting 3 nodes", "step 2 (restart) runs in")]
     assert -1 < told[0] < told[1]
-    assert "step" not in out
+    assert not re.search(r"starting|step \d", out)  # Progress goes only to the terminal.
 
     names = [path.name for path in (folder / "agents").iterdir()]
     wanted = {f"node-{number}.{kind}" for number in (1, 2, 3) for kind in ("log", "journal")}

@@ -59,7 +59,7 @@ steps:
   - after: {status: {of: extra-1, as: alive, seen-by: node-2}}
     event: {name: news, target: node-2}
 expect:
-  - {event-delivered: {name: news, to: extra-1}, within: 30s}
+  - {event-delivered: {name: news, to: [node-1, extra-1]}, within: 30s}
   - {status: {of: extra-1, as: none, seen-by: node-3}}
 duration: 6s
 """)

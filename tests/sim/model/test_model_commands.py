@@ -151,7 +151,8 @@ def test_tune_runs_all_members_of_a_large_cluster() -> None:
     trials, (stall,) = Trials(targets, targets.current), stall_causes(targets)
     wanted = [trials.crashes(1), trials.quiet(1)]
     wanted += [trials.survival("pause", seconds, 1) for seconds in (6.0, 20.0)]
-    wanted += [trials.disturbance(stall, seed) for seed in range(1, 10)]
+    # A few seeds have a much smaller reserve, so the median needs this many.
+    wanted += [trials.disturbance(stall, seed) for seed in range(1, 31)]
     assert {(one.on, one.scenario.cluster.nodes) for one in wanted} == {("model", 1100)}
     crashes, quiet, short, long, *stalled = map(run_trial, wanted)
     assert 13.2 < max(crashes.detections) < 25

@@ -130,12 +130,19 @@ def two_volumes_lost(release: Release) -> Outcome:
     release.values["leaves"] = False
     start_with_data(release)
     release.kubectl("delete", "pvc", f"data-{MIDDLE}", f"data-{LAST}", "--wait=false")
-    release.kubectl("delete", "pod", MIDDLE, LAST)
+    # kubectl waits forever if it misses a deletion, and the new pod has the same name.
+    release.kubectl("delete", "pod", MIDDLE, LAST, "--wait=false")
+    wait_until(lambda: _pending_pods(release) >= {MIDDLE, LAST})
     address = release.addresses()[FIRST]
     wait_alone(release, address)
     executed = _repair(release, "no-quorum", "gone for good")
     wait_until(lambda: release.write(address, "after") and release.has_key(KEY))
     return Outcome(executed)
+
+
+def _pending_pods(release: Release) -> set[str]:
+    pods = release.get("pods")["items"]
+    return {pod["metadata"]["name"] for pod in pods if pod["status"]["phase"] == "Pending"}
 
 
 @trial

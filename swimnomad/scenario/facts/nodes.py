@@ -141,7 +141,9 @@ class ProcessChanged(Change, frozen=True):
 
     @property
     def is_start(self) -> bool:
-        """Whether the node has a new process."""
+        """Whether the node has a new process. A record may first see that process paused."""
+        if self.life == "paused":
+            return self.before not in ("running", "paused")
         return self.life == "running" and self.before != "paused"
 
     @property

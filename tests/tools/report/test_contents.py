@@ -142,6 +142,12 @@ def test_any_valid_record_has_contents(lines, result):
     assert contents(*lines, result=result)["summary"]
 
 
+@pytest.mark.parametrize("earlier", [[], [LifeLine(-2.0, 0, "killed")]])
+def test_node_that_is_first_seen_paused_has_a_member_list(earlier):
+    lines = [*earlier, LifeLine(-1.0, 0, "paused"), SeesLine(1.0, 1, 2, "failed")]
+    assert contents(*lines)["summary"]
+
+
 def test_interrupted_record_estimates_the_flaps_of_a_pause_as_the_run_does(tmp_path):
     text = "cluster: {nodes: 4, start: converged}\nsteps: [pause: {target: node-2, for: 30s}]"
     result = write_run(tmp_path / "record", f"{text}\nduration: 60s")

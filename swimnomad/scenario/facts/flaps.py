@@ -90,6 +90,8 @@ class Flaps:
         self._open: dict[_Key, _Open] = {}
         self._paused: dict[str, tuple[float, dict[_Key, _Open]]] = {}
         """When each paused peer was paused, and the episodes in which it listed the node then."""
+        self._first_resumable: dict[_Key, int] = {}
+        """The number of episodes at each node's latest pause or exit. Earlier ones stay closed."""
 
     @on(LiveNodeFailed)
     def _on_failed(self, change: LiveNodeFailed) -> None:
@@ -125,9 +127,9 @@ class Flaps:
             return
         # A pause closes the node's flap, so that a peer that is slow to recover cannot hide the
         # next one.
-        self._close(now, (name, False))
-        if change.is_exit:
-            self._close(now, (name, True))
+        for key in [(name, False), (name, True)] if change.is_exit else [(name, False)]:
+            self._close(now, key)
+            self._first_resumable[key] = len(self.episodes)
         listed = {key: tracked for key, tracked in self._open.items() if name in tracked.listing}
         for key in listed:
             self._unmark(now, name, key)
@@ -146,7 +148,8 @@ class Flaps:
         for key, tracked in listed.items():
             if self._lists.status(peer, key[0]) != "failed":
                 continue
-            if is_brief and key not in self._open and self._nodes.is_live(key[0]):
+            is_resumable = tracked.number >= self._first_resumable.get(key, 0)
+            if is_brief and is_resumable and key not in self._open:
                 self._open[key] = tracked
                 self._update(tracked, end_s=None)
             tracked.listing.add(peer)

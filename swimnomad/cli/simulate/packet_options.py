@@ -5,16 +5,16 @@ from __future__ import annotations
 import math
 import sys
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TextIO
+from typing import TYPE_CHECKING, Any
 
-from swimnomad.cli.common.failures import STDOUT
+from swimnomad.cli.common.failures import STDOUT, Unwritten, writing
 from swimnomad.cli.common.options import option, option_reader, option_seconds
 from swimnomad.cli.simulate.run_options import output_option
-from swimnomad.errors import OperationError, UsageError, error_text
+from swimnomad.errors import UsageError
 
 if TYPE_CHECKING:
     from swimnomad.journal.packet_trace import JournalTrace
@@ -83,29 +83,25 @@ def packet_options(command: Callable[..., int]) -> Callable[..., int]:
 
 
 @contextmanager
-def opened_trace(options: PacketOptions) -> Iterator[JournalTrace]:
-    """Yield a trace that writes its lines as the options say, and finish it afterwards."""
+def opened_trace(options: PacketOptions, unwritten: Unwritten) -> Iterator[JournalTrace]:
+    """Yield a trace that writes its lines as the options say, and finish it afterwards.
+
+    If its file cannot be written to the end, the error is added to `unwritten`.
+    """
     from swimnomad.cli.common.output import echo_line
     from swimnomad.journal.packet_trace import JournalTrace, TraceFilter
 
     path, count = options.json_path, 0
+    with _output(path, unwritten) as write:
 
-    def write(line: TraceLine) -> None:
-        nonlocal count
-        count += 1
-        with _errors_of(path):
-            file.write(f"{line.json()}\n" if path else f"{line.time:.3f}  {line.text()}\n")
+        def write_line(line: TraceLine) -> None:
+            nonlocal count
+            count += 1
+            write(f"{line.json()}\n" if path else f"{line.time:.3f}  {line.text()}\n")
 
-    with ExitStack() as stack:
-        file: TextIO = sys.stdout
-        if path is not None and path != STDOUT:
-            with _errors_of(path):
-                file = stack.enter_context(path.open("w", encoding="ascii", newline="\n"))
-        trace = JournalTrace(write, TraceFilter(options.nodes, *options.period))
+        trace = JournalTrace(write_line, TraceFilter(options.nodes, *options.period))
         yield trace
         trace.finish()
-        with _errors_of(path):
-            file.flush()
     for name in options.nodes:
         if not any(map(TraceFilter((name,)).has_node, trace.nodes)):
             echo_line(f"warning: no traced node matches {name!r}", err=True)
@@ -114,12 +110,27 @@ def opened_trace(options: PacketOptions) -> Iterator[JournalTrace]:
 
 
 @contextmanager
-def _errors_of(path: Path | None) -> Iterator[None]:
-    """Name the file in a write error, which would otherwise be taken for one of the journal."""
+def _output(path: Path | None, unwritten: Unwritten) -> Iterator[Callable[[str], object]]:
+    """Yield a function that writes to standard output, or to a file until its first error."""
+    if path is None or path == STDOUT:
+        yield sys.stdout.write
+        sys.stdout.flush()
+        return
+    with writing(path):
+        file = path.open("w", encoding="ascii", newline="\n")
+
+    def write(text: str) -> None:
+        if file.closed:
+            return
+        with unwritten.deferred(path):
+            try:
+                file.write(text)
+            except OSError:
+                file.close()
+                raise
+
     try:
-        yield
-    except OSError as error:
-        if path is None or path == STDOUT:
-            raise
-        text = f"{path}: cannot be written: {error_text(error)}"
-        raise OperationError(text, may_have_happened=False) from None
+        yield write
+    finally:
+        with unwritten.deferred(path):
+            file.close()

@@ -13,7 +13,7 @@ from pathlib import Path
 import click
 
 from swimnomad.base.version import __version__
-from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT
+from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, Unwritten
 from swimnomad.cli.common.options import json_option, option
 from swimnomad.cli.simulate.packet_options import PacketOptions, opened_trace, packet_options
 from swimnomad.errors import UsageError
@@ -77,13 +77,14 @@ def _trace(journal: Path, packets: PacketOptions) -> None:
     from swimnomad.journal.ending import JournalEnding
 
     check_outputs([journal], {"--packet-json": packets.json_path})
-    ending = JournalEnding()
-    with opened_trace(packets) as trace, _open_journal(journal) as lines:
+    ending, unwritten = JournalEnding(), Unwritten()
+    with opened_trace(packets, unwritten) as trace, _open_journal(journal) as lines:
         trace.feed(ending.watch(lines))
         if not ending.count:
             raise UsageError("not a journal: the file is empty")
     if ending.cut:
         click.echo(ending.cut, err=True)
+    unwritten.raise_any()
 
 
 @contextmanager

@@ -270,7 +270,9 @@ class Runs:
         if directory is not None:
             recording = recorded(directory, self.outputs.unwritten)
         packets = self.outputs.packets
-        tracing = nullcontext() if packets is None else opened_trace(packets)
+        tracing = (
+            nullcontext() if packets is None else opened_trace(packets, self.outputs.unwritten)
+        )
         guard: AbstractContextManager[None] = nullcontext()
         if not self._capabilities.is_simulated:  # Stop real agents on SIGTERM too.
             from swimnomad.cli.common.interrupts import endings_as_interrupts

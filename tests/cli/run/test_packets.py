@@ -210,3 +210,11 @@ def test_damaged_journal_is_refused_with_its_line(command, damage):
     Path("j").write_text("".join(lines))
     outcome = command("replay", "j", "--packets")
     assert (outcome.status, f"j: line {number + 1}: " in outcome.err) == (2, True)
+
+
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs /dev/full")
+def test_replay_names_a_trace_file_that_cannot_be_written(command):
+    assert command("run", "kill-one", "--journal", "run.journal").status == 0
+    outcome = command("replay", "run.journal", "--packet-json", "/dev/full")
+    assert outcome.status == 1
+    assert outcome.err == "swimnomad: /dev/full cannot be written: no space left on device\n"

@@ -479,6 +479,12 @@ def test_usage_error_is_one_line(
             ["--seeds", "1..2", "--json", "/dev/full"],
             "swimnomad: /dev/full cannot be written",
         ),
+        (["--junit", "/dev/full"], "swimnomad: /dev/full cannot be written"),
+        (["--packet-json", "/dev/full"], "swimnomad: /dev/full cannot be written"),
+        (
+            ["--packet-json", "/dev/full", "--packet-period", "..20ms"],  # It fits in the buffer.
+            "swimnomad: /dev/full cannot be written",
+        ),
         (["--journal", "/dev/full"], "swimnomad: the journal /dev/full cannot be written: no sp"),
     ],
 )

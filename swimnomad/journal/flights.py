@@ -64,7 +64,7 @@ class Flights:
         self._equal: dict[tuple[Machine, Machine, int], deque[Flight]] = {}
         """The packets by sender, receiver and checksum. Gossip often repeats the same bytes."""
         self._latest: dict[tuple[Machine, Machine], Flight] = {}
-        """The last UDP packet on each link."""
+        """The last packet on each link, apart from the data of streams."""
 
     def add(self, flight: Flight) -> None:
         """Add the latest packet."""
@@ -78,7 +78,7 @@ class Flights:
             self._latest[flight.node, peer] = flight
 
     def note_loss(self, sender: Machine, receiver: Machine, crc: int | None, reason: str) -> None:
-        """Mark a UDP packet as lost. Without a checksum, it is the last one on its link."""
+        """Mark a packet as lost. Without a checksum, it is the last one on its link."""
         if crc is None:
             flight = self._latest.get((sender, receiver))
         else:

@@ -50,6 +50,14 @@ class Machine:
         self.faults: dict[str, LinkRule] = {}
         self._states: list[tuple[float, str]] = []
         self.booted_at = 0.0
+        self.packets: Transport = "udp"
+        """The transport of its probes and gossip."""
+
+    @property
+    def absence(self) -> str:
+        """Why no process is listening at its address now; empty if one is."""
+        problem = self._states[-1][1] if self._states else ""
+        return problem if problem.startswith("lost") else ""
 
     def note_state(self, time: float, problem: str) -> None:
         """Record what happens to a packet that arrives from now on."""
@@ -94,6 +102,9 @@ def loss_reason(where: str, node: Machine, peer: Machine) -> str:
 
     If several of its faults drop packets at random, the journal does not say which one did.
     """
+    is_dialed = node.packets == "tcp" and where != "writer"
+    if is_dialed and (cause := blockage(node, peer, "tcp") or peer.absence):
+        return cause  # The network reports only that the connection has failed.
     if where in _PLACES:
         return _PLACES[where]
     faults = list(node.matching("udp", peer, inbound=where == "in"))

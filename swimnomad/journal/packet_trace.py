@@ -19,6 +19,7 @@ from typing import Any
 from msgspec import convert
 from msgspec.structs import replace
 
+from swimnomad.base.faults import Transport
 from swimnomad.base.names import Address, Stream, Value, address_at
 from swimnomad.errors import SwimnomadError
 from swimnomad.journal.flights import Flight, Flights
@@ -139,12 +140,13 @@ class JournalTrace:
                 machine.faults = moved.faults
         self._machines[address] = self._machines[address.host] = machine
         machine.booted_at = now
+        machine.packets = convert(line.get("packets", "udp"), Transport)
         for key in recipe.keys:
             self._keys.add(key)
         # This node only decodes, and must accept whatever the real one sends.
         config = replace(recipe.swim, verify_incoming=False, skip_inbound_label_check=False)
         swim = SwimNode(config, random.Random(0), keyring=self._keys if recipe.keys else None)
-        self._processes[name] = _Process(machine, Tap(swim, self._shorten))
+        self._processes[name] = _Process(machine, Tap(swim, self._shorten, machine.packets))
         self._node_names[config.name] = name
         self.nodes.add(name)
 

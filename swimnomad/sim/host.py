@@ -259,7 +259,8 @@ class Host:
             from swimnomad.journal.recipe import recipe_of
 
             recipe = recipe_of(core, core_seed(self._seed, self.name, self.boots))
-            self._note("boot", address=self.address, recipe=recipe)
+            transport = self._network.packet_transport
+            self._note("boot", address=self.address, recipe=recipe, packets=transport)
         self.boots += 1
         self.booted_at = self._schedule.now
         self._network.attach(self)

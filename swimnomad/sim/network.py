@@ -213,6 +213,11 @@ class Network:
                     return way
         return self._default
 
+    @property
+    def packet_transport(self) -> Transport:
+        """The transport that `send_datagram` uses."""
+        return "udp" if self.send_over_tcp is None else "tcp"
+
     def send_datagram(self, sender: Endpoint, to: Address, data: bytes) -> None:
         """Send a datagram; the sender is not notified if it is lost."""
         if self.send_over_tcp is not None:

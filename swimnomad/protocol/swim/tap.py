@@ -30,17 +30,13 @@ TAPPED = (
 
 
 class TappedPacket(Value, frozen=True):
-    """A UDP packet or a piece of a TCP `stream`, which a node has sent or received."""
+    """A packet or a piece of a TCP `stream`, which a node has sent or received."""
 
     is_sent: bool
     peer: Address
     data: bytes
     stream: Stream | None = None
-
-    @property
-    def transport(self) -> Transport:
-        """`udp` or `tcp`."""
-        return "udp" if self.stream is None else "tcp"
+    transport: Transport = "tcp"
 
 
 def describe_write(
@@ -55,10 +51,13 @@ def describe_write(
 
 
 class Tap:
-    """Follows the connections of one node. It ignores those that were opened before the tap."""
+    """Follows the connections of one node. It ignores those that were opened before the tap.
 
-    def __init__(self, swim: SwimNode, shorten: Shorten = str) -> None:
-        self._swim, self._shorten = swim, shorten
+    `packets` is the transport of the node's probes and gossip, which dskit sends over TCP.
+    """
+
+    def __init__(self, swim: SwimNode, shorten: Shorten = str, packets: Transport = "udp") -> None:
+        self._swim, self._shorten, self._packets = swim, shorten, packets
         self._peers: dict[Stream, Address] = {}
         self._readers: dict[Stream, StreamReader] = {}
 
@@ -66,9 +65,9 @@ class Tap:
         """Return the packet in an input or an effect, if it has one."""
         match step:
             case SendDatagram(to, data):
-                return TappedPacket(True, to, data)
+                return TappedPacket(True, to, data, transport=self._packets)
             case DatagramReceived(data, source):
-                return TappedPacket(False, source, data)
+                return TappedPacket(False, source, data, transport=self._packets)
             case OpenStream(stream, to, data):
                 self._peers[stream] = to
                 return TappedPacket(True, to, data, stream) if data else None

@@ -218,3 +218,28 @@ def test_replay_names_a_trace_file_that_cannot_be_written(command):
     outcome = command("replay", "run.journal", "--packet-json", "/dev/full")
     assert outcome.status == 1
     assert outcome.err == "swimnomad: /dev/full cannot be written: no space left on device\n"
+
+
+@pytest.mark.parametrize(
+    ("step", "problem"),
+    [
+        ("kill: node-2", "lost: node-2 is killed"),
+        ("{partition: node-2, id: cut}", "lost: the link is blocked (cut)"),
+        # The handshake needs the other direction too.
+        (
+            "block: {target: node-2, peers: node-1, direction: out}",
+            "lost: the link is blocked (step-1)",
+        ),
+        ("loss: {target: node-2, rate: 80%}", "lost: the sender could not connect"),
+    ],
+)
+def test_packets_of_dskit_travel_over_tcp_and_name_their_fault(command, step, problem):
+    cluster = "nodes: 3, start: converged, product: dskit"
+    lines = trace(command, step, "--report", "out", cluster=cluster, duration="60s")
+    assert {line["transport"] for line in lines} == {"tcp"}
+    record = map(json.loads, Path("out/record.jsonl").read_text().splitlines())
+    assert {line[4] for line in record if isinstance(line, list) and line[1] == "message"} == {
+        "tcp"
+    }
+    found = problems(lines, 0.1, 30, sender="node-1", receiver="node-2", kind="ping")
+    assert found - {None, "lost: the sender had no idle TCP writer"} == {problem}

@@ -176,7 +176,8 @@ class SimMessages:
                     continue
                 if way == "datagram":
                     words = self._describe.udp(node, data)
-                    found.append((sent, node, target, "udp", arrived, words))
+                    transport = self._world.network.packet_transport
+                    found.append((sent, node, target, transport, arrived, words))
                 else:
                     has_time = is_whole and window.accused in (node, target)
                     words = self._read(node, data, way, is_state_read=has_time)

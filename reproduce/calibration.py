@@ -119,6 +119,8 @@ def main(arguments: Sequence[str]) -> int:
     """Calibrate on all networks and print the table."""
     parser = argparse.ArgumentParser(prog="python -m reproduce.calibration", description=__doc__)
     parser.add_argument("--networks", type=int, default=NETWORKS, help="number of networks")
+    parser.add_argument("--only", type=int, nargs="+", help="run only these rows, counted from 1")
+    parser.add_argument("--probes", type=int, default=PROBES, help="probes for each count")
     parser.add_argument("--seed", type=int, default=1, help="random seed of the networks")
     parser.add_argument("--jobs", type=int, help="number of processes")
     parser.add_argument("--write", action="store_true", help="update the table in measurements.md")
@@ -128,21 +130,22 @@ def main(arguments: Sequence[str]) -> int:
         "|---|---|---|---|---|---|---|",
     ]
     print(*lines, sep="\n")
+    numbers = [row - 1 for row in given.only] if given.only else range(given.networks)
     passed = 0
     with open_engine(given.jobs) as engine:
-        for number in range(given.networks):
+        for number in numbers:
             targets = random_targets(number, given.seed)
-            found = list(calibrate(engine, targets))
+            found = list(calibrate(engine, targets, given.probes))
             passes = all(one.passes for one in found)
             passed += passes
             cells = (targets.product, targets.members, *[*found, "the defaults | "][:2])
             lines.append(f"| {' | '.join(map(str, cells))} | {'pass' if passes else 'FAIL'} |")
             print(lines[-1], flush=True)
-    lines += ["", f"The bounds were not exceeded on {passed} of {given.networks} networks."]
+    lines += ["", f"The bounds were not exceeded on {passed} of {len(numbers)} networks."]
     print(*lines[-2:], sep="\n")
     if given.write:
         write_section("calibration", lines)
-    return int(passed < PASSING_FRACTION * given.networks)
+    return int(passed < PASSING_FRACTION * len(numbers))
 
 
 if __name__ == "__main__":

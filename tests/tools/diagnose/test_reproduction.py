@@ -11,6 +11,8 @@ from reproduce.diagnosis.scoring import HEALTHY
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.tools.diagnose.analysis import analyse
+from swimnomad.tools.diagnose.descriptions import coverage
+from swimnomad.tools.diagnose.diagnosis import diagnose
 from swimnomad.tools.diagnose.findings import Finding, InferredFault
 from swimnomad.tools.diagnose.incident import incident_of
 from swimnomad.tools.diagnose.reading.reader import read_texts
@@ -117,6 +119,23 @@ def test_long_incident_is_truncated():
     assert incident.scenario.duration == 600
     assert incident.scenario.cluster.nodes == ("a", "b", "c", "peer-1", "peer-2")
     assert "only the start" in incident.notes[0]
+
+
+@pytest.mark.parametrize(
+    "strangers",
+    [["db"] * 40, [f"damaged-{number}" for number in range(40)]],
+    ids=["reused address", "corrupted packets"],
+)
+def test_name_in_an_unexpected_ping_is_not_a_member(strangers):
+    lines = [f"{START} serf: EventMemberJoin: n{n} 10.0.0.{n}" for n in (1, 2, 3)]
+    lines += [
+        f"{START + second} memberlist: Got ping for unexpected node '{name}' from=10.0.0.2:8301"
+        for second, name in enumerate(strangers)
+    ]
+    diagnosis = diagnose({"n1.log": "\n".join(lines)})
+    assert "No log from n2 and n3." in coverage(diagnosis)
+    incident = incident_of(diagnosis.clusters[0].logs, [finding("pause", "n3")])
+    assert incident.scenario.cluster.nodes == ("n1", "n2", "n3")
 
 
 def test_names_from_logs_cannot_change_the_scenario():

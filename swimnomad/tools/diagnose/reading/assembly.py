@@ -34,6 +34,8 @@ _CUT: Final = re.compile(r"(?<!<nil)>$|…|\w\.\.\.\w")
 _CLAIMS = (MessageKind.ADDRESS_CONFLICT, MessageKind.ADDRESS_UPDATED, MessageKind.NAME_CONFLICT)
 _WITH_OWN_ADDRESS: Final = frozenset({*WITH_ADDRESS, *_CLAIMS})
 """Messages whose addresses are those of their subject."""
+_ABOUT_MEMBERS: Final = GOSSIP_KINDS - {MessageKind.UNEXPECTED_PING}
+"""Messages whose subject is a member. A stray or corrupted ping can contain any name."""
 
 
 def assemble(
@@ -193,7 +195,7 @@ def _members(
         assert event is not None
         if event.other:
             members.setdefault(event.other, [])
-        if not event.subject or event.kind not in GOSSIP_KINDS:
+        if not event.subject or event.kind not in _ABOUT_MEMBERS:
             continue
         hosts = members.setdefault(event.subject, [])
         if event.kind in _WITH_OWN_ADDRESS:

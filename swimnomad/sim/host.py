@@ -221,8 +221,18 @@ class Host:
     @property
     def has_fault(self) -> bool:
         """Whether the process, its links or its clock are faulty."""
+        return self._has_process_fault or self.faults.has_effect
+
+    @property
+    def has_tcp_fault(self) -> bool:
+        """Like `has_fault`, but without link faults that affect only UDP."""
+        has_link_fault = self.faults.applies("tcp", True) or self.faults.applies("tcp", False)
+        return self._has_process_fault or has_link_fault
+
+    @property
+    def _has_process_fault(self) -> bool:
         is_skewed = self._clock is not None and self._clock.is_skewed(self._schedule.now)
-        return self.is_paused or self.is_impaired or self.faults.has_effect or is_skewed
+        return self.is_paused or self.is_impaired or is_skewed
 
     @property
     def clock_time(self) -> float:

@@ -128,6 +128,21 @@ def test_harmless_fault_changes_no_time_or_reason(seed):
     assert both.facts.get("Outage cause") == alone.facts.get("Outage cause")
 
 
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_udp_fault_on_clients_does_not_change_the_run(seed):
+    cluster = "cluster: {product: nomad, nodes: 3, clients: 3}\nduration: 90s\n"
+    pause = "{at: 20s, pause: {target: leader, for: 60s}}"
+    # The fault outlasts the interval between the clients' keepalives.
+    block = "{at: 21s, block: {target: clients, transport: udp, for: 40s}}"
+    alone, both = (
+        run_scenario(load_text(f"{cluster}steps: [{steps}]"), seed, NO_JOURNAL)
+        for steps in (pause, f"{pause}, {block}")
+    )
+    assert alone.flap_episodes
+    assert both.flap_episodes == alone.flap_episodes
+    assert both.convergence_s == alone.convergence_s
+
+
 def check_replay(swimnomad):
     journal = next(Path("out").glob("journal*"))
     lines = map(json.loads, journal.read_text().splitlines())

@@ -202,9 +202,11 @@ class RequestPort:
                 self._hang_up(line, reason)
 
     def has_fault_towards(self, to: Address) -> bool:
-        """Return whether a server is gone, or either its host or this one has a fault."""
+        """Return whether a server is gone, or a fault at either end can affect a request."""
         peer = self._network.endpoint_at(to)
-        return not isinstance(peer, RequestPort) or peer._host.has_fault or self._host.has_fault
+        if not isinstance(peer, RequestPort):
+            return True
+        return peer._host.has_tcp_fault or self._host.has_tcp_fault
 
     def _send(self, call: _Call, lane: Hashable) -> None:
         if self._loop.has_ended:

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
+from swimnomad.base.texts import encodable
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.raft import OutageCause
 from swimnomad.scenario.results.app_failures import app_checks, crashed_task_checks
@@ -94,5 +95,5 @@ def _with_summary(
     if run.scenario.has_outside and (report := run.backend.outside()):
         from swimnomad.scenario.results.outside import with_outside
 
-        return with_outside(result, report)
-    return result
+        result = with_outside(result, report)
+    return encodable(result)

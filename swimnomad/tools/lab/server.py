@@ -15,7 +15,7 @@ from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 
 from swimnomad.base import web as drawing
-from swimnomad.base.texts import printable
+from swimnomad.base.texts import encodable, printable
 from swimnomad.errors import SwimnomadError, UsageError
 from swimnomad.live.http.bodies import read_body
 from swimnomad.tools.lab.guard import Forbidden, Guard
@@ -279,4 +279,4 @@ async def _read(request: Request, kind: type[Body]) -> Body:
 
 
 def _json(value: object, status: int = 200) -> Response:
-    return Response(msgspec.json.encode(value), status, HEADERS, "application/json")
+    return Response(msgspec.json.encode(encodable(value)), status, HEADERS, "application/json")

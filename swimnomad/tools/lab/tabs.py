@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import msgspec
 import trio
 
+from swimnomad.base.texts import encodable
 from swimnomad.tools.lab.session import Json, LabSession
 from swimnomad.tools.report.record import encode_lines
 
@@ -103,4 +104,5 @@ class Tab:
             yield _encode({"type": "packets", "world": session.world, "packets": packets})
 
 
-_encode = msgspec.json.encode
+def _encode(event: object) -> bytes:
+    return msgspec.json.encode(encodable(event))

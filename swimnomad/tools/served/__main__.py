@@ -17,6 +17,7 @@ from starlette.types import Receive, Scope, Send
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import OUTSIDE, Address
+from swimnomad.base.texts import encodable
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.cluster.control import (
     TOKEN_HEADER,
@@ -75,7 +76,7 @@ class Control:
         if secrets.compare_digest(given.encode(), self.token.encode()):
             try:
                 command = msgspec.json.decode(await request.body(), type=Command)
-                response = Response(msgspec.json.encode(await self._execute(command)))
+                response = Response(msgspec.json.encode(encodable(await self._execute(command))))
             except (SwimnomadError, msgspec.DecodeError) as error:
                 response = Response(str(error), 400)
         await response(scope, receive, send)

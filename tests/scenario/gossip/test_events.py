@@ -1,8 +1,10 @@
 """Results count the user events that were lost or delivered twice, and explain query replies."""
 
+import json
 import re
 from collections import Counter
 
+import anyio
 import pytest
 
 import swimnomad
@@ -54,6 +56,20 @@ def test_check_covers_every_event_of_a_name():
     assert not result.passed
     assert result.checks[0].measured.startswith("node-4 missed 1 of 2 deploy events")
     assert result.user_events[0].lost_reasons == {"not-arrived": 1}
+
+
+def test_result_escapes_an_event_name_that_is_not_utf8():
+    async def main(name):
+        async with swimnomad.join(["node-1"], wait=False) as member:
+            await anyio.sleep(1)
+            await member.broadcast("grüß" if name == "node-1" else "caf\udce9")
+            await anyio.sleep_forever()
+
+    with swimnomad.Simulation(2, app=main) as sim:
+        sim.run("5s")
+        result = sim.result()
+    events = json.loads(result.to_json())["user_events"]
+    assert {event["name"]: event["lost"] for event in events} == {"grüß": 0, r"caf\udce9": 0}
 
 
 def test_limit_of_the_check_counts_from_the_end_of_a_loop():

@@ -12,12 +12,16 @@ import trio
 from trio.testing import MockClock
 
 from swimnomad.base.names import Address
+from swimnomad.protocol.wire.codec import encode
+from swimnomad.protocol.wire.messages import Alive
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.sim.cores import find_gossip_node
 from swimnomad.tools.lab.guard import Guard
 from swimnomad.tools.lab.server import create_lab
 from swimnomad.tools.lab.settings import plain_scenario
 from swimnomad.tools.lab.sim_session import SimSession
 from swimnomad.tools.lab.tabs import Tab, TabEvents
+from tests.tools.served.gossip.wire import SERF_VERSIONS
 
 HOST = "127.0.0.1:4700"
 
@@ -218,6 +222,18 @@ async def test_partitions_are_reported_as_groups(lab: Lab, autojump_clock: MockC
     assert len(news(tab)["partitions"]["groups"]) == 2
     await lab.post("do", step={"heal": {}})
     assert news(tab)["partitions"]["groups"] == []
+
+
+async def test_member_name_that_is_not_utf8_is_escaped(lab, autojump_clock):
+    tab, host = lab.tab(), lab.session.stage.backend.cluster.host("node-1")
+    news(tab)  # A tab gets packets only after its first events.
+    # A corrupted packet can announce such a member.
+    tags = find_gossip_node(host.core).table[0].meta
+    alive = Alive("caf\udce9", 1, bytes([10, 0, 0, 99]), 4648, tags, SERF_VERSIONS)
+    host.receive_datagram(encode(alive), Address("10.0.0.2", 4648))
+    await trio.sleep(2.0)
+    assert (await lab.get("node/node-2"))["table"][-1]["name"] == r"caf\udce9"
+    assert any("caf" in text for *_, text in news(tab)["packets"]["packets"])
 
 
 async def test_node_details_list_suspicions(lab: Lab, autojump_clock: MockClock) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import signal
@@ -85,3 +86,17 @@ def test_ports_are_closed_at_another_speed(cluster_at):
 def test_diagnose_expects_no_server(cluster_at, product, base):
     with cluster_at(base, "--on=sim", f"--product={product}"):
         assert run("diagnose", "--attach=local").startswith("Healthy")
+
+
+def test_outside_member_may_have_a_name_that_is_not_utf8(cluster_at, tmp_path):
+    def names(document):
+        return [member["name"] for member in document["outside"]["members"]]
+
+    (tmp_path / "idle.yaml").write_text("duration: 1s")
+    with (
+        swimnomad.join(name="caf\udce9", bind="127.149.7.1:7946"),
+        cluster_at("127.149.7.1", *SERF, "--join=127.149.7.1"),
+    ):
+        wait_for("the join", lambda: names(cluster_status()) == [r"caf\udce9"])
+        run("run", tmp_path / "idle.yaml", "--attach=local", "--json", tmp_path / "result.json")
+    assert names(json.loads((tmp_path / "result.json").read_text())) == [r"caf\udce9"]

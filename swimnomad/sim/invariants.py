@@ -28,6 +28,10 @@ A member is undisturbed if no fault has affected it for `bound` seconds, the gra
 earlier suspicions and messages may still take effect. Hosts are polled every `LOOK_INTERVAL`, so
 shorter faults are ignored.
 
+A death during the grace period can repeat after it. A push/pull turns a dead entry into a new
+suspicion, which expires if gossip is too weak to get it refuted. Such an entry may last until
+agreement is due, so the grace period of that incarnation is `patience`.
+
 Agreement is due `patience` seconds after the last disturbance. This is longer than `bound` because
 Serf reconnects to random members, and small pools can be unlucky. By then each running member must
 list all reachable members as alive, and no stopped member as alive. Two nodes are reachable if a
@@ -174,6 +178,8 @@ class Invariants:
         self._lives: dict[str, _Life] = {}
         self._ahead: dict[str, float] = {}
         self._disturbed: dict[str, float] = {}
+        self._dead_during_faults: set[tuple[str, int]] = set()
+        """Each node and incarnation that was declared dead while the node was disturbed."""
         self._disturbed_last = world.now
         self._is_agreement_due = True
         world.inspect = self._inspect
@@ -216,12 +222,16 @@ class Invariants:
         if entry.address != self._world.hosts[name].address:
             return  # The member has moved, and its old entry must die first.
         calm = self._world.now - self._disturbed[name]
-        if calm > self._bound:
+        death = name, entry.incarnation
+        grace = self._patience if death in self._dead_during_faults else self._bound
+        if calm <= grace:
+            self._dead_during_faults.add(death)
+        else:
             self.report(
                 "false-death",
                 observer,
                 f"{name} not to be declared dead after {calm:.1f} s without a fault "
-                f"(grace period {self._bound:.1f} s)",
+                f"(grace period {grace:.1f} s)",
                 f"a dead message for it at {observer}",
             )
 

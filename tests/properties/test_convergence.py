@@ -38,10 +38,8 @@ def stale_tags(cluster):
             yield f"{observer.name} has outdated tags for {subject.name}"
 
 
-def check_convergence(document, seed):
+def check_convergence(text, seed):
     """Inject the faults, then wait for members and tags to converge on every node."""
-    text = yaml.safe_dump(document, sort_keys=False, default_flow_style=None)
-    note(f"# To reproduce: swimnomad run FILE --seed {seed}\n{text}")
     run = simulated_run(load_text(text), seed, RunOptions(has_journal=False, has_invariants=True))
     backend = run.backend
     result = backend.complete(Player(run).play())
@@ -62,4 +60,31 @@ def check_convergence(document, seed):
 @settings(max_examples=EXAMPLES)
 @given(scenarios(NODES_MAX), seeds)
 def test_clusters_converge_after_random_faults(document, seed):
-    check_convergence(document, seed)
+    text = yaml.safe_dump(document, sort_keys=False, default_flow_style=None)
+    note(f"# To reproduce: swimnomad run FILE --seed {seed}\n{text}")
+    check_convergence(text, seed)
+
+
+def test_accusation_that_push_pulls_relay_after_a_partition_is_no_violation():
+    text = """
+        cluster:
+          zones:
+            az-a: [node-1, node-4, node-7]
+            az-b: [node-2, node-5, node-8]
+            az-c: [node-3, node-6, node-9]
+          profile: lan
+          start: converged
+          overrides:
+            {retransmit_mult: 1, gossip_nodes: 1, gossip_interval: 500ms, packet_bytes_max: 512,
+             buddy: false, indirect_checks: 1, probe_timeout: 100ms, awareness_max_multiplier: 4,
+             suspicion_mult: 6, suspicion_max_timeout_mult: 3}
+        steps:
+          - {after: 20s, partition: {side: az-a, for: 60s}}
+          - {after: 5s, partition: {side: az-a, for: 8s, every: 28s, times: 3}}
+          - {after: 0.1s, pause: {target: node-1, for: 0.5s}}
+          - {after: 0.1s, pause: {target: node-4, for: 0.5s}}
+          - {after: 64.8s, event: faults-ended}
+        expect: [{invariants: null, always: true}]
+    """
+    # node-3 marks node-9 failed 126 s after the last partition, and the grace period is 117 s.
+    check_convergence(text, seed=1)

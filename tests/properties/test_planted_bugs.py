@@ -6,6 +6,7 @@ None of these bugs shows in a small cluster without faults.
 from __future__ import annotations
 
 import pytest
+import yaml
 from hypothesis import Phase, given, seed, settings
 from msgspec.structs import replace
 
@@ -87,7 +88,7 @@ def test_deep_profile_finds_a_planted_bug(plant, symptom, monkeypatch):
     @settings(settings.get_profile("deep"), phases=[Phase.generate], report_multiple_bugs=False)
     @given(scenarios(DEEP_NODES_MAX), seeds)
     def search(document, seed):
-        check_convergence(document, seed)
+        check_convergence(yaml.safe_dump(document, sort_keys=False), seed)
 
     with pytest.raises(AssertionError, match=symptom):
         search()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import random
 from collections.abc import Callable
 
@@ -63,14 +64,14 @@ class Raiser:
 
 
 def pool(
-    make_core: CoreFactory = nomad_core, bound: float = BOUND
+    make_core: CoreFactory = nomad_core, bound: float = BOUND, patience: float | None = None
 ) -> tuple[World, SimCluster, Invariants]:
     """Return three converged, monitored nodes that each handle five inputs per second.
 
     Idle nodes would not be checked during these short tests.
     """
     world = World(1, rests=False)
-    invariants = Invariants(world, lambda nodes: bound)
+    invariants = Invariants(world, lambda nodes: bound, lambda nodes: patience or bound)
     cluster = SimCluster(world, make_core)
     cluster.build({"global": NODES}, PROFILE)
     world.run_for(3.0)
@@ -383,6 +384,22 @@ def test_affected_nodes_may_be_marked_failed_during_fault_and_grace_period(
     set_state(cluster, "node-2", "node-3", NodeState.DEAD)
     world.run_for(0.3)
     assert "false-death" in [one.invariant for one in invariants.violations]
+
+
+@pytest.mark.parametrize(
+    ("seconds", "increase", "is_violation"),
+    [(2 * GRACE, 0, False), (2 * GRACE, 1, True), (4 * GRACE, 0, True)],
+    ids=["repeated", "new incarnation", "repeated after agreement is due"],
+)
+def test_death_during_a_fault_may_repeat_until_agreement_is_due(seconds, increase, is_violation):
+    world, cluster, invariants = pool(bound=GRACE, patience=3 * GRACE)
+    entry = copy.copy(entry_of(cluster, "node-1", "node-3"))
+    invariants.disturb(["node-3"])
+    invariants.on_death("node-1", entry)
+    world.run_for(seconds)
+    entry.incarnation += increase
+    invariants.on_death("node-2", entry)
+    assert [one.invariant for one in invariants.violations] == ["false-death"] * is_violation
 
 
 def test_fault_between_two_nodes_does_not_exempt_a_third() -> None:

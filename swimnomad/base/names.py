@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 from functools import lru_cache
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar, cast
 
 import msgspec
 
@@ -17,6 +17,7 @@ PORT_MAX = 65_535
 MEMBERS_CACHED = 16_384
 """Size of per-member caches. Members are visited in rotation, so in a larger cluster each entry is
 evicted before it is reused."""
+_Data = TypeVar("_Data")
 
 
 class Value(msgspec.Struct, frozen=True):
@@ -46,6 +47,37 @@ def _shown(name: str, value: object) -> str:
 
 SECRET_NAMES = ("token", "secret_id", "encrypt")
 """Suffixes of the field names that hold secrets."""
+
+
+def encodable(data: _Data) -> _Data:
+    r"""Return the data in a form that can be encoded as JSON.
+
+    A peer's name can be any bytes, and those that are not UTF-8 are kept as lone surrogates. If the
+    data has any, the result is a copy with escapes such as `\udcae`, as `printable` writes them.
+    """
+    try:
+        msgspec.json.encode(data)
+    except UnicodeEncodeError:
+        return cast("_Data", _escape_surrogates(data))
+    return data
+
+
+def _escape_surrogates(data: object) -> object:
+    match data:
+        case str() if not data.isascii():
+            return data.encode(errors="backslashreplace").decode()
+        case dict():
+            return {_escape_surrogates(key): _escape_surrogates(data[key]) for key in data}
+        case list():
+            return list(map(_escape_surrogates, data))
+        case tuple():
+            return tuple(map(_escape_surrogates, data))
+        case msgspec.Struct():
+            fields = msgspec.structs.asdict(data)
+            escaped = {name: _escape_surrogates(value) for name, value in fields.items()}
+            return msgspec.structs.replace(data, **escaped)
+        case _:
+            return data
 
 
 class Address(NamedTuple):

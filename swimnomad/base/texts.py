@@ -1,19 +1,15 @@
-"""Reads user-supplied text files in any encoding, and escapes untrusted text for output."""
+"""Reads user-supplied text files, whatever their encoding and line endings."""
 
 from __future__ import annotations
 
 import codecs
 import os
 from pathlib import Path
-from typing import TypeVar, cast
-
-import msgspec
 
 from swimnomad.base.inputs import note_input
 from swimnomad.errors import ConfigError
 
 SAVE_AS = "save the file as UTF-8"
-_Data = TypeVar("_Data")
 
 
 def decode_text(data: bytes, source: object) -> str:
@@ -54,37 +50,6 @@ def printable(text: str, keep: str = "") -> str:
     return "".join(
         char if char.isprintable() or char in keep else ascii(char)[1:-1] for char in text
     )
-
-
-def encodable(data: _Data) -> _Data:
-    r"""Return the data in a form that can be encoded as JSON.
-
-    A peer's name can be any bytes, and those that are not UTF-8 are kept as lone surrogates. If the
-    data has any, the result is a copy with escapes such as `\udcae`, as `printable` writes them.
-    """
-    try:
-        msgspec.json.encode(data)
-    except UnicodeEncodeError:
-        return cast("_Data", _escape_surrogates(data))
-    return data
-
-
-def _escape_surrogates(data: object) -> object:
-    match data:
-        case str() if not data.isascii():
-            return data.encode(errors="backslashreplace").decode()
-        case dict():
-            return {_escape_surrogates(key): _escape_surrogates(data[key]) for key in data}
-        case list():
-            return list(map(_escape_surrogates, data))
-        case tuple():
-            return tuple(map(_escape_surrogates, data))
-        case msgspec.Struct():
-            fields = msgspec.structs.asdict(data)
-            escaped = {name: _escape_surrogates(value) for name, value in fields.items()}
-            return msgspec.structs.replace(data, **escaped)
-        case _:
-            return data
 
 
 def read_file(path: Path, bytes_max: int) -> bytes:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from swimnomad.base.texts import encodable
+from swimnomad.base.names import encodable
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.raft import OutageCause
 from swimnomad.scenario.results.app_failures import app_checks, crashed_task_checks

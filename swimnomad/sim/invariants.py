@@ -24,6 +24,11 @@ peers declares *them* dead and is believed. For the same reason, a starved proce
 or a lossy link disturbs all nodes. A paused process does not: it must not blame its peers for the
 messages it missed.
 
+A member that has changed its address stays disturbed while a peer has an entry with the former
+address. That peer rejects the new address, and its accusations against the former one name only the
+member. The entry must be gone `address_change` seconds after the last fault, so it does not count
+as a disturbance after that time.
+
 A member is undisturbed if no fault has affected it for `bound` seconds, the grace period in which
 earlier suspicions and messages may still take effect. Hosts are polled every `LOOK_INTERVAL`, so
 shorter faults are ignored.
@@ -155,6 +160,8 @@ class Invariants:
         world: The world to check, which must not have any hosts yet.
         bound: Maps cluster size to recovery time in seconds, the grace period of `false-death`.
         patience: Maps cluster size to worst-case convergence time; defaults to `bound`.
+        address_change: Maps cluster size to the time in which all nodes drop a member's former
+            address; defaults to `bound`.
     """
 
     def __init__(
@@ -162,6 +169,7 @@ class Invariants:
         world: World,
         bound: Callable[[int], float],
         patience: Callable[[int], float] | None = None,
+        address_change: Callable[[int], float] | None = None,
     ) -> None:
         self.violations: list[Violation] = []
         """The first `VIOLATIONS_MAX` violations, in order of detection."""
@@ -171,8 +179,10 @@ class Invariants:
         self._bound = 0.0
         self._patience_of = patience or bound
         self._patience = 0.0
+        self._address_change_of = address_change or bound
+        self._address_change = 0.0
         self._host_count = 0
-        """The cluster size for which `_bound` and `_patience` were computed."""
+        """The cluster size for which the three time limits were computed."""
         self._nodes: dict[str, NodeInspector] = {}
         self._hosts_by_member: dict[str, list[str]] = {}
         self._lives: dict[str, _Life] = {}
@@ -180,14 +190,24 @@ class Invariants:
         self._disturbed: dict[str, float] = {}
         self._dead_during_faults: set[tuple[str, int]] = set()
         """Each node and incarnation that was declared dead while the node was disturbed."""
+        self._moved: set[str] = set()
+        """The nodes that a peer may still know at the address of an earlier process."""
+        self._fault_last = world.now
         self._disturbed_last = world.now
         self._is_agreement_due = True
         world.inspect = self._inspect
         world.schedule.at(world.now, self._look)
 
+    @property
+    def time_to_agreement(self) -> float:
+        """The most seconds that can pass until agreement is checked, without a further fault."""
+        return self._patience + (self._address_change if self._moved else 0.0)
+
     def _inspect(self, host: Host) -> NodeInspector:
         node = self._nodes[host.name] = NodeInspector(serf_node(host.core), self, host.name)
         namesakes = self._hosts_by_member.setdefault(node.serf.name, [])
+        if namesakes:
+            self._moved.add(host.name)
         if host.name not in namesakes:
             namesakes.append(host.name)
         # Do not wait for the next poll: the node's first steps already count as disturbed.
@@ -267,6 +287,10 @@ class Invariants:
     # -- disturbances
 
     def _disturb(self, name: str) -> None:
+        self._fault_last = self._world.now
+        self._prolong_disturbance(name)
+
+    def _prolong_disturbance(self, name: str) -> None:
         self._disturbed[name] = self._disturbed_last = self._world.now
         self._is_agreement_due = True
 
@@ -280,6 +304,7 @@ class Invariants:
         if (count := max(len(hosts), 1)) != self._host_count:
             self._host_count = count
             self._bound, self._patience = self._bound_of(count), self._patience_of(count)
+            self._address_change = self._address_change_of(count)
         if self._has_bad_links():
             self.disturb(hosts)
         for name, host in hosts.items():
@@ -297,9 +322,33 @@ class Invariants:
             if host.faults.has_effect:
                 self._disturb(name)
                 self.disturb(self._touched_by(host))
+        self._follow_address_changes()
         if self._is_agreement_due and world.now - self._disturbed_last > self._patience:
             self._is_agreement_due = False
+            self._dead_during_faults.clear()
             self._check_agreement()
+
+    def _follow_address_changes(self) -> None:
+        """Keep each node disturbed whose former address is still in a peer's table."""
+        if self._world.now - self._fault_last > self._address_change:
+            self._moved.clear()
+        self._moved = set(filter(self._is_known_at_former_address, self._moved))
+        for name in self._moved:
+            self._prolong_disturbance(name)
+
+    def _is_known_at_former_address(self, name: str) -> bool:
+        hosts, member = self._world.hosts, self._nodes[name].serf.name
+        address = hosts[name].address
+        entries = (
+            node.serf.swim.table.get(member)
+            for peer, node in self._nodes.items()
+            if hosts[peer].is_running
+        )
+        # The name of a member that has left can be used at another address at once.
+        return any(
+            entry is not None and entry.state is not NodeState.LEFT and entry.address != address
+            for entry in entries
+        )
 
     def _running(self, member: str) -> list[str]:
         """Return the running hosts with this member name; several indicate a conflict."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from itertools import permutations
 
+import pytest
 import yaml
 from hypothesis import given, note, settings
 from hypothesis import strategies as st
@@ -48,7 +49,7 @@ def check_convergence(text, seed):
 
     cluster, invariants = backend.cluster, backend.invariants
     world = cluster.world
-    deadline = world.now + backend.patience(result.nodes)
+    deadline = world.now + invariants.time_to_agreement
     # Let delayed packets take effect before checking the member lists.
     world.run_for(DELAY_MAX)
     while wrong := [*invariants.disagreements(), *stale_tags(cluster)]:
@@ -88,3 +89,24 @@ def test_accusation_that_push_pulls_relay_after_a_partition_is_no_violation():
     """
     # node-3 marks node-9 failed 126 s after the last partition, and the grace period is 117 s.
     check_convergence(text, seed=1)
+
+
+@pytest.mark.parametrize("seed", [6, 7])
+def test_peer_that_missed_an_address_change_has_time_to_drop_the_former_address(seed):
+    text = """
+        cluster:
+          nodes: 20
+          profile: local
+          start: converged
+          overrides:
+            {probe_interval: 2s, suspicion_max_timeout_mult: 1, gossip_to_the_dead_time: 5s,
+             reconnect_interval: 2s, push_pull_interval: 5s}
+        steps:
+          - {after: 5s, block: {target: node-3, for: 80s}}
+          - {after: 1s, kill: node-5}
+          - {after: 70s, restart: {target: node-5, address: new}}
+        expect: [{invariants: null, always: true}]
+        duration: 200s
+    """
+    # A probe pass takes 38 s, and node-3 needs more than one to drop node-5's former address.
+    check_convergence(text, seed)

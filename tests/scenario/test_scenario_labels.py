@@ -9,9 +9,7 @@ import pytest
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec as LocalSpec
-from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.facts.nodes import LabelChanged
-from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.results.result import Result
@@ -131,14 +129,15 @@ steps:
   - restart: {{target: a-2, {change}}}
   - {{after: 20s, kill: [a-3, b-2]}}
   - {{after: 20s, restart: {{target: [a-3, b-2], address: new}}}}
-duration: 6m
+duration: 8m
 expect:
   - {{invariants: , always: true}}
   - converged:
 """)
     result = run_scenario(scenario, options=NO_JOURNAL)
     assert result.passed, result.checks
-    assert SimBackend(EventStream(), 1).patience(5) < 6 * 60 - 45
+    bound = scenario.cluster.bound(5)
+    assert bound.address_change + bound.patience < scenario.duration - 45
 
 
 @pytest.mark.parametrize("start", ["empty", "converged"])

@@ -402,6 +402,17 @@ def test_death_during_a_fault_may_repeat_until_agreement_is_due(seconds, increas
     assert [one.invariant for one in invariants.violations] == ["false-death"] * is_violation
 
 
+def test_death_during_a_fault_is_forgotten_once_agreement_is_due():
+    world, cluster, invariants = pool(bound=GRACE, patience=3 * GRACE)
+    entry = copy.copy(entry_of(cluster, "node-1", "node-3"))
+    invariants.on_death("node-1", entry)
+    world.run_for(4 * GRACE)
+    invariants.disturb(["node-3"])
+    world.run_for(2 * GRACE)
+    invariants.on_death("node-2", entry)
+    assert only(invariants).invariant == "false-death"
+
+
 def test_fault_between_two_nodes_does_not_exempt_a_third() -> None:
     world, cluster, invariants = pool(bound=GRACE)
     world.run_for(GRACE + 1.0)
@@ -479,6 +490,31 @@ def test_dead_node_listed_as_alive_is_a_disagreement() -> None:
         "node-1 sees node-3 as alive, but it is not running",
         "node-2 sees node-3 as alive, but it is not running",
     ]
+
+
+def test_former_address_that_is_never_dropped_delays_agreement_only_for_a_limited_time():
+    def keeps_dead_entries(spec, rng):
+        swim = replace(gossip_settings(PROFILE), name=spec.member_name, gossip_to_the_dead_time=1e6)
+        return PlainCore(SerfConfig(swim=swim), rng)
+
+    world, cluster, invariants = pool(make_core=keeps_dead_entries)
+    cluster.kill("node-3")
+    cluster.restart("node-3", same_data=True, new_address=True, join=["node-1"])
+    world.run_for(1.0)
+    assert invariants.time_to_agreement == 2 * BOUND
+    world.run_for(2 * BOUND - 2.0)
+    assert invariants.violations == []
+    world.run_for(2.0)
+    assert only(invariants).invariant == "agreement"
+    assert "node-1 sees node-3 as failed" in only(invariants).found
+
+
+def test_restart_at_the_same_address_does_not_delay_agreement():
+    world, cluster, invariants = pool()
+    cluster.kill("node-3")
+    cluster.restart("node-3", same_data=True, new_address=False, join=["node-1"])
+    world.run_for(1.0)
+    assert invariants.time_to_agreement == BOUND
 
 
 def test_mutually_unreachable_nodes_need_not_agree() -> None:

@@ -17,6 +17,15 @@ Every term is close to its worst case, so measured times are normally far lower.
 assumes 4 probe rounds, which miss a member with probability e^-4, and a local health score of 0:
 the bound applies once the links are healthy again.
 
+A member that restarts at a new address can take much longer. A peer that has missed the failure
+rejects the new address as a name conflict, and gets no help from the nodes that have accepted it.
+That peer drops the former address by itself, within the sum of:
+
+    2 * n * probe_interval           the member may be first in one probe pass and last in the next
+    suspicion maximum                no other node confirms the suspicion
+    gossip to the dead time          the dead entry is kept for this long
+    n * probe_interval               the entry is removed only when a probe pass starts
+
 Raft's peer set follows gossip. The leader reconciles a server as soon as gossip announces it, all
 servers every 60 s, and, with Autopilot's cleanup, failed servers every 10 s. The peers of a region
 therefore match gossip within the sum of:
@@ -67,6 +76,8 @@ class ConvergenceBound(Value, frozen=True):
     push_pull: float
     push_pull_delay: float
     reconnect: float
+    address_change: float
+    """The time until all nodes have dropped a member's former address. It is not in `total`."""
 
     @property
     def detection(self) -> float:
@@ -75,7 +86,7 @@ class ConvergenceBound(Value, frozen=True):
 
     @property
     def total(self) -> float:
-        """The sum of all terms."""
+        """The time in which members converge if none has changed its address."""
         return self.detection + self.push_pull + self.push_pull_delay + self.reconnect
 
     @property
@@ -105,13 +116,16 @@ def bound_of(config: SerfConfig, nodes: int) -> ConvergenceBound:
     suspicion_min = swim.suspicion_mult * max(1.0, math.log10(max(nodes, 1))) * swim.probe_interval
     fanout = max(swim.gossip_nodes, 1)
     rounds = math.log(nodes, 1 + fanout) + math.log(nodes) / fanout + SPREAD_ROUNDS_EXTRA
+    suspicion_max = swim.suspicion_max_timeout_mult * suspicion_min
+    probe_pass = nodes * swim.probe_interval
     return ConvergenceBound(
         probing=PROBE_ROUNDS * swim.probe_interval,
-        suspicion_max=swim.suspicion_max_timeout_mult * suspicion_min,
+        suspicion_max=suspicion_max,
         spread=swim.gossip_interval * math.ceil(rounds),
         push_pull=swim.push_pull_interval * push_pull_scale(nodes),
         push_pull_delay=swim.push_pull_interval,
         reconnect=reconnect,
+        address_change=2 * probe_pass + suspicion_max + swim.gossip_to_the_dead_time + probe_pass,
     )
 
 

@@ -124,7 +124,8 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
         failure = promised or (None if cut_short else _unfinished(result))
     converged = word_of(ConvergedCheck)
     has_agreed = all(check.passed for check in result.checks if check.name == converged)
-    rest = 0.0 if has_agreed or is_own_code else backend.patience(result.nodes)
+    invariants = backend.invariants
+    rest = 0.0 if has_agreed or invariants is None else invariants.time_to_agreement
     has_diverged = scenario.cluster.declares_members and result.convergence_s is None
     if has_diverged and not (failure or cut_short):
         rest = scenario.cluster.bound(result.nodes).total

@@ -111,7 +111,12 @@ class SimBackend(Backend):
         if has_invariants:
             from swimnomad.sim.invariants import Invariants
 
-            self.invariants = Invariants(self.world, self._bound, self.patience)
+            self.invariants = Invariants(
+                self.world,
+                bound=lambda nodes: self._spec.bound(nodes).total,
+                patience=lambda nodes: self._spec.bound(nodes).patience,
+                address_change=lambda nodes: self._spec.bound(nodes).address_change,
+            )
             self.invariants.before_violation = lambda: stream.emit(ViolationFound(self.now))
         self._queues = QueueWatch(self.world, stream)
         self._core_factory = self._followed(make_core or self._make_core)
@@ -574,14 +579,6 @@ class SimBackend(Backend):
     def journal_sha256(self) -> str | None:
         """Return the hash of the run's journal, or None if there is no journal."""
         return self._journal.sha256() if self._journal is not None else None
-
-    def _bound(self, nodes: int) -> float:
-        """Return the expected upper bound, in seconds, for `nodes` nodes to converge."""
-        return self._spec.bound(nodes).total
-
-    def patience(self, nodes: int) -> float:
-        """Return the seconds after which a disagreement among `nodes` nodes is permanent."""
-        return self._spec.bound(nodes).patience
 
     def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
         core = self.cores.make(spec, rng)

@@ -374,6 +374,13 @@ class Network:
             delay += self._fault_delay(receiver, True, sender.address.host, data, timeout)
         return delay
 
+    def is_stream_faster_than(self, sender: Endpoint, receiver: Endpoint, seconds: float) -> bool:
+        """Return whether the link is certain to deliver each TCP segment in less than `seconds`."""
+        way = self._way(sender, receiver, "tcp")
+        latency = way.link.latency
+        is_bounded = way.is_plain and not way.link.loss and latency.kind in ("constant", "uniform")
+        return is_bounded and max(latency.a, latency.b) < seconds
+
     def _add_congestion(self, delay: float, way: _Way, data: bytes, timeout: float) -> float:
         """Add retransmission and queueing time to a segment's delay."""
         link = way.link

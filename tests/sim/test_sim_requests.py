@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import random
 from typing import Any
 
+import pytest
+
+from swimnomad.base.faults import Latency
 from swimnomad.base.names import Address
+from swimnomad.nomad.api.status import StatusPeers
 from swimnomad.protocol.raft.inputs import Failure
 from swimnomad.protocol.raft.lanes import IO_TIMEOUT
 from swimnomad.protocol.raft.messages import (
@@ -15,7 +20,9 @@ from swimnomad.protocol.raft.messages import (
     RequestVoteReply,
 )
 from swimnomad.sim.host import Host
+from swimnomad.sim.network import Link
 from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.servers.sessions import KEEPALIVE_INTERVAL, Sessions
 from swimnomad.sim.servers.transport import Failed, RequestPort, Visitor
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Toy
@@ -108,6 +115,22 @@ def test_undelivered_request_is_a_definite_failure() -> None:
     a.ask(b.port.address)
     world.run_for(IO_TIMEOUT + 0.1)
     assert failures(a) == [Failure.UNREACHABLE]
+
+
+@pytest.mark.parametrize(
+    ("link", "is_lost"),
+    [(Link(), False), (Link(loss=1.0), True), (Link(Latency("constant", IO_TIMEOUT)), True)],
+    ids=["good", "lossy", "slow"],
+)
+def test_keepalive_fails_on_a_bad_link_without_a_fault(link, is_lost):
+    world, a, b = two()
+    lost = []
+    sessions = Sessions(a.port, a.loop, random.Random(1), lost.append)
+    sessions.ask(b.port.address, StatusPeers(), a.told.append)
+    world.run_for(0.1)
+    world.network.default_link = link
+    world.run_for(KEEPALIVE_INTERVAL + IO_TIMEOUT)
+    assert lost == [b.port.address] * is_lost
 
 
 def test_paused_process_responds_after_resume() -> None:

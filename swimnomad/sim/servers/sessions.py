@@ -54,7 +54,7 @@ class Sessions:
         self._loop.set_timer((self, server), self._loop.now + seconds, partial(self._ping, server))
 
     def _ping(self, server: Address) -> None:
-        if self._port.has_fault_towards(server):
+        if self._port.may_fail(server):
             self._port.ask_status(server, StatusPeers(), partial(self._on_reply, server))
         else:  # The ping would succeed, so it is not worth the CPU time.
             self._ping_after(server, KEEPALIVE_INTERVAL)

@@ -201,12 +201,16 @@ class RequestPort:
             if line.to == to and line.deadline == math.inf:
                 self._hang_up(line, reason)
 
-    def has_fault_towards(self, to: Address) -> bool:
-        """Return whether a server is gone, or a fault at either end can affect a request."""
-        peer = self._network.endpoint_at(to)
+    def may_fail(self, to: Address) -> bool:
+        """Return whether a request may fail because of a fault, a bad link or a missing server."""
+        network = self._network
+        peer = network.endpoint_at(to)
         if not isinstance(peer, RequestPort):
             return True
-        return peer._host.has_tcp_fault or self._host.has_tcp_fault
+        # A request on a new connection takes two round trips.
+        is_fast = partial(network.is_stream_faster_than, seconds=IO_TIMEOUT / 4)
+        has_good_links = is_fast(self._host, peer._host) and is_fast(peer._host, self._host)
+        return not has_good_links or peer._host.has_tcp_fault or self._host.has_tcp_fault
 
     def _send(self, call: _Call, lane: Hashable) -> None:
         if self._loop.has_ended:

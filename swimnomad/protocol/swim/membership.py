@@ -39,7 +39,7 @@ from swimnomad.protocol.swim.members import (
     judge,
     judge_alive,
 )
-from swimnomad.protocol.swim.remarks import SuspicionEnded
+from swimnomad.protocol.swim.remarks import AddressUpdated, SuspicionEnded
 from swimnomad.protocol.swim.suspicion import Suspicion
 from swimnomad.protocol.swim.timers import SuspicionTimeout
 from swimnomad.protocol.wire.codec import encode
@@ -171,6 +171,9 @@ class Membership:
         meta = claim.meta or b""
         has_new_meta = meta != entry.meta
         old_state = entry.state
+        if claim.ip != entry.ip or claim.port != entry.port:
+            address = address_at(claim.ip, claim.port)
+            context.remark(AddressUpdated(entry.name, entry.address, address))
         entry = context.table.edit(entry)
         entry.versions = claim.versions[:VERSIONS_BYTES]
         entry.incarnation = claim.incarnation

@@ -49,6 +49,14 @@ class SuspicionEnded(Remark, frozen=True):
     reserve: float = 0.0
 
 
+class AddressUpdated(Remark, frozen=True):
+    """The entry of a member that had failed or left was reclaimed by a new address."""
+
+    node: str
+    old: Address
+    new: Address
+
+
 class BroadcastsDropped(Remark, frozen=True):
     """`count` membership broadcasts were dropped because the queue reached `limit`."""
 

@@ -49,6 +49,22 @@ def test_node_logs_match_memberlist_output(run):
     assert all(line.endswith("->10.0.0.3:4648: i/o timeout") for line in fallbacks)
 
 
+@pytest.mark.parametrize(("downtime", "has_entry"), [("5s", True), ("60s", False)])
+def test_address_update_is_logged_only_if_memberlist_still_has_the_entry(run, downtime, has_entry):
+    Path("incident.yaml").write_text(f"""
+        cluster: {{nodes: 3, profile: lan, start: converged}}
+        steps:
+          - leave: node-3
+          - {{after: {downtime}, restart: {{target: node-3, address: new}}}}
+        duration: 2m
+    """)
+    run("--logs", "logs")
+    log = read("logs")["node-1"]
+    assert "serf: EventMemberJoin: node-3.global 10.0.0.4" in log
+    update = "left or failed node node-3.global from 10.0.0.3:4648 to 10.0.0.4:4648"
+    assert (f"[INFO] memberlist: Updating address for {update}" in log) is has_entry
+
+
 def test_rerun_overwrites_logs_and_logs_do_not_change_the_journal(run, monkeypatch):
     plain, logged = run("--json", "-"), run("--json", "-", "--logs", "logs")
     assert plain.json()["journal_sha256"] == logged.json()["journal_sha256"]

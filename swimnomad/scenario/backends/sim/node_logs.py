@@ -94,8 +94,8 @@ class _Process:
     def __init__(self, world: World, node: str, core: SerfNode) -> None:
         self._host = world.hosts[node]
         self._core = core
-        self._departed: dict[str, Address] = {}
-        """Last address of each member that failed or left."""
+        self._departed: set[str] = set()
+        """The members that have failed or left."""
         self._was_connected = False
         """Whether the last connection that timed out had been established."""
 
@@ -113,14 +113,10 @@ class _Process:
 
     def _member_lines(self, event: serf.MemberEvent) -> Iterator[_Line]:
         name, host = event.member.name, host_of_ip(event.member.ip)
-        address = Address(host, event.member.port)
         if isinstance(event, serf.MemberFailed | serf.MemberLeft):
-            self._departed[name] = address
+            self._departed.add(name)
         elif isinstance(event, serf.MemberJoined):
-            old = self._departed.pop(name, address)
-            if old != address:
-                text = f"Updating address for left or failed node {name} from {old} to {address}"
-                yield "INFO", f"memberlist: {text}"
+            self._departed.discard(name)
         if title := _MEMBER_EVENTS.get(type(event)):
             forced = " (forced)" if isinstance(event, serf.MemberLeft) and event.forced else ""
             yield "INFO", f"serf: {title}{forced}: {name} {host}"
@@ -166,6 +162,9 @@ class _Process:
             case remarks.JoinAttemptFailed(target, reason):
                 error = self._go_error(target.address, reason)
                 yield "DEBUG", f"memberlist: Failed to join {target.address}: {error}"
+            case remarks.AddressUpdated(node, old, new):
+                text = f"Updating address for left or failed node {node} from {old} to {new}"
+                yield "INFO", f"memberlist: {text}"
             case _:
                 pass
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import ipaddress
-from functools import lru_cache
+from collections.abc import Callable
+from functools import lru_cache, partial
 from typing import NamedTuple, TypeVar, cast
 
 import msgspec
@@ -58,24 +59,29 @@ def encodable(data: _Data) -> _Data:
     try:
         msgspec.json.encode(data)
     except UnicodeEncodeError:
-        return cast("_Data", _escape_surrogates(data))
+        return cast("_Data", map_strings(_escape_surrogates, data))
     return data
 
 
-def _escape_surrogates(data: object) -> object:
+def _escape_surrogates(text: str) -> str:
+    return text.encode(errors="backslashreplace").decode()
+
+
+def map_strings(convert: Callable[[str], str], data: object) -> object:
+    """Return a copy of nested data in which each non-ASCII string or key is converted."""
+    inner = partial(map_strings, convert)
     match data:
         case str() if not data.isascii():
-            return data.encode(errors="backslashreplace").decode()
+            return convert(data)
         case dict():
-            return {_escape_surrogates(key): _escape_surrogates(data[key]) for key in data}
+            return {inner(key): inner(value) for key, value in data.items()}
         case list():
-            return list(map(_escape_surrogates, data))
+            return list(map(inner, data))
         case tuple():
-            return tuple(map(_escape_surrogates, data))
+            return tuple(map(inner, data))
         case msgspec.Struct():
-            fields = msgspec.structs.asdict(data)
-            escaped = {name: _escape_surrogates(value) for name, value in fields.items()}
-            return msgspec.structs.replace(data, **escaped)
+            fields = {name: inner(value) for name, value in msgspec.structs.asdict(data).items()}
+            return msgspec.structs.replace(data, **fields)
         case _:
             return data
 

@@ -15,6 +15,8 @@ from typing import TypeVar
 
 import msgspec
 
+from swimnomad.base.names import map_strings
+
 Body = TypeVar("Body", bound=msgspec.Struct)
 
 _ENCODER = msgspec.json.Encoder(order="sorted")
@@ -30,7 +32,7 @@ def encode_json(value: object, *, pretty: bool = False, keep_order: bool = False
         data = encoder.encode(value)
     except UnicodeEncodeError:
         # A peer's name or tag may be invalid UTF-8, but the member list must still be served.
-        data = encoder.encode(_with_replacements(msgspec.to_builtins(value)))
+        data = encoder.encode(map_strings(_with_replacements, msgspec.to_builtins(value)))
     return msgspec.json.format(data, indent=4) + b"\n" if pretty else data
 
 
@@ -63,15 +65,9 @@ def decode_json(data: bytes, kind: type[Body]) -> Body:
     return msgspec.convert(found, kind)
 
 
-def _with_replacements(value: object) -> object:
-    """Return a copy of the value with invalid UTF-8 bytes replaced by U+FFFD."""
-    if isinstance(value, str):
-        return value.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
-    if isinstance(value, dict):
-        return {_with_replacements(key): _with_replacements(item) for key, item in value.items()}
-    if isinstance(value, list | tuple):
-        return [_with_replacements(item) for item in value]
-    return value
+def _with_replacements(text: str) -> str:
+    """Return the text with invalid UTF-8 bytes replaced by U+FFFD."""
+    return text.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
 
 
 def accepts_gzip(accept_encoding: str) -> bool:

@@ -187,5 +187,7 @@ class InvariantsCheck(CheckKind, tag="invariants"):
         excesses = ability(self.scene.backend, Inspection).excesses()
         for excess in (one for one in excesses if one is excesses[0] or one.risks_data):
             what = "Raft's invariants were" if excess.risks_data else "a recovery was"
-            text += f"; {what} not promised after {show_seconds(excess.time)}, when {excess.reason}"
+            text += (
+                f"; {what} not guaranteed after {show_seconds(excess.time)}, when {excess.reason}"
+            )
         return text

@@ -97,7 +97,8 @@ def _faults(report: SearchReport, repertoire: Repertoire) -> Iterator[str]:
         yield f"not injected, unless you --include them: {', '.join(repertoire.left_out)}"
     if report.excessive:
         yield (
-            f"beyond the servers' promise: {plural(report.excessive, 'run')}, of which"
+            "more faults than the servers are designed to survive:"
+            f" {plural(report.excessive, 'run')}, of which"
             f" {report.excessive_failures} then lost data or did not recover;"
             " those do not count as violations"
         )

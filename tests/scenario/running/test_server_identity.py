@@ -54,7 +54,7 @@ def test_invariants_stay_on_after_a_disk_was_emptied(monkeypatch):
     undone_fixes.empty_disk_votes(monkeypatch)
     failed = wiped_voter(3, "empty", "5s")
     assert failed["invariants"].startswith("leader-completeness at node-3")
-    assert "not promised" not in failed["invariants"]
+    assert "not guaranteed" not in failed["invariants"]
 
 
 @pytest.mark.parametrize("wait", ["5s", "90s"])
@@ -168,7 +168,7 @@ def test_copy_across_a_partition_is_reported_as_beyond_the_promise():
         "after: 10s, heal: ",
     )
     violation = failed["invariants"]
-    assert "Raft's invariants were not promised after" in violation
+    assert "Raft's invariants were not guaranteed after" in violation
     assert "copy voted with a copy of another server's disk" in violation
     assert "\\x" not in violation
 

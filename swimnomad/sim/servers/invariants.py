@@ -101,6 +101,14 @@ class RaftInvariants:
     def begin(self, server: str) -> None:
         """Record that a server's process has started."""
         self._commits.pop(server, None)
+        # A sole voter is elected before its term is stored, but all its effects wait for that
+        # write. If the write was lost, no node or client has seen it as the leader of that term.
+        stored = self._disk_terms.get(server, 0)
+        self.leaders = {
+            term: leader
+            for term, leader in self.leaders.items()
+            if leader != server or term <= stored
+        }
 
     def look_at(self, server: str, node: RaftNode) -> None:
         """Check the commit index and leadership after a node has handled an input."""

@@ -144,3 +144,28 @@ def test_membership_changes_are_serialized() -> None:
     change_two_servers_at_once(None)
     with pytest.raises(Broken, match="leader-completeness"):
         change_two_servers_at_once(sabotage.changes_two_servers_at_once)
+
+
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_sole_voter_counts_as_the_leader_only_of_a_term_that_it_stored(is_stored):
+    world = RaftWorld(1)
+    world.build(2)
+    removed, sole = world.hosts.values()
+    force_election(world, removed)
+    world.run(0.2)
+    world.remove_server(removed, removed.address)
+    world.run(0.2)
+    sole.disk_delay = 0.0 if is_stored else 60.0
+    world.run_until(lambda: sole.is_leader, 5.0)
+    world.run(0.2)
+    term = core(sole).term
+    for host in (removed, sole):
+        host.crash()
+        host.disk_delay = 0.0
+        host.start()
+    assert (sole.disk.term == term) is is_stored
+    assert (world.invariants.leaders.get(term) == sole.address) is is_stored
+    if not is_stored:
+        # After its restart, the removed server does not know that its removal is committed.
+        force_election(world, removed)
+        assert world.invariants.leaders[term] == removed.address

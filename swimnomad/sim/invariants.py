@@ -25,9 +25,9 @@ or a lossy link disturbs all nodes. A paused process does not: it must not blame
 messages it missed.
 
 A member that has changed its address stays disturbed while a peer has an entry with the former
-address. That peer rejects the new address, and its accusations against the former one name only the
-member. The entry must be gone `address_change` seconds after the last fault, so it does not count
-as a disturbance after that time.
+address. That peer rejects the new address. Its accusations affect the running member too, because
+they carry a name and no address. The entry must be gone `address_change` seconds after the last
+fault, so it does not count as a disturbance after that time.
 
 A member is undisturbed if no fault has affected it for `bound` seconds, the grace period in which
 earlier suspicions and messages may still take effect. Hosts are polled every `LOOK_INTERVAL`, so

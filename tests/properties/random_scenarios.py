@@ -210,6 +210,8 @@ def scenarios(draw, nodes_max):
     rest = max(schedule.end - schedule.now, 0) + 1
     return {
         "cluster": cluster,
+        # The run must continue after a step whose broadcast has timed out.
+        "exact-timing": True,
         "steps": [*schedule.steps, {"after": f"{rest:.1f}s", "event": "faults-ended"}],
         "expect": [{"invariants": None, "always": True}],
     }

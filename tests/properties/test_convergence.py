@@ -26,6 +26,8 @@ EXAMPLES, NODES_MAX = {
     "deep": (settings().max_examples, DEEP_NODES_MAX),
     "fuzz": (30, DEEP_NODES_MAX),
 }.get(PROFILE, (6, 8))
+BROADCAST_TIMEOUT = "timed out waiting for the broadcast to get out"
+"""The error of `force-leave` and `tags` if gossip is slow. Real Serf returns an error then too."""
 seeds = st.integers(1, 1000)
 
 
@@ -40,12 +42,13 @@ def stale_tags(cluster):
 
 
 def check_convergence(text, seed):
-    """Inject the faults, then wait for members and tags to converge on every node."""
+    """Inject the faults, wait for members and tags to converge, and return the result."""
     run = simulated_run(load_text(text), seed, RunOptions(has_journal=False, has_invariants=True))
     backend = run.backend
     result = backend.complete(Player(run).play())
     failed = [f"{check.name}: {check.measured}" for check in result.checks if not check.passed]
-    assert not failed, failed[0]
+    unexpected = [text for text in failed if not text.endswith(BROADCAST_TIMEOUT)]
+    assert not unexpected, unexpected[0]
 
     cluster, invariants = backend.cluster, backend.invariants
     world = cluster.world
@@ -56,6 +59,7 @@ def check_convergence(text, seed):
         assert world.now < deadline, f"no convergence: {wrong[0]}"
         world.run_for(2.0)
     assert not invariants.violations, invariants.violations[0]
+    return result
 
 
 @settings(max_examples=EXAMPLES)
@@ -110,3 +114,21 @@ def test_peer_that_missed_an_address_change_has_time_to_drop_the_former_address(
     """
     # A probe pass takes 38 s, and node-3 needs more than one to drop node-5's former address.
     check_convergence(text, seed)
+
+
+def test_cluster_converges_after_a_force_leave_whose_broadcast_timed_out():
+    text = """
+        cluster:
+          nodes: 10
+          profile: local
+          start: converged
+          overrides: {gossip_nodes: 1, gossip_interval: 2s, probe_interval: 5s, retransmit_mult: 4}
+        exact-timing: true
+        steps:
+          - {after: 1s, force-leave: {target: node-4, by: node-1}}
+          - {after: 1s, kill: node-1}
+        expect: [{invariants: null, always: true}]
+    """
+    result = check_convergence(text, seed=1)
+    assert [check.name for check in result.checks if not check.passed] == ["step 1 (force-leave)"]
+    assert result.cluster_seconds >= 7

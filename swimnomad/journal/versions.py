@@ -73,6 +73,7 @@ def restore_rules(core: Core, journal_format: int) -> None:
     if isinstance(core, SwimNode):
         core.inbox.reorders_messages = False
         core.membership.refutation_replaces_alive = True
+        core.membership.reports_metadata_ties = False
 
 
 def restore_raft_rules(node: RaftNode, journal_format: int) -> None:

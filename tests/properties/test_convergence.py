@@ -17,6 +17,8 @@ from swimnomad.protocol.serf.events import Status
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, simulated_run
 from swimnomad.scenario.running.playing import Player
+from swimnomad.sim.cluster import SimCluster
+from swimnomad.sim.world import World
 from tests.properties.random_scenarios import DELAY_MAX, scenarios
 
 DEEP_NODES_MAX = 30
@@ -132,3 +134,14 @@ def test_cluster_converges_after_a_force_leave_whose_broadcast_timed_out():
     result = check_convergence(text, seed=1)
     assert [check.name for check in result.checks if not check.passed] == ["step 1 (force-leave)"]
     assert result.cluster_seconds >= 7
+
+
+def test_old_tags_at_a_reused_incarnation_are_corrected_by_any_push_pull():
+    cluster = SimCluster(World(1))
+    cluster.build_converged({"global": DEEP_NODES_MAX}, "lan")
+    stale = cluster.core("node-1").serf
+    entry = stale.swim.table.edit(stale.swim.table.get("node-2.global"))
+    meta, entry.meta = entry.meta, entry.meta.replace(b"4647", b"4000")
+    cluster.world.run_for(2 * stale.swim.config.push_pull_interval + 5)
+    entry = stale.swim.table.get("node-2.global")
+    assert (entry.incarnation, entry.meta) == (2, meta)

@@ -76,6 +76,14 @@ def test_pool_with_an_undetected_crash_is_not_settled():
     assert not is_settled(nodes)
 
 
+def test_pool_that_disagrees_on_tags_is_not_settled():
+    cluster, _ = cluster_of(3, skips=False)
+    nodes = {host.address: host.core.serf for host in cluster.world.hosts.values()}
+    table = cluster.core("node-1").serf.swim.table
+    table.edit(table.get("node-2.global")).meta = b"old"
+    assert not is_settled(nodes)
+
+
 def test_pool_of_two_probes_as_often_right_after_a_jump():
     cluster, skipper = cluster_of(2, skips=True)
     host, probes = cluster.host("node-1"), 0

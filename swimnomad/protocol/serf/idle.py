@@ -98,7 +98,7 @@ def _view(node: SerfNode) -> object:
             if member is None or member.status is not Status.ALIVE:
                 return object()  # A leave or prune is still to be refuted. This equals no view.
             ltime = member.status_ltime if _has_serf(node) else None
-            live[entry.name] = entry.address, entry.incarnation, entry.state, ltime
+            live[entry.name] = entry.address, entry.incarnation, entry.state, entry.meta, ltime
     keys = keyring and (keyring.primary, set(keyring.keys))
     return live, config.label, keys, config.verify_incoming, config.verify_outgoing
 

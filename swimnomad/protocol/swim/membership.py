@@ -70,7 +70,7 @@ def view_of(entry: NodeEntry, cls: type[_View], **more: object) -> _View:
 class Membership:
     """Applies claims to the member table and refutes false claims about the local node."""
 
-    __slots__ = ("_context", "_sender", "refutation_replaces_alive")
+    __slots__ = ("_context", "_sender", "refutation_replaces_alive", "reports_metadata_ties")
 
     def __init__(self, context: SwimContext, sender: Sender) -> None:
         self._context = context
@@ -78,6 +78,8 @@ class Membership:
         self.refutation_replaces_alive = context.rules.is_safe
         """Whether a refutation replaces the local node's queued alive message. memberlist queues
         it under the node's IP address instead of its name, and so gossips both."""
+        self.reports_metadata_ties = context.rules.is_safe
+        """Whether a member is reminded of its entry if a peer has other metadata for it."""
 
     # --- alive ------------------------------------------------------------------------------------
 
@@ -215,6 +217,16 @@ class Membership:
         self._context.count("reminders")
         self._sender.send(address_at(claim.ip, claim.port), encode(what), entry)
 
+    def on_metadata_tie(self, entry: NodeEntry) -> None:
+        """Send a member its entry, after a push/pull had other metadata at the same incarnation.
+
+        A restarted node can reuse an incarnation, and neither version then overrides the other.
+        Both sides of the push/pull send theirs, so the member gets the wrong one and refutes it.
+        """
+        if self.reports_metadata_ties:
+            self._context.count("reminders")
+            self._sender.send(entry.address, encode(_alive_of(entry)), entry)
+
     # --- suspect ----------------------------------------------------------------------------------
 
     def apply_suspect(self, claim: Suspect, source: Address) -> None:
@@ -341,9 +353,11 @@ class Membership:
 
     def _broadcast_own_alive(self, key: str, notify: object) -> None:
         """Queue the local node's alive message, replacing any message with the same key."""
-        own = self._context.own
-        alive = Alive(own.name, own.incarnation, own.ip, own.port, own.meta, own.versions)
-        self._context.queue.queue(encode(alive), name=key, notify=notify)
+        self._context.queue.queue(encode(_alive_of(self._context.own)), name=key, notify=notify)
+
+
+def _alive_of(entry: NodeEntry) -> Alive:
+    return Alive(entry.name, entry.incarnation, entry.ip, entry.port, entry.meta, entry.versions)
 
 
 def _view_of_claim(claim: Alive) -> NodeView:

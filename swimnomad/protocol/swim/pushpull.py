@@ -325,6 +325,8 @@ class Exchanger:
                 and record.ip == entry.ip
                 and record.port == entry.port
             ):
+                if record.incarnation == entry.incarnation and (record.meta or b"") != entry.meta:
+                    self._membership.on_metadata_tie(entry)
                 continue
             self._merge_record(record, peer)
 

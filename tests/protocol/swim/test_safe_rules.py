@@ -92,6 +92,28 @@ def test_upstream_sends_no_reminder_to_restarted_member() -> None:
     assert rig.hear(alive("b", 1)) == []
 
 
+@pytest.mark.parametrize(
+    ("compat", "incarnation", "meta", "is_reminded"),
+    [
+        ("safe", 2, b"new", True),
+        ("safe", 2, None, True),
+        ("safe", 2, b"old", False),
+        ("safe", 1, b"new", False),
+        ("upstream", 2, b"new", False),
+    ],
+)
+def test_member_receives_its_entry_if_a_push_pull_has_other_metadata_at_its_incarnation(
+    compat, incarnation, meta, is_reminded
+):
+    rig = rig_with("b", compat=compat)
+    stored = alive("b", 2, meta=b"old")
+    rig.hear(stored)
+    rig.drain()
+    rig.merge(record("b", incarnation, meta=meta))
+    assert rig.sent() == [(PEER, [stored])] * is_reminded
+    assert rig.entry("b").meta == b"old"
+
+
 def restart_unnoticed(compat: str) -> Net:
     """Kill n3 and restart it with one known member, with push/pull disabled."""
     net = Net()

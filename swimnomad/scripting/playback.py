@@ -24,6 +24,7 @@ from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.scenario.steps.base.kinds import Condition, Expectation, Scenario, TimedStep
 from swimnomad.scripting.events import EventRecord, event_records
+from swimnomad.scripting.script import MOMENT, PLACES
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker
 
@@ -102,7 +103,12 @@ class Playback:
             has_ended = (action.ended < math.inf for action in reversed(run.actions))
             return not (last.is_open and (run.checker.awaits_faults or not all(has_ended)))
 
+        earlier_step = run.checker.last_step
         await run.loop.wait_until(math.inf, is_settled)
+        if (step := run.checker.last_step) and step != earlier_step:
+            # A background step may have decided the check. In a scenario file, the script's next
+            # step would come before a background step of the same time.
+            earliest = max(earliest, round(step[0] + MOMENT, PLACES))
         await run.wait_until(earliest)
         result = await run.checker.result_of(last, run.loop.calm_since)
         needs_lists = run.scenario.expect[-1].args.NEEDS_LISTS

@@ -22,6 +22,8 @@ from swimnomad.scenario.steps.loops import all_steps
 
 PLACES = 9
 """Decimal places of a time, which remove the rounding errors of the simulated clock."""
+MOMENT = 0.001
+"""Seconds between a step and a check or step that must come right after it."""
 CALL_OVERHEAD = 1.0
 """Seconds that may pass between two steps in real time without counting as a wait."""
 

@@ -36,11 +36,8 @@ from swimnomad.scripting.arguments import (
 )
 from swimnomad.scripting.driver import Driver
 from swimnomad.scripting.playback import Playback
-from swimnomad.scripting.script import PLACES, Script
+from swimnomad.scripting.script import MOMENT, PLACES, Script
 from swimnomad.scripting.validation import ScriptValidator
-
-MOMENT = 0.001
-"""Seconds between a step and a check that follows it immediately."""
 
 
 class ExpectationFailed(SwimnomadError, AssertionError):

@@ -29,6 +29,16 @@ CALLS = [
 ]
 
 
+def test_step_after_a_check_that_a_background_step_decided_replays(tmp_path):
+    sim = Simulation(5, seed=1, start="converged")
+    sim.repeat(2, steps.loss(duration=3), every=1, background=True)
+    sim.heal()
+    sim.expect(checks.converged(), within=0.25)
+    sim.pause("node-2", duration=1)
+    sim.run(5)
+    assert_replays(sim, 1, tmp_path)
+
+
 @pytest.mark.slow
 @pytest.mark.seeds(15)
 def test_a_random_script_replays(seed, tmp_path):

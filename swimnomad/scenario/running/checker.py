@@ -70,6 +70,8 @@ class Checker(CheckInputs):
         self._aspects: set[Aspect] = set()
         """What has changed at that time."""
         self._was_converged = False
+        self.last_step: tuple[float, str] | None = None
+        """The start time and place of the step that started last."""
 
     def _new_pending(self, expectation: Expectation) -> Pending:
         return Pending(expectation, self._origin, self._stream, self._followers)
@@ -205,6 +207,7 @@ class Checker(CheckInputs):
     async def before_step(self, step: TimedStep, place: str) -> None:
         """Start the checks that are tied to a step, unless they wait for the end of its faults."""
         usage = await self._usage_for(self._tied_to(step))
+        self.last_step = self._backend.now, place
         self._evaluate(Moment)  # A check at the time of a step comes first.
         if step.args.DISTURBS:
             self.before_disturbance()

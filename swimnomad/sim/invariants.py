@@ -44,6 +44,9 @@ chain of member entries connects them, each with the current address of the next
 left do not count, since Serf does not reconnect to them. If all nodes change address during a
 partition, no such chain exists and no protocol could merge the two sides.
 
+If only a few entries of failed members connect two parts of a pool, Serf may need many rounds to
+pick one of them. Such a split postpones agreement, up to `RECONNECT_WAITS` times the mean wait.
+
 Labels. A node with a different label rejects every message, so its former peers must treat it as
 gone: it is not part of any chain, must not be listed as alive, and may be declared dead.
 
@@ -59,7 +62,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
-from swimnomad.base.names import Address, Value, host_of_ip
+from swimnomad.base.names import Value
 from swimnomad.base.timers import TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.events import Lifecycle, Status
@@ -75,11 +78,17 @@ from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
+from swimnomad.sim.reachability import Reachability, RunningNode
 from swimnomad.sim.world import World
 
 LOOK_INTERVAL = 0.1
 """Seconds between polls of the hosts. A shorter fault cannot get a member declared dead, because
 the shortest suspicion timeout is thirty times as long."""
+RECONNECT_WAITS = 8
+"""Multiple of the mean time to reconnect that a split may last. It is exceeded with probability
+e^-8."""
+SPLIT_LOOK_INTERVAL = 5.0
+"""Seconds between checks for a split, which take quadratic time."""
 VIOLATIONS_MAX = 100
 """Maximum number of violations kept per run; later ones usually follow from the first."""
 EXAMPLES_MAX = 3
@@ -192,6 +201,7 @@ class Invariants:
         """Each node and incarnation that was declared dead while the node was disturbed."""
         self._moved: set[str] = set()
         """The nodes that a peer may still know at the address of an earlier process."""
+        self._split_looked = world.now
         self._fault_last = world.now
         self._disturbed_last = world.now
         self._is_agreement_due = True
@@ -200,8 +210,8 @@ class Invariants:
 
     @property
     def time_to_agreement(self) -> float:
-        """The most seconds that can pass until agreement is checked, without a further fault."""
-        return self._patience + (self._address_change if self._moved else 0.0)
+        """The seconds to allow until agreement is checked, if there is no further fault."""
+        return self._patience + self._split_limit() + (self._address_change if self._moved else 0.0)
 
     def _inspect(self, host: Host) -> NodeInspector:
         node = self._nodes[host.name] = NodeInspector(serf_node(host.core), self, host.name)
@@ -257,17 +267,21 @@ class Invariants:
 
     def disagreements(self) -> Iterator[str]:
         """Yield a description of each incorrect entry in the running nodes' member lists."""
-        running = {
-            name: node
-            for name, node in self._nodes.items()
-            if self._world.hosts[name].is_running and node.serf.lifecycle is Lifecycle.ALIVE
-        }
-        for group in _groups(running, {name: self._world.hosts[name].address for name in running}):
+        running = self._running_nodes()
+        for group in Reachability(running).groups():
             for observer in group:
                 yield from self._wrong_views(observer, group, running)
 
+    def _running_nodes(self) -> dict[str, RunningNode]:
+        hosts = self._world.hosts
+        return {
+            name: RunningNode(node.serf, hosts[name].address, node.label)
+            for name, node in self._nodes.items()
+            if hosts[name].is_running and node.serf.lifecycle is Lifecycle.ALIVE
+        }
+
     def _wrong_views(
-        self, observer: str, group: list[str], running: dict[str, NodeInspector]
+        self, observer: str, group: list[str], running: dict[str, RunningNode]
     ) -> Iterator[str]:
         members, label = running[observer].serf.members, running[observer].label
         for subject in group:
@@ -323,6 +337,7 @@ class Invariants:
                 self._disturb(name)
                 self.disturb(self._touched_by(host))
         self._follow_address_changes()
+        self._follow_split()
         if self._is_agreement_due and world.now - self._disturbed_last > self._patience:
             self._is_agreement_due = False
             self._dead_during_faults.clear()
@@ -335,6 +350,19 @@ class Invariants:
         self._moved = set(filter(self._is_known_at_former_address, self._moved))
         for name in self._moved:
             self._prolong_disturbance(name)
+
+    def _follow_split(self) -> None:
+        """Postpone agreement while a part of the pool may still be waiting for a reconnect."""
+        now = self._world.now
+        last = max(self._split_looked, self._fault_last)
+        if self._is_agreement_due and now - last >= SPLIT_LOOK_INTERVAL:
+            self._split_looked = now
+            if now - self._fault_last < self._split_limit():
+                self._disturbed_last = now
+
+    def _split_limit(self) -> float:
+        """Return the seconds that the pool's current split may last; 0 if it is not split."""
+        return RECONNECT_WAITS * Reachability(self._running_nodes()).mean_reconnect_time()
 
     def _is_known_at_former_address(self, name: str) -> bool:
         hosts, member = self._world.hosts, self._nodes[name].serf.name
@@ -518,28 +546,3 @@ def _limits_of(serf: SerfNode) -> Iterator[tuple[str, Callable[[], int], int]]:
     streams = swim._streams
     yield "inbound streams", lambda: streams._inbound, swim_config.streams_max
     yield "half-read requests", lambda: streams._partial, swim_config.inflight_push_pulls_max
-
-
-def _groups(nodes: dict[str, NodeInspector], addresses: dict[str, Address]) -> Iterator[list[str]]:
-    """Yield the groups of mutually reachable nodes, preserving the order of `nodes`."""
-    by_address = {address: name for name, address in addresses.items()}
-    links: dict[str, dict[str, None]] = {name: {} for name in nodes}
-    for name, node in nodes.items():
-        for member in node.serf.members.values():
-            other = by_address.get(Address(host_of_ip(member.ip), member.port))
-            if other is None or node.label != nodes[other].label:
-                continue
-            if member.status is not Status.LEFT:
-                links[name][other] = links[other][name] = None
-    seen: dict[str, None] = {}
-    for name in nodes:
-        if name in seen:
-            continue
-        group, todo = {name: None}, [name]
-        while todo:
-            for other in links[todo.pop()]:
-                if other not in group:
-                    group[other] = None
-                    todo.append(other)
-        seen.update(group)
-        yield [one for one in nodes if one in group]

@@ -16,6 +16,7 @@ from swimnomad.journal.writer import Journal
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.inputs import ForceLeave, SerfInput
+from swimnomad.protocol.serf.joins import SerfJoins
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.effects import Effect
@@ -25,7 +26,7 @@ from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.scenario.spec.bounds import convergence_bound
 from swimnomad.sim.cluster import CoreFactory, GossipCore, NodeSpec, SimCluster, nomad_core
 from swimnomad.sim.host import Host
-from swimnomad.sim.invariants import VIOLATIONS_MAX, Invariants, Violation
+from swimnomad.sim.invariants import RECONNECT_WAITS, VIOLATIONS_MAX, Invariants, Violation
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
 
@@ -515,6 +516,25 @@ def test_restart_at_the_same_address_does_not_delay_agreement():
     cluster.restart("node-3", same_data=True, new_address=False, join=["node-1"])
     world.run_for(1.0)
     assert invariants.time_to_agreement == BOUND
+
+
+def test_split_delays_agreement_in_proportion_to_the_mean_reconnect_time(monkeypatch):
+    # No attempt ever picks the right member.
+    monkeypatch.setattr(SerfJoins, "reconnect", lambda self, now: None)
+    world, cluster, invariants = pool()
+    assert invariants.time_to_agreement == BOUND
+    cluster.kill("node-3")
+    world.partition(["node-1"], ["node-2"])
+    world.run_for(60.0)
+    world.heal()
+    # node-1 has two failed members, and the only link that is left is one of them.
+    serf_of(cluster, "node-2")._context.table.erase("node-1.global")
+    limit = RECONNECT_WAITS * 2 * serf_of(cluster, "node-1").config.reconnect_interval
+    assert invariants.time_to_agreement == pytest.approx(limit + BOUND)
+    world.run_for(limit + BOUND - 10.0)
+    assert invariants.violations == []
+    world.run_for(10.5)
+    assert only(invariants).found.startswith("node-1 sees node-2 as failed")
 
 
 def test_mutually_unreachable_nodes_need_not_agree() -> None:

@@ -152,6 +152,7 @@ class _Claim(NamedTuple):
 
     incarnation: int
     state: NodeState
+    entry: NodeEntry
 
 
 class _Life(NamedTuple):
@@ -461,6 +462,7 @@ class NodeInspector:
                 before is None
                 or before.incarnation != entry.incarnation
                 or before.state is not entry.state
+                or before.entry is not entry
             ):
                 self._on_change(entry, before)
         if len(memory) > len(table):
@@ -479,7 +481,11 @@ class NodeInspector:
 
     def _on_change(self, entry: NodeEntry, before: _Claim | None) -> None:
         incarnation, state = entry.incarnation, entry.state
-        self._memory[entry.name] = _Claim(incarnation, state)
+        self._memory[entry.name] = _Claim(incarnation, state, entry)
+        if before is not None and before.entry is not entry and not before.entry.is_live:
+            # The member was forgotten and added again in one step: an ack can start a probe pass,
+            # and its packet can carry an alive message.
+            before = None
         if before is not None:
             was = f"{entry.name} ({before.state.name.lower()} at incarnation {before.incarnation})"
             found = f"{state.name.lower()} at incarnation {incarnation}, address {entry.address}"

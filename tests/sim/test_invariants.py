@@ -414,6 +414,19 @@ def test_death_during_a_fault_is_forgotten_once_agreement_is_due():
     assert only(invariants).invariant == "false-death"
 
 
+def test_member_that_is_forgotten_and_added_again_in_one_step_is_no_revival():
+    world, cluster, invariants = pool()
+    table = serf_of(cluster, "node-1").swim.table
+    alive = copy.copy(entry_of(cluster, "node-1", "node-3"))
+    cluster.kill("node-3")
+    world.run_for(BOUND / 4)
+    assert entry_of(cluster, "node-1", "node-3").state is NodeState.DEAD
+    assert table.compact(world.now, keep=0.0) == 1
+    table.insert(alive)
+    world.run_for(0.3)
+    assert invariants.violations == []
+
+
 def test_fault_between_two_nodes_does_not_exempt_a_third() -> None:
     world, cluster, invariants = pool(bound=GRACE)
     world.run_for(GRACE + 1.0)

@@ -240,7 +240,8 @@ class MemberSession(ABC):
         peers = [member for member in others if member.status is Status.ALIVE]
         if joins > 1 and peers and not self._is_syncing:
             # Not the core's generator, which a journal must be able to replay.
-            peer = random.Random(f"{self.node.name}/{self.node.ltimes.member}").choice(peers)
+            seed = f"{self.node.name}/{self.node.ltimes.member}"
+            peer = random.Random(seed.encode(errors="backslashreplace")).choice(peers)
             target = JoinTarget(address_at(peer.ip, peer.port), peer.name)
             self._is_syncing = True
             await self._command(lambda operation: Join(operation, (target,)))

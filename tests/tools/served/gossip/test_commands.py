@@ -88,7 +88,7 @@ def test_diagnose_expects_no_server(cluster_at, product, base):
         assert run("diagnose", "--attach=local").startswith("Healthy")
 
 
-def test_outside_member_may_have_a_name_that_is_not_utf8(cluster_at, tmp_path):
+def test_outside_member_may_have_a_name_that_is_not_utf8(cluster_at, tmp_path, caplog):
     def names(document):
         return [member["name"] for member in document["outside"]["members"]]
 
@@ -100,3 +100,4 @@ def test_outside_member_may_have_a_name_that_is_not_utf8(cluster_at, tmp_path):
         wait_for("the join", lambda: names(cluster_status()) == [r"caf\udce9"])
         run("run", tmp_path / "idle.yaml", "--attach=local", "--json", tmp_path / "result.json")
     assert names(json.loads((tmp_path / "result.json").read_text())) == [r"caf\udce9"]
+    assert not [line for line in caplog.records if line.levelname == "ERROR"]

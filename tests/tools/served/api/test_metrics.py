@@ -110,16 +110,18 @@ def test_list_of_missing_metrics_agrees_with_real_agents():
     with running_cluster(3, clients=1) as live:
         live.wait_until(lambda: {HEALTHY, TOLERANCE, "nomad_raft_peers"} <= names(live))
         real = names(live)
+    # The other kinds appear only after their event.
+    gauges = {row.name.replace(".", "_") for row in page_rows() if row.kind == "gauge"}
+    expected = {name for name in gauges & real if not name.startswith(MISSING)}
     with running_cluster(3, clients=1, on="sim") as sim:
         for node in (sim.leader, "c1"):
             names(sim)
             sim.restart(node)
             sim.wait_converged()
+        # Some gauges need a leader, which the restart has removed.
+        sim.wait_until(lambda: expected <= names(sim))
         simulated = names(sim)
     assert not [name for name in simulated if name.startswith(MISSING)]
-    # The other kinds appear only after their event.
-    gauges = {row.name.replace(".", "_") for row in page_rows() if row.kind == "gauge"}
-    assert all(name.startswith(MISSING) for name in gauges & real - simulated)
 
 
 def test_manual_lists_the_missing_metrics():

@@ -269,7 +269,7 @@ def _run_twice(scenario: Scenario, seed: int, options: RunOptions) -> Result:
     result, trace = traced(options)
     check = repeat_check(first, (result, trace))
     options.watched_by(CheckDecided(scenario.settle + result.cluster_seconds, check))
-    result = replace(result, checks=(*result.checks, check), passed=result.passed and check.passed)
+    result = result.with_checks(check)
     return (
         result if check.passed else with_notes(result, f"The run is not repeatable. {USUAL_CAUSES}")
     )

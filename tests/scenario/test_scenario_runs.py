@@ -88,6 +88,7 @@ def test_result_serializes_to_the_cli_json_object(lab: Lab) -> None:
         "step",
         "late_s",
         "limit_from",
+        "unknown",
     ]
     assert list(found["detection"]) == ["count", "p50_s", "p90_s", "p99_s", "max_s"]
     assert (found["scenario"], found["backend"], found["seed"]) == ("lab", "sim", 3)

@@ -35,6 +35,9 @@ class AppMessage(NamedTuple):
     """The start of the payload, printable and with secrets masked."""
 
 
+Outcome = Literal["passed", "failed", "unknown"]
+
+
 class CheckResult(Value, frozen=True):
     """The result of one check. `expected` and `measured` are human-readable text.
 
@@ -42,6 +45,8 @@ class CheckResult(Value, frozen=True):
     null unless it passed within a time limit. `limit_s`: that limit, or null. `step`: the ID of
     its step, or null. `late_s`: seconds by which it missed its limit, if it passed later.
     `limit_from`: the moment from which the limit counts, as human-readable text, or null.
+    `unknown`: whether the run could not decide the check. It has then not passed, and `measured`
+    says what would decide it.
     """
 
     name: str
@@ -53,6 +58,12 @@ class CheckResult(Value, frozen=True):
     step: str | None = None
     late_s: float | None = None
     limit_from: str | None = None
+    unknown: bool = False
+
+    @property
+    def outcome(self) -> Outcome:
+        """Whether the check has passed, has failed, or is unknown."""
+        return "passed" if self.passed else "unknown" if self.unknown else "failed"
 
 
 ObservedState = Literal["members", "raft"]
@@ -145,7 +156,7 @@ class NetworkLossSet(RunEvent, frozen=True):
 
 
 class CheckDecided(RunEvent, frozen=True):
-    """A check passed or failed."""
+    """A check has its outcome."""
 
     time: float
     result: CheckResult

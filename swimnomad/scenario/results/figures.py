@@ -38,8 +38,8 @@ def figures_of(
         scenario=scenario.name,
         backend=on,
         seed=seed,
-        passed=all(check.passed for check in checks),
-        checks=tuple(checks),
+        passed=True,
+        checks=(),
         wall_seconds=0.0,
         cluster_seconds=round(now - scenario.settle, 6),
         nodes=facts.nodes.peak_count,
@@ -73,7 +73,7 @@ def figures_of(
         queue_peak=deepest_queue(queues),
         dropped_messages=dict(facts.messages.discarded.most_common()) if on == "sim" else None,
     )
-    return with_availability(result, scenario, facts, now)
+    return with_availability(result.with_checks(*checks), scenario, facts, now)
 
 
 def _event_spread(scenario: Scenario, facts: Facts) -> Spread | None:

@@ -10,13 +10,14 @@ from functools import cache
 from typing import Annotated, NamedTuple, get_type_hints
 
 import msgspec
+from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.scenario.facts.applications import AppError
-from swimnomad.scenario.facts.events import CheckResult, Unobserved
+from swimnomad.scenario.facts.events import CheckResult, Outcome, Unobserved
 from swimnomad.scenario.facts.failures import CloseCall
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.facts.nomad_clients import ClientDown
@@ -324,6 +325,7 @@ class Result(Value, frozen=True):
         user_events: One entry for each name of a user event.
         dropped_messages: The incoming messages that nodes discarded, by reason; null unless the
             nodes were simulated one by one.
+        unknown: Whether a check is unknown, and none has failed. The run has then not passed.
     """
 
     scenario: str
@@ -483,6 +485,18 @@ class Result(Value, frozen=True):
         ),
     ] = None
     dropped_messages: dict[str, int] | None = None
+    unknown: bool = False
+
+    @property
+    def outcome(self) -> Outcome:
+        """The worst outcome of the checks: a failure comes before an unknown."""
+        return "passed" if self.passed else "unknown" if self.unknown else "failed"
+
+    def with_checks(self, *added: CheckResult) -> Result:
+        """Return the result with further checks, and with the outcome that follows from all."""
+        checks = (*self.checks, *added)
+        outcomes = {check.outcome for check in checks} - {"passed"}
+        return replace(self, checks=checks, passed=not outcomes, unknown=outcomes == {"unknown"})
 
     def to_json(self) -> builtins.bytes:
         """Encode the result as JSON, with the fields in declaration order."""
@@ -492,12 +506,13 @@ class Result(Value, frozen=True):
         """Do nothing if the run has passed. Use this in a test, instead of `assert result.passed`.
 
         Raises:
-            AssertionError: If it has failed. The message lists the failed checks.
+            AssertionError: If it has not. The message lists the failed and the unknown checks.
         """
         __tracebackhide__ = True  # pytest then points at the caller.
         if not self.passed:
             failed = (check for check in self.checks if not check.passed)
-            lines = [f"{self.scenario} failed on {self.backend} with seed {self.seed}"]
+            status = "is unknown" if self.unknown else "failed"
+            lines = [f"{self.scenario} {status} on {self.backend} with seed {self.seed}"]
             lines += (line for check in failed for line in check_lines(check))
             raise AssertionError("\n".join(map(printable, lines)))
 

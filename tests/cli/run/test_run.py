@@ -87,6 +87,7 @@ FIELDS = [
     "queues",
     "queue_peak",
     "dropped_messages",
+    "unknown",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}
@@ -194,6 +195,7 @@ def test_json_on_stdout_is_a_single_object(swimnomad: CommandLine, tmp_path: Pat
             "step",
             "late_s",
             "limit_from",
+            "unknown",
         }
 
 

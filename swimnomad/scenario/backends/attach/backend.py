@@ -74,8 +74,8 @@ def with_comparison(result: Result, comparison: Comparison) -> Result:
         return with_notes(result, f"Found {comparison.text}.")
     check = CheckResult("restored", False, "the cluster is as it was before", comparison.text)
     headline = f"The cluster was not left as it was. {result.headline}"
-    summary, checks = (headline, *result.summary[1:]), (*result.checks, check)
-    return replace(result, passed=False, checks=checks, headline=headline, summary=summary)
+    summary = (headline, *result.summary[1:])
+    return replace(result.with_checks(check), headline=headline, summary=summary)
 
 
 class AttachedFleet(Fleet):

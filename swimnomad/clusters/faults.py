@@ -89,12 +89,12 @@ class Faults:
             with self.ledger.edit() as faults:
                 sidecars = self.place.sidecars(node)
                 faults.killed[node.name] = KilledNode(node.networks, node.command, sidecars)
-                if self._is_in_run:  # The runner installs them again after a restart.
-                    faults.links.pop(node.name, None)
             await stop(node)
             node.condition = "stopped"
             with self.ledger.edit() as faults:
                 faults.paused.discard(node.name)
+                if self._is_in_run:  # The runner installs them again after a restart.
+                    faults.links.pop(node.name, None)
 
     async def pause(self, name: str) -> None:
         node = self._nodes[name]
@@ -188,7 +188,9 @@ class Faults:
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         """Add a fault to a node's links. If the node is stopped, it applies after its restart."""
-        await self._set_faults(fault_name, {name: fault})
+        # In a run, the runner installs it then, unless it has ended.
+        if not (self._is_in_run and self._nodes[name].condition == "stopped"):
+            await self._set_faults(fault_name, {name: fault})
 
     async def _set_faults(self, fault_name: str, by_node: Mapping[str, LinkFault]) -> None:
         with self.ledger.edit() as faults:

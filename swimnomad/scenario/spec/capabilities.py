@@ -32,6 +32,8 @@ class Capabilities(Value, frozen=True, kw_only=True):
     """Whether links have their own queues, which bandwidth limits require."""
     has_tcp_loss: bool = True
     """Whether packet loss can be applied to TCP only."""
+    has_faults_outside_nodes: bool = False
+    """Whether the network applies link faults, so that they can change on a stopped node."""
     runs_programs: bool = False
     """Whether nodes can run programs other than swimnomad's agent."""
     runs_python: bool = False
@@ -50,12 +52,14 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         runs_python=True,
         has_node_settings=True,
         simulates_links=True,
+        has_faults_outside_nodes=True,
         has_nomad_clients=True,
     ),
     "live": Capabilities(nodes_max=LOCAL_NODES_MAX, has_tcp_loss=False, has_nomad_clients=True),
     "hosts": Capabilities(
         implementation="hosts.backend:HostsBackend",
         nodes_max=LOCAL_NODES_MAX,
+        has_faults_outside_nodes=True,
         runs_programs=True,
         has_node_settings=True,
     ),

@@ -120,7 +120,7 @@ class StarveStep(MachineFault, frozen=True, tag="starve"):
             await ability(run.backend, CpuLimits).limit_cpu(name, self.cpu)
 
     async def undo(self, run: StepContext, name: str) -> None:
-        if run.facts.nodes.lives[name] in ("running", "paused"):
+        if run.facts.nodes.is_live(name) or name in run.facts.nodes.leaving:
             await ability(run.backend, Starvation).feed(name)
 
     def text(self, who: str) -> str:

@@ -213,3 +213,40 @@ expect: [{converged: , within: 150s, of: cut}]
     for seed in (1, 2, 3):
         result = run(text, seed)
         assert result.passed, result.checks
+
+
+LEAVING = "cluster: {nodes: 20, product: consul, start: converged}\n"
+LEFT = "expect: [{status: {of: node-3, as: left}, within: 60s}]"
+
+
+@pytest.mark.parametrize("stop", ["leave: node-3", "replace: node-3"])
+@pytest.mark.parametrize(
+    "fault",
+    [
+        "partition: {side: node-3, for: 300ms}",
+        "stall: {target: node-3, for: 300ms}",
+        "loss: {target: node-3, rate: 100%, for: 300ms}",
+    ],
+)
+def test_link_fault_ends_on_time_for_a_leaving_node(fault, stop):
+    assert run(f"{LEAVING}steps: [{{at: 1s, {fault}}}, {{{stop}}}]\n{LEFT}").passed
+
+
+def test_heal_reaches_a_leaving_node():
+    steps = "{at: 1s, partition: node-3}, {leave: node-3, background: true}, {at: 1.3s, heal: }"
+    assert run(f"{LEAVING}steps: [{steps}]\n{LEFT}").passed
+
+
+@pytest.mark.parametrize("stop", ["leave", "pause", "kill"])
+def test_link_fault_starts_and_ends_on_time_whatever_the_process_does(stop, tmp_path):
+    steps = f"{{at: 1s, {stop}: node-3{', background: true' * (stop == 'leave')}}}"
+    steps += ", {at: 1.1s, block: {target: node-3, for: 200ms}}"
+    faults = faults_of(f"{LEAVING}steps: [{steps}]\nduration: 2s", tmp_path)
+    assert times(faults, "set-fault", "node-3") == [1.1]
+    assert times(faults, "clear-faults", "node-3") == [1.3]
+
+
+def test_starvation_ends_on_time_for_a_leaving_node(tmp_path):
+    steps = "{at: 1s, starve: {target: node-3, delay: 50ms, for: 300ms}}, {leave: node-3}"
+    faults = faults_of(f"{LEAVING}steps: [{steps}]\nduration: 2s", tmp_path)
+    assert times(faults, "feed", "node-3") == [1.3]

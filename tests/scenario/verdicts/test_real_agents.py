@@ -65,3 +65,13 @@ duration: 6s
 """)
     assert result.passed, result.checks
     assert "event news did not reach node-3." in " ".join(result.summary).lower()
+
+
+def test_partition_ends_on_time_for_a_leaving_node():
+    # With ten nodes, the leave is gossiped for longer than the partition lasts.
+    result, _ = run_live("""
+cluster: {nodes: 10, product: consul, start: ready}
+steps: [partition: {side: node-3, for: 100ms}, leave: node-3]
+expect: [{status: {of: node-3, as: left}, within: 60s}]
+""")
+    assert result.passed, result.checks

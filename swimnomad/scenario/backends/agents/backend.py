@@ -6,7 +6,7 @@ import random
 import socket  # noqa: TID251 - junk comes from a real socket
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from typing import Any, TypeVar
 
 import httpx
@@ -79,6 +79,8 @@ class AgentsBackend(Backend):
         """The TCP-only probes that were already counted, by node and its last exit."""
         self._turns: defaultdict[str, trio.Lock] = defaultdict(trio.Lock)
         """Orders the changes of each node, since a fault may end while a step acts on it."""
+        self._leaving: set[str] = set()
+        """The nodes whose leave is in progress, and has their turn."""
         self._addressing = trio.StrictFIFOLock()
         """Held while a node gets an address, so that concurrent ones get theirs in order."""
         self._starting: list[str] = []
@@ -283,7 +285,11 @@ class AgentsBackend(Backend):
         async def leave(name: str) -> None:
             async with self._turns[name]:
                 await self.feed(name)
-                await self.fleet.faults.leave(name)
+                self._leaving.add(name)
+                try:
+                    await self.fleet.faults.leave(name)
+                finally:
+                    self._leaving.remove(name)
                 self._watch.stopped(name)
 
         await self.for_each(leave, names)
@@ -366,12 +372,16 @@ class AgentsBackend(Backend):
         )
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        async with self._turns[name]:
+        async with self._turn_for_links(name):
             await self.fleet.faults.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        async with self._turns[name]:
+        async with self._turn_for_links(name):
             await self.fleet.faults.clear_fault(name, fault_name)
+
+    def _turn_for_links(self, name: str) -> AbstractAsyncContextManager[None]:
+        """Return the lock for a change of link faults, which must not wait for a leave to end."""
+        return nullcontext() if name in self._leaving else self._turns[name]
 
     def ask(self, name: str, request: TokenRequest, then: Then, *, is_local: bool = False) -> None:
         """Send a client request to an agent in the background, and pass the reply to `then`."""

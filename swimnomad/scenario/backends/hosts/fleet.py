@@ -234,6 +234,8 @@ class HostsFleet(Fleet):
 
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         node = self.nodes[name]
+        # The runner installs the link faults of a new process again.
+        await trio.to_thread.run_sync(self._net.clear_faults, node.host)
         number_journal(node.directory)
         if wipe:
             shutil.rmtree(node.directory / "data", ignore_errors=True)
@@ -248,15 +250,9 @@ class HostsFleet(Fleet):
 
     async def leave(self, name: str) -> None:
         await self.nodes[name].leave()
-        await self._forget_faults(name)
 
     async def kill(self, name: str) -> None:
         await self.nodes[name].kill()
-        await self._forget_faults(name)
-
-    async def _forget_faults(self, name: str) -> None:
-        """Clear a node's link faults, which on this backend would outlive its process."""
-        await trio.to_thread.run_sync(self._net.clear_faults, self.nodes[name].host)
 
     async def pause(self, name: str) -> None:
         self.nodes[name].send_signal(signal.SIGSTOP)

@@ -155,23 +155,22 @@ class LastingFaults:
         return healed
 
     async def install(self, starting: str = "") -> None:
-        """Update the link faults on all running nodes to match the active rules.
+        """Update the link faults of all nodes to match the active rules.
 
-        A paused node cannot take commands, so `resume` calls this again. Neither can the node
-        that is `starting`.
+        An agent that applies its own faults takes no commands while it is paused, so `resume` calls
+        this again. The node that is `starting` is left out.
 
         Raises:
             OperationError: If a node could not be updated. The other nodes were.
         """
         if not (self._standing or self._rules or self._installed or self._wanted):
             return
-        lives, installed = self.facts.nodes.link_ends, self._installed
-        all_nodes = tuple(lives)
+        all_nodes, installed = tuple(self.facts.nodes.link_ends), self._installed
         self._wanted = wanted = {
             (node, f"{rule_name}.{suffix}"): fault
             for rule_name, rule in (*self._standing.items(), *self._rules.items())
             for (node, suffix), fault in rule.faults(self._host_of, all_nodes).items()
-            if lives[node] == "running" and node != starting
+            if self._takes_faults(node) and node != starting
         }
         obsolete = [key for key in installed if key not in wanted]
         changed = [key for key, fault in wanted.items() if installed.get(key) != fault]
@@ -184,7 +183,7 @@ class LastingFaults:
             await self.backend.wait_until(self.backend.now + TURN)
         self._updating.add(node)
         try:
-            while self._is_running(node) and self._wanted.get(key) != self._installed.get(key):
+            while self._takes_faults(node) and self._wanted.get(key) != self._installed.get(key):
                 if fault := self._wanted.get(key):
                     await self.backend.set_fault(node, name, fault)
                     self._installed[key] = fault
@@ -192,13 +191,16 @@ class LastingFaults:
                     await self.backend.clear_fault(node, name)
                     self._installed.pop(key, None)
         except OperationError:
-            if self._is_running(node):
+            if node not in self.facts.faults.of_process:  # Otherwise it may have just exited.
                 raise
         finally:
             self._updating.remove(node)
 
-    def _is_running(self, node: str) -> bool:
-        return node not in self.facts.faults.of_process
+    def _takes_faults(self, node: str) -> bool:
+        """Return whether the link faults of a node can be changed now."""
+        if capabilities(self.backend.name).has_faults_outside_nodes:
+            return True
+        return node not in self.facts.faults.of_process or node in self.facts.nodes.leaving
 
     def _host_of(self, name: str) -> str:
         is_outside = name == OUTSIDE and self.facts.nodes.has_outside

@@ -49,7 +49,7 @@ def _still_answers(cluster: Cluster, name: str) -> bool:
 def followers_apart(cluster: Cluster) -> None:
     """The followers cannot reach each other's Raft port, and so could not elect a new leader.
 
-    No API shows that.
+    The readings of `diagnose` do not show that.
     """
     cluster.form_three()
     _, first, second = map(cluster.ip, leader_and_followers(cluster))

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
+from itertools import permutations
 from typing import Any
 
 from reproduce.repairs.checkout import diagnose, run_swimnomad
 from reproduce.repairs.cluster import THREE, Cluster
+from reproduce.repairs.states import leader_and_followers
 
 
 def gate(cluster: Cluster, name: str, *flags: str) -> int:
@@ -14,6 +16,28 @@ def gate(cluster: Cluster, name: str, *flags: str) -> int:
     target = ",".join(map(cluster.url, THREE))
     words = ("cluster", "status", "--attach", target, "--safe-to-stop", name)
     return run_swimnomad(cluster, *words, *flags).returncode
+
+
+def gate_with_followers_apart(product: str, is_raft_only: bool) -> dict[str, int]:
+    """Block traffic between the followers, and ask the gate; call this in a sandbox.
+
+    Args:
+        product: `consul` or `nomad`.
+        is_raft_only: Whether only the Raft port is blocked. Otherwise gossip is blocked too.
+
+    Returns:
+        The exit status for the `leader` and for a `follower`, and for the leader once the
+        followers are `reconnected`.
+    """
+    cluster = Cluster(product)
+    cluster.form_three()
+    leader, first, second = leader_and_followers(cluster)
+    port = f" tcp dport {cluster.raft_port}" if is_raft_only else ""
+    directions = permutations(map(cluster.ip, (first, second)))
+    cluster.drop(*(f"ip saddr {source} ip daddr {target}{port}" for source, target in directions))
+    statuses = {"leader": gate(cluster, leader), "follower": gate(cluster, first, "--wait", "1m")}
+    cluster.drop()
+    return {**statuses, "reconnected": gate(cluster, leader, "--wait", "3m")}
 
 
 def roll(product: str, leaves: bool) -> dict[str, Any]:

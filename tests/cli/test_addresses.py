@@ -48,7 +48,7 @@ def test_healthy_answer_gives_the_failure_tolerance(swimnomad):
         "Healthy. Consul in dc1 has 3 voters, and n1 is the leader. It tolerates 1 more server"
         " failure. Checked: all servers follow one stable leader;"
     )
-    assert "no API shows it: whether the followers can connect to each other" in words(outcome)
+    assert "do not show it: whether the followers can connect to each other" in words(outcome)
     assert "Took 2 readings of n2, n1 and n3" in words(outcome)
     assert {result["status"] for result in attached["state"]["invariants"]} == {"passed"}
     assert (attached["findings"], attached["state"]["healthy"]) == ([], True)
@@ -156,26 +156,26 @@ def gate(swimnomad, apis, node, *flags):
     )
 
 
-@pytest.mark.parametrize("node", ["n1", "n2", N3, "c1"])
-def test_any_node_of_a_healthy_cluster_is_safe_to_stop(swimnomad, node):
+@pytest.mark.parametrize("node", ["n2", N3, "c1"])
+def test_follower_or_client_of_a_healthy_cluster_is_safe_to_stop(swimnomad, node):
     with serving(consul_cluster(member("c1", "127.63.0.9"))) as apis:
         outcome = gate(swimnomad, apis, node)
     assert outcome.status == 0
     assert outcome.out.startswith(f"It is safe to stop {node}: ")
-    assert "Not checked: whether the followers can connect to each other" in words(outcome)
+    assert "would remain, and 2 of 3 are needed" in words(outcome)
 
 
 @pytest.mark.parametrize(
-    ("change", "why"),
+    ("change", "verdict", "why"),
     [
-        (None, "does not respond"),
-        ({"term": "3"}, "does not follow the leader"),
-        ({"last_contact": "4s"}, "has not heard from the leader for 4 s"),
-        ({"last_log_term": "0", "last_log_index": "0"}, "has not caught up"),
-        ({"last_log_index": "9"}, "has not caught up"),
+        (None, "unknown", "does not respond"),
+        ({"term": "3"}, "unsafe", "does not follow the leader"),
+        ({"last_contact": "4s"}, "unsafe", "has not heard from the leader for 4 s"),
+        ({"last_log_term": "0", "last_log_index": "0"}, "unsafe", "has not caught up"),
+        ({"last_log_index": "9"}, "unsafe", "has not caught up"),
     ],
 )
-def test_stop_is_unsafe_while_another_voter_is_not_healthy(swimnomad, change, why):
+def test_stop_is_refused_while_another_voter_is_not_healthy(swimnomad, change, verdict, why):
     replies = consul_cluster()
     if change is None:
         del replies[N3]
@@ -186,6 +186,8 @@ def test_stop_is_unsafe_while_another_voter_is_not_healthy(swimnomad, change, wh
         assert gate(swimnomad, apis, "n3").status == 0
     assert (outcome.status, as_json.status, as_json.json()["safe"]) == (1, 1, False)
     assert f"n3 {why}" in words(outcome)
+    assert as_json.json()["verdict"] == verdict
+    assert ("To decide: Pass the address of each voter" in words(outcome)) == (verdict == "unknown")
 
 
 def test_gate_waits_for_a_voter_to_catch_up(swimnomad):

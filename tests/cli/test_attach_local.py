@@ -131,6 +131,27 @@ def test_partition_is_listed_recorded_and_healed(cluster_at, tmp_path):
         assert {node["state"] for node in cluster_status()["nodes"]} == {"running"}
 
 
+def test_leader_is_safe_to_stop_only_while_its_followers_reach_each_other(cluster_at):
+    hosts = {f"s{number}": f"127.62.23.{number}" for number in (1, 2, 3)}
+    urls = {name: f"http://{host}:4646" for name, host in hosts.items()}
+
+    def gate(name, *flags, status=0):
+        words = ("--attach", ",".join(urls.values()), "--safe-to-stop", name, *flags)
+        return run("cluster", "status", *words, status=status)
+
+    with cluster_at(hosts["s1"], "-n", "3", "--raft-protocol", "3"):
+        for name in hosts:
+            assert gate(name, "--wait", "2m").startswith(f"It is safe to stop {name}")
+        (leader,) = cluster_status()["leaders"]
+        first, second = (name for name in hosts if name != leader)
+        assert f"{first} and {second} answer each other's RPC requests" in gate(leader)
+        run("faults", "set", "cut", "--block", "--to", hosts[second], "--address", urls[first])
+        refusal = gate(leader, status=1)
+        assert refusal.startswith(f"It is not safe to stop {leader}")
+        assert f"{first} gets no RPC reply from {second}" in refusal
+        assert gate(first, "--wait", "2m").startswith("It is safe")
+
+
 def test_compare_predicts_the_attached_cluster(cluster_at, tmp_path):
     path = tmp_path / "idle.yaml"
     path.write_text("duration: 1s\nexpect: [converged]")

@@ -211,8 +211,8 @@ def status(
     Lists each agent's process, state and addresses, the number of members that each server
     considers alive, the status of each client node, the leader and all active faults.
 
-    With --safe-to-stop, every voter is asked, and the exit status is 0 if the node can be stopped
-    and 1 if not. Use it to pace a rolling restart.
+    With --safe-to-stop, every voter is asked, and the exit status is 0 if it is safe to stop the
+    node, and 1 if that is unsafe or unknown. Use it to pace a rolling restart.
     """
     from swimnomad.cli.agents.cluster_state import address_status, check_safe_to_stop
 

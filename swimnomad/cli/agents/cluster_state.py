@@ -25,6 +25,11 @@ from swimnomad.tools.diagnose.state.stopping import wait_safe_to_stop
 HEADINGS = ("Node", "Role", "State", "HTTP API", "Gossip", "Sees alive")
 POD_HEADINGS = ("Pod", "Status", "Restarts", "Last exit", "Address")
 _STATES = {"answered": "running", "hung": "hung", "silent": "unreachable", "skipped": "not asked"}
+_STOP_VERDICTS = {
+    "safe": "It is safe",
+    "unsafe": "It is not safe",
+    "unknown": "It is unknown whether it is safe",
+}
 
 
 def address_status(cluster: RunningCluster) -> Answers:
@@ -78,7 +83,7 @@ def _node_json(view: NodeView, *, is_voter: bool) -> dict[str, object]:
 
 
 def check_safe_to_stop(cluster: RunningCluster, node: str, wait: float, *, as_json: bool) -> None:
-    """Say whether a node can be stopped, and exit with status 1 if not."""
+    """Say whether a node can be stopped, and exit with status 1 unless that was proved."""
     if (reader := cluster.place.state_reader()) is None:
         raise UsageError(f"--safe-to-stop needs an HTTP API, which {cluster.place.title} lacks")
     if not cluster.place.reads_views:
@@ -87,16 +92,16 @@ def check_safe_to_stop(cluster: RunningCluster, node: str, wait: float, *, as_js
         if not node.endswith(".global"):
             node = resolver_of(cluster).node(node)
     safety = cluster.run(partial(wait_safe_to_stop, reader, node, wait))
+    is_safe = safety.verdict == "safe"
     if as_json:
-        answer = {"node": node, "safe": safety.is_safe, "reason": safety.reason}
-        click.echo(json_text({**answer, "unread": safety.unread, "unchecked": safety.unchecked}))
+        answer = {"node": node, "verdict": safety.verdict, "safe": is_safe, "reason": safety.reason}
+        missing = {"unread": safety.unread, "unchecked": safety.unchecked, "decide": safety.decide}
+        click.echo(json_text({**answer, **missing}))
     else:
-        echo_wrapped(
-            f"It is {'' if safety.is_safe else 'not '}safe to stop {node}: {safety.reason}."
-        )
-        for unread in () if safety.is_safe else safety.unread:
+        echo_wrapped(f"{_STOP_VERDICTS[safety.verdict]} to stop {node}: {safety.reason}.")
+        for unread in () if is_safe else safety.unread:
             echo_wrapped(unread_text(unread))
-        if safety.is_safe and safety.unchecked:
-            echo_wrapped(f"Not checked: {'; '.join(safety.unchecked)}.")
-    if not safety.is_safe:
+        if safety.decide:
+            echo_wrapped(f"To decide: {' '.join(safety.decide)}")
+    if not is_safe:
         raise click.exceptions.Exit(OPERATION_FAILED)

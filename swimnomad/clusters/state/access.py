@@ -13,7 +13,7 @@ from __future__ import annotations
 import ipaddress
 import re
 import ssl
-from collections.abc import Collection, Mapping
+from collections.abc import AsyncIterable, Collection, Mapping
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from http import HTTPStatus
 from typing import Protocol
@@ -38,6 +38,8 @@ FIRST_SILENCE_TIME = 8.0
 sometimes stalls even `agent/self` for the 7 s in which it holds a request."""
 SILENCE_TIME = 2.0
 """The same for a node that has hung before, and for a request that a node must forward."""
+STREAM_SILENCE_TIME = 4.0
+"""Seconds in which a stream must send its first bytes. Nomad sends a heartbeat each second."""
 REPLY_TIME = 12.0
 REPLY_BYTES_MAX = 32_000_000
 _EXCERPT = 120
@@ -132,6 +134,17 @@ def why_not_contacted(host: str, announcer: str) -> str:
     return ""
 
 
+async def _first_chunk(stream: AsyncIterable[bytes]) -> bytes:
+    """Return the first bytes of a reply, or nothing if it has no body."""
+    first = b""
+    # Cancel instead of leaving the loop, which would leave httpx's nested generators open.
+    with trio.CancelScope() as scope:
+        async for chunk in stream:
+            first = first or chunk
+            scope.cancel()
+    return first
+
+
 class Access:
     """Sends requests to the nodes of one product.
 
@@ -163,7 +176,15 @@ class Access:
         is_verified = url.startswith("https:") and self.credentials.has_private_ca
         return url in self._given or is_verified or self._trusts_members
 
-    async def get(self, url: str, path: str, pool: str = "", *, may_block: bool = False) -> Reply:
+    async def get(
+        self,
+        url: str,
+        path: str,
+        pool: str = "",
+        *,
+        may_block: bool = False,
+        is_stream: bool = False,
+    ) -> Reply:
         """Request a path, or raise `NoReply`.
 
         Args:
@@ -172,20 +193,24 @@ class Access:
             pool: The node's datacenter or region.
             may_block: Whether a working node may hold the request. The wait is then short, and the
                 node does not count as hung.
+            is_stream: Whether the reply never ends. Only its first bytes are then read, and the
+                node does not count as hung.
         """
         assert path in self._api.paths or f"{path.rpartition('=')[0]}=" in self._api.paths
         secrets = self.credentials.headers if self.is_trusted(url) else {}
         patience = SILENCE_TIME if may_block or url in self._hung else FIRST_SILENCE_TIME
+        if is_stream:
+            patience = STREAM_SILENCE_TIME
         names = self._names_to_verify(url, pool)
         while True:
             try:
                 name = names.pop(0)
                 async with self._tunnels.route(url) if self._tunnels else nullcontext(url) as root:
-                    reply = await self._send(root, path, secrets, name, patience)
+                    reply = await self._send(root, path, secrets, name, patience, is_stream)
                 self._verified_names[url] = name
                 return reply
             except NoReply as error:
-                if error.contact == "hung" and not may_block:
+                if error.contact == "hung" and not (may_block or is_stream):
                     self._hung.add(url)
                 if not (error.is_wrong_name and names):
                     raise
@@ -223,7 +248,13 @@ class Access:
         return names
 
     async def _send(
-        self, url: str, path: str, secrets: Mapping[str, str], name: str, patience: float
+        self,
+        url: str,
+        path: str,
+        secrets: Mapping[str, str],
+        name: str,
+        patience: float,
+        is_stream: bool = False,
     ) -> Reply:
         request = httpx.Request(
             "GET",
@@ -240,7 +271,10 @@ class Access:
             with trio.fail_after(REPLY_TIME):
                 async with httpx.AsyncHTTPTransport(verify=verify, trust_env=False) as transport:
                     response = await transport.handle_async_request(request)
-                    body = await read_all(response.aiter_raw(), REPLY_BYTES_MAX)
+                    if is_stream:
+                        body = await _first_chunk(response.aiter_raw())
+                    else:
+                        body = await read_all(response.aiter_raw(), REPLY_BYTES_MAX)
         except MalformedMessage as error:
             raise NoReply("answered", f"the reply is {error}") from None
         except (httpx.HTTPError, trio.TooSlowError, OSError, UnicodeError) as error:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from http import HTTPStatus
 from typing import TypeVar
+from urllib.parse import quote
 
 import httpx
 import msgspec
@@ -138,8 +139,19 @@ class StateReader:
         given = (url for url, lead in self._leads.items() if lead.interest is Interest.GIVEN)
         return next((url for url in given if self._leads[url].name == name), None)
 
-    async def watch(self, is_enough: Callable[[Sequence[Reading]], bool]) -> list[Reading]:
-        """Read the cluster at regular intervals until the readings so far are enough."""
+    def requests_to(self, view: NodeView) -> NodeRequests:
+        """Return an object for further requests to a node that has answered."""
+        return NodeRequests(self._access, self.product, view.url, view.pool, has_replied=True)
+
+    async def watch(
+        self,
+        is_enough: Callable[[Sequence[Reading]], bool],
+        after_reading: Callable[[Sequence[Reading]], Awaitable[None]] | None = None,
+    ) -> list[Reading]:
+        """Read the cluster at regular intervals until the readings so far are enough.
+
+        `after_reading` is called before `is_enough`, and may send further requests.
+        """
         readings: list[Reading] = []
         while True:
             began = trio.current_time()
@@ -150,6 +162,8 @@ class StateReader:
                     for view in readings[-2].views
                 )
                 readings[-2] = replace(readings[-2], views=views)
+            if after_reading is not None:
+                await after_reading(readings)
             if is_enough(readings):
                 return readings
             await trio.sleep_until(began + INTERVAL)
@@ -202,7 +216,7 @@ class StateReader:
         return view
 
     async def _read_node(self, url: str, lead: _Lead) -> NodeView:
-        requests = _NodeRequests(self._access, self.product, url, lead.pool)
+        requests = NodeRequests(self._access, self.product, url, lead.pool)
         try:
             if lead.refusal:
                 raise NoReply("skipped", f"not contacted, since {lead.refusal}")
@@ -224,7 +238,7 @@ class StateReader:
 
     async def _read_cluster(self, view: NodeView) -> NodeView:
         assert self._api.read_cluster is not None
-        requests = _NodeRequests(self._access, self.product, view.url, view.pool, has_replied=True)
+        requests = self.requests_to(view)
         view = await self._api.read_cluster(requests, view)
         return replace(view, gaps=(*view.gaps, *requests.gaps))
 
@@ -350,7 +364,7 @@ def _spread(items: Sequence[T], count: int) -> Sequence[T]:
     return [items[index * len(items) // count] for index in range(count)]
 
 
-class _NodeRequests:
+class NodeRequests:
     """The `Requests` to one node. Only the first can raise `NoReply`; later ones leave a gap."""
 
     def __init__(
@@ -415,6 +429,29 @@ class _NodeRequests:
         # A failed RPC is status 500, but so is a rejected token in some versions.
         is_failure = reply.status == HTTPStatus.INTERNAL_SERVER_ERROR
         return Forwarded(False if is_failure and not _DENIAL.search(reply.body) else None)
+
+    async def relay(self, path: str, server_id: str) -> bool | None:
+        """Return whether a stream that the node must pass on to another server starts.
+
+        If the reply does not show that, return None and leave a gap.
+        """
+        try:
+            reply = await self._access.get(
+                self._url, path + quote(server_id, safe=""), self._pool, is_stream=True
+            )
+        except NoReply as error:
+            if error.contact == "hung":
+                return False
+            self.note_gap(path, str(error))
+            return None
+        if reply.status == HTTPStatus.OK and reply.body:
+            return True
+        is_denied = reply.status == HTTPStatus.FORBIDDEN or bool(_DENIAL.search(reply.body))
+        if reply.status == HTTPStatus.INTERNAL_SERVER_ERROR and not is_denied:
+            return False
+        problem = f"status {reply.status} {self._access.excerpt(reply.body)}".rstrip()
+        self.note_gap(path, problem, is_denied=is_denied)
+        return None
 
     def note_gap(self, path: str, problem: str, *, is_denied: bool = False) -> None:
         credentials = self._access.credentials

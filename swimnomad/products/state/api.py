@@ -7,6 +7,7 @@ from typing import NamedTuple, Protocol, TypeVar
 
 from swimnomad.base.names import Value
 from swimnomad.products.joining import Places
+from swimnomad.products.state.probe_counts import ProbeCounts
 from swimnomad.products.state.views import NodeView
 
 T = TypeVar("T")
@@ -95,6 +96,10 @@ class StateApi(Value, frozen=True, kw_only=True, eq=False):
     """Reads the node's local state."""
     read_cluster: Callable[[Requests, NodeView], Awaitable[NodeView]] | None = None
     """Adds the cluster-wide state. It is read from one node per leader."""
+    relay_path: str = ""
+    """A stream that a server passes on to the RPC port of the server whose ID is appended."""
+    read_probe_counts: Callable[[Requests, NodeView], Awaitable[ProbeCounts | None]] | None = None
+    """Reads a server's latest metrics interval. A product with Raft has this or `relay_path`."""
     filtered_header: str = ""
     """The header, in lower case, that marks a reply from which the ACLs have removed entries."""
     port_at: Places = ()

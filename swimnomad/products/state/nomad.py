@@ -36,6 +36,8 @@ _METRICS = "/v1/metrics"
 _FORWARDED = "/v1/status/leader"
 _OTHER_POOL = "/v1/status/leader?stale&region="
 """With `stale`, a server without a leader says so at once."""
+_RELAYED = "/v1/agent/monitor?log_level=error&server_id="
+"""The other server sends a heartbeat each second. `/v1/agent/host` would need `enable_debug`."""
 _BEFORE_KEYS = re.compile(r"0\.|1\.[0-6]\.")
 """The versions before Nomad 1.7, which added the public keys."""
 _NO_KEYS = (HTTPStatus.NOT_FOUND, HTTPStatus.NOT_IMPLEMENTED)
@@ -256,9 +258,11 @@ NOMAD_API = StateApi(
         _METRICS: "",
         _FORWARDED: "",
         _OTHER_POOL: "",
+        _RELAYED: "agent:read",
     },
     read_node=_read_node,
     read_cluster=_read_cluster,
+    relay_path=_RELAYED,
     tls_at=("tls.http",),
     variables=Variables(
         address="NOMAD_ADDR",

@@ -114,7 +114,7 @@ def _first_step(assessment: Assessment) -> str:
 
 
 def invariant_texts(assessment: Assessment) -> list[str]:
-    """Say how to find out more, which invariants lack data or have passed, and what no API shows.
+    """Say how to find out more, which invariants lack data or have passed, and what is not visible.
 
     This is left out after a fault, which hides others until it is repaired.
     """
@@ -130,9 +130,8 @@ def invariant_texts(assessment: Assessment) -> list[str]:
     if passed := [result.claim for result in assessment.invariants if result.status == "passed"]:
         sentences.append(f"Checked: {'; '.join(passed)}.")
     if assessment.blind_spots:
-        sentences.append(
-            f"Not checked, since no API shows it: {'; '.join(assessment.blind_spots)}."
-        )
+        blind_spots = "; ".join(assessment.blind_spots)
+        sentences.append(f"Not checked, since the readings do not show it: {blind_spots}.")
     return sentences
 
 

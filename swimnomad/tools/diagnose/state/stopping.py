@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from itertools import permutations
+from typing import Literal
+
+from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices
+from swimnomad.clusters.state.links import Link, LinkChecker, Links
 from swimnomad.clusters.state.reader import StateReader
 from swimnomad.errors import UsageError
 from swimnomad.products.product import Product
 from swimnomad.products.state.views import Reading
-from swimnomad.tools.diagnose.state.invariants import check
-from swimnomad.tools.diagnose.state.invariants.invariant import blind_spots_in, missing_in
 from swimnomad.tools.diagnose.state.model.cluster import Cluster
 from swimnomad.tools.diagnose.state.model.folding import clusters_in
 from swimnomad.tools.diagnose.state.model.node import Node
@@ -21,15 +24,23 @@ from swimnomad.tools.diagnose.state.result import Unread
 from swimnomad.tools.diagnose.state.tolerance import objections_to, reliable_voters
 from swimnomad.tools.diagnose.state.wording import named
 
+PENDING_TIME = 75.0
+"""Seconds for which a link that only needs more readings is watched, even without a timeout."""
+_ASK_THE_VOTERS = "Pass the address of each voter, with a token that may read its Raft state."
+
 
 class StopSafety(Value, frozen=True):
     """The answer for one node."""
 
-    is_safe: bool
+    verdict: Literal["safe", "unsafe", "unknown"]
     reason: str
-    unread: tuple[Unread, ...] = ()
     unchecked: tuple[str, ...] = ()
-    """Phrases for what the answer depends on, and could not be checked."""
+    """For an unknown verdict, the clauses of `reason` that say what could not be checked."""
+    decide: tuple[str, ...] = ()
+    """For an unknown verdict, sentences that say what would decide it."""
+    is_pending: bool = False
+    """Whether it is unknown only because the cluster has not been watched for long enough."""
+    unread: tuple[Unread, ...] = ()
 
 
 async def wait_safe_to_stop(reader: StateReader, node: str, timeout: float) -> StopSafety:
@@ -42,37 +53,61 @@ async def wait_safe_to_stop(reader: StateReader, node: str, timeout: float) -> S
         raise UsageError(
             f"--safe-to-stop checks a Raft quorum, and {reader.product.title} has none"
         )
-    answers: list[StopSafety] = []
+    checker, answers = LinkChecker(reader), list[StopSafety]()
+
+    async def judge(readings: Sequence[Reading]) -> None:
+        target = reader.url_of(node) or node
+        answers.append(await safety_of(reader.product, readings[-2:], target, checker))
 
     def is_enough(readings: Sequence[Reading]) -> bool:
-        answers.append(safety_of(reader.product, readings[-2:], reader.url_of(node) or node))
         if len(answers) == 1:  # One reading cannot tell a busy leader from a slow follower.
             return False
-        if answers[-1].is_safe:
-            return answers[-2].is_safe
-        return readings[-1].time - readings[0].time >= timeout
+        if answers[-1].verdict == "safe":
+            return answers[-2].verdict == "safe"
+        limit = max(timeout, PENDING_TIME) if answers[-1].is_pending else timeout
+        return readings[-1].time - readings[0].time >= limit
 
-    await reader.watch(is_enough)
+    await reader.watch(is_enough, after_reading=judge)
     return answers[-1]
 
 
-def safety_of(product: Product, readings: Sequence[Reading], target: str) -> StopSafety:
+async def safety_of(
+    product: Product, readings: Sequence[Reading], target: str, checker: LinkChecker
+) -> StopSafety:
     """Judge the last reading for a name, an IP address or a URL."""
     clusters = clusters_in(product, readings)
-    unread = tuple(unread_in(clusters))
+    electors: list[Node] = []
+    if found := _find(clusters, target):
+        cluster, stopping = found
+        healthy = [node for node in reliable_voters(cluster) if node not in stopping]
+        safety = _judge_quorum(cluster, stopping, healthy)
+        if safety.verdict == "safe" and cluster.leader in stopping:
+            electors = healthy
+    else:
+        safety = _unread_leader("no leader could be asked who the voters are")
+    links = await checker.check([node.view for node in electors])
+    if electors:
+        safety = _judge_election(cluster, electors, links, safety.reason)
+    return replace(safety, unread=tuple(unread_in(clusters)))
+
+
+def _find(clusters: Sequence[Cluster], target: str) -> tuple[Cluster, list[Node]] | None:
+    """Return a node's cluster and the voters that stop with it, or None if those are unknown."""
     for cluster in clusters:
         if stopping := [node for node in cluster.voters if target in _names_of(node)]:
-            return StopSafety(*_judge(cluster, stopping), unread, _unchecked(cluster))
+            return cluster, stopping
     # A name that is not a voter's may be one that could not be read.
     if not all(cluster.leader and cluster.observers for cluster in clusters):
-        return StopSafety(False, "no leader could be asked who the voters are", unread)
+        return None
     for cluster in clusters:
         if any(target in _names_of(node) for node in cluster.nodes.values()):
-            is_safe, reason = _judge(cluster, [])
-            reason = f"it is not a voter, and {reason}"
-            return StopSafety(is_safe, reason, unread, _unchecked(cluster))
+            return cluster, []
     voters = [node.name for cluster in clusters for node in cluster.voters]
     raise UsageError(f"unknown node {target!r}; the voters are {choices(target, voters)}")
+
+
+def _unread_leader(reason: str) -> StopSafety:
+    return StopSafety("unknown", reason, unchecked=(reason,), decide=(_ASK_THE_VOTERS,))
 
 
 def _names_of(node: Node) -> set[str]:
@@ -80,18 +115,28 @@ def _names_of(node: Node) -> set[str]:
     return {*names, node.host, node.raft_address, node.view.url} - {""}
 
 
-def _judge(cluster: Cluster, stopping: Sequence[Node]) -> tuple[bool, str]:
+def _judge_quorum(
+    cluster: Cluster, stopping: Sequence[Node], healthy: Sequence[Node]
+) -> StopSafety:
+    """Judge whether enough healthy voters remain."""
     if cluster.leader is None:
-        return False, "there is no leader"
-    healthy = [node for node in reliable_voters(cluster) if node not in stopping]
+        if cluster.reference is None or cluster.reference.raft.leader is None:
+            return _unread_leader("no server has said whether there is a leader")
+        return StopSafety("unsafe", "there is no leader")
     remaining = plural(len(healthy), "healthy voter") + (f" ({named(healthy)})" if healthy else "")
-    needed = f"{cluster.quorum} of {len(cluster.voters)} are needed"
-    reason = f"{remaining} would remain, and {needed}"
-    is_safe = len(healthy) >= cluster.quorum
-    if is_safe and cluster.leader in stopping:
-        reason += "; it is the leader, so writes pause for an election"
+    reason = f"{remaining} would remain, and {cluster.quorum} of {len(cluster.voters)} are needed"
+    if not stopping:
+        reason = f"it is not a voter, and {reason}"
     others = [node for node in cluster.voters if node not in (*stopping, *healthy)]
-    return is_safe, ". ".join([reason, *dict.fromkeys(_objections(cluster, others))])
+    reason = ". ".join([reason, *dict.fromkeys(_objections(cluster, others))])
+    if len(healthy) >= cluster.quorum:
+        return StopSafety("safe", reason)
+    faulty = objections_to(cluster)
+    unread = [node for node in others if node.key not in faulty]
+    if len(healthy) + len(unread) >= cluster.quorum:
+        unchecked = tuple(_objections(cluster, unread))
+        return StopSafety("unknown", reason, unchecked, decide=(_ASK_THE_VOTERS,))
+    return StopSafety("unsafe", reason)
 
 
 def _objections(cluster: Cluster, voters: Sequence[Node]) -> Iterator[str]:
@@ -107,6 +152,57 @@ def _objections(cluster: Cluster, voters: Sequence[Node]) -> Iterator[str]:
             yield f"{node.name} cannot be compared with the leader"
 
 
-def _unchecked(cluster: Cluster) -> tuple[str, ...]:
-    results = [result for results in check(cluster).values() for result in results]
-    return (*missing_in(results), *blind_spots_in(results))
+def _judge_election(
+    cluster: Cluster, electors: Sequence[Node], links: Links, reason: str
+) -> StopSafety:
+    """Judge whether the healthy voters can elect a successor, and add that to their `reason`."""
+
+    def quorum_with(is_usable: Callable[[Link], bool]) -> list[Node] | None:
+        usable = {pair for pair, link in links.items() if is_usable(link)}
+        return _connected(electors, cluster.quorum, usable)
+
+    if quorum := quorum_with(lambda link: link.works is True):
+        messages = "RPC requests" if cluster.api.relay_path else "gossip probes"
+        return StopSafety(
+            "safe",
+            f"{reason}. It is the leader, so writes pause for an election. {named(quorum)} answer"
+            f" each other's {messages}",
+        )
+    reason += ". It is the leader, and the other voters must reach each other to elect a new one"
+    ordered = [links[pair] for pair in permutations((node.view.url for node in electors), 2)]
+    if not quorum_with(lambda link: link.works is not False):
+        broken = [link for link in ordered if link.works is False]
+        return StopSafety("unsafe", f"{reason}, but {'; '.join(_problems(broken))}")
+    unknown = [link for link in ordered if link.works is None]
+    return StopSafety(
+        "unknown",
+        f"{reason}, but {'; '.join(_problems(unknown))}",
+        unchecked=_problems(unknown),
+        decide=tuple(dict.fromkeys(link.remedy for link in unknown)),
+        is_pending=bool(quorum_with(lambda link: bool(link.works) or link.is_pending)),
+    )
+
+
+def _problems(links: Sequence[Link]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(link.problem for link in links))
+
+
+def _connected(
+    nodes: Sequence[Node], count: int, links: Collection[tuple[str, str]]
+) -> list[Node] | None:
+    """Return `count` nodes that all have links to each other, or None if there are too few.
+
+    Both directions are needed, because only the node with the newest log can win the election.
+    """
+    if count == 0:
+        return []
+    for index, node in enumerate(nodes[: max(len(nodes) - count + 1, 0)]):
+        url = node.view.url
+        peers = [
+            other
+            for other in nodes[index + 1 :]
+            if (url, other.view.url) in links and (other.view.url, url) in links
+        ]
+        if (others := _connected(peers, count - 1, links)) is not None:
+            return [node, *others]
+    return None

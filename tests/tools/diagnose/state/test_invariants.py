@@ -3,6 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
+from swimnomad.clusters.state.links import LinkChecker
+from swimnomad.clusters.state.reader import StateReader
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.state.views import Autopilot, NodeView, Reading
 from swimnomad.tools.diagnose.descriptions import verdict_text
@@ -183,10 +185,8 @@ def test_nodes_behind_tunnels_are_healthy_although_dskit_does_not_name_them():
     assert edited(DSKIT, tunnel).verdict == "healthy"
 
 
-@pytest.mark.parametrize(
-    ("edit", "is_safe"), [(lambda view: view, True), (followers_list_each_other_as_failed, False)]
-)
-def test_leader_is_safe_to_stop_only_if_its_followers_list_each_other(edit, is_safe):
-    safety = safety_of(BY_NAME["consul"], edited_state(CONSUL, edit).readings, LEADER.name)
-    assert safety.is_safe is is_safe
-    assert "whether the followers can connect to each other" in " ".join(safety.unchecked)
+async def test_leader_is_unsafe_to_stop_if_its_followers_list_each_other_as_failed():
+    consul = BY_NAME["consul"]
+    readings = edited_state(CONSUL, followers_list_each_other_as_failed).readings
+    checker = LinkChecker(StateReader(consul, {}, finds_others=False))
+    assert (await safety_of(consul, readings, LEADER.name, checker)).verdict == "unsafe"

@@ -14,7 +14,7 @@ from reproduce.repairs.mistakes.manual_steps import AddServers, OpenPorts, Resum
 from reproduce.repairs.mistakes.outcomes import Loss, Outcome, Result, have_passed
 from reproduce.repairs.mistakes.premises import is_true
 from reproduce.repairs.mistakes.trial import try_seed
-from reproduce.repairs.rollout import roll
+from reproduce.repairs.rollout import gate_with_followers_apart, roll
 from reproduce.repairs.states import STATES
 from reproduce.repairs.trial import try_state
 from reproduce.testbed import PROGRAMS
@@ -51,6 +51,19 @@ def test_token_reaches_members_whose_certificates_verify():
     result = run_in_sandbox(try_state, "nomad-healthy-with-tls")
     assert (result["state"]["unread"], result["findings"]) == ([], [])
     assert len(result["state"]["nodes"]) == 3
+
+
+@on_testbed
+@pytest.mark.parametrize(
+    ("product", "is_raft_only"),
+    [
+        pytest.param("consul", False, marks=pytest.mark.needs("consul")),
+        pytest.param("nomad", True, marks=pytest.mark.needs("nomad")),
+    ],
+)
+def test_leader_is_not_safe_to_stop_while_its_followers_are_apart(product, is_raft_only):
+    statuses = run_in_sandbox(gate_with_followers_apart, product, is_raft_only)
+    assert statuses == {"leader": 1, "follower": 0, "reconnected": 0}
 
 
 @on_testbed

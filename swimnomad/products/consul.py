@@ -40,6 +40,7 @@ from swimnomad.products.product import (
     Profile,
     RejoinLimit,
     Shutdown,
+    VersionHints,
 )
 from swimnomad.products.state.consul import CONSUL_API, parse_members
 from swimnomad.products.syntax import hcl_blocks
@@ -294,6 +295,11 @@ CONSUL = Product(
         other_ports={8300: "RPC", 8500: "HTTP", 8501: "HTTPS", 8502: "gRPC", 8600: "DNS"},
         http_port=8500,
     ),
+    version_hints=(
+        VersionHints(
+            {"leave_fix": ""}, lambda version: (1, 7, 5) <= version < (1, 8) or version >= (1, 8, 1)
+        ),
+    ),
 )
 
 CONSUL_WAN = Product(
@@ -326,6 +332,7 @@ CONSUL_WAN = Product(
     ),
     serf=True,
     syntax=_syntax,
+    version_hints=CONSUL.version_hints,
     hints=CONSUL.hints._replace(
         port="port 8302",
         members="`consul members -wan`",

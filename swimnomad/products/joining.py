@@ -46,6 +46,7 @@ class Fact(enum.StrEnum):
     LISTED_IN = enum.auto()
     CLIENT_STATUS = enum.auto()
     MEMBER_COUNT = enum.auto()
+    PROBE_TIMING = enum.auto()
 
 
 class Joining(Value, frozen=True, kw_only=True):

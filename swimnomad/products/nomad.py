@@ -34,6 +34,7 @@ from swimnomad.products.product import (
     ProductHints,
     Profile,
     Shutdown,
+    VersionHints,
 )
 from swimnomad.products.state.nomad import NOMAD_API, parse_members
 from swimnomad.products.syntax import hcl_blocks
@@ -156,6 +157,7 @@ _LOGS = LogFormat(
     facts=(
         *(r"Advertise Addrs: .*Serf: (?P<advertise>\S+)", r"Bind Addrs: .*Serf: (?P<bind>\S+)"),
         *(r"Region: (?P<region>\S+) \(DC: (?P<datacenter>\S+)\)", "Server: (?P<role>true|false)"),
+        r"Version: '?v?(?P<version>[\d.]+)",
     ),
 )
 
@@ -219,9 +221,22 @@ NOMAD = Product(
         forget="If the old entry stays, run `nomad server force-leave -prune NAME`. That needs a"
         " leader, and a server loses its vote until it rejoins",
         prune="run `nomad server force-leave -prune NAME`",
-        leave_fix="a release with Serf 0.9.3 or later",
+        leave_fix="Nomad 1.0 or later",
         reunite=REUNITE_RAFT,
         other_ports={4646: "HTTP", 4647: "RPC"},
         http_port=4646,
+    ),
+    version_hints=(
+        # Source: nomad v1.0.0, go.mod, which requires Serf 0.9.3.
+        VersionHints({"leave_fix": ""}, lambda version: version >= (1, 0)),
+        # `-prune` came with hashicorp/nomad#18463.
+        VersionHints(
+            {
+                "prune": "",
+                "forget": "If the old entry stays, run `nomad server force-leave NAME`. That needs"
+                " a leader, and a server loses its vote until it rejoins",
+            },
+            lambda version: version < (1, 6, 3),
+        ),
     ),
 )

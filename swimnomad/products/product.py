@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from types import MappingProxyType
 from typing import Literal, NamedTuple
 
@@ -181,7 +181,7 @@ class ProductHints(NamedTuple):
     prune: str = "call `RemoveFailedNodePrune`"
     """How to remove a member from all member lists."""
     leave_fix: str = "Serf 0.9.3 or later"
-    """The releases that do not rebroadcast a leave without end."""
+    """The releases that do not rebroadcast a leave without end; empty if this is one of them."""
     raft_ids: str = "Once there is a leader, upgrade to `raft_protocol` 3, which uses IDs instead."
     new_id: str = ""
     """How to give a cloned node its own node ID."""
@@ -195,6 +195,15 @@ class ProductHints(NamedTuple):
     """Default ports that are mistaken for the gossip port, each with its purpose."""
     http_port: int = 0
     """The default port of the HTTP API that `diagnose URL` reads; 0 if it reads none."""
+
+
+class VersionHints(NamedTuple):
+    """The phrases that differ in some versions of a product."""
+
+    phrases: Mapping[str, str]
+    """Values for fields of `ProductHints`."""
+    applies_to: Callable[[tuple[int, ...]], bool]
+    """Returns whether a version, such as (1, 7, 3), needs these phrases."""
 
 
 class Product(Value, frozen=True, kw_only=True, eq=False):
@@ -278,7 +287,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     logs: LogFormat | None = None
     """How to recognise the product's logs; None for a library."""
     hints: ProductHints = ProductHints()
-    """The ports, settings and commands that advice names."""
+    """The ports, settings and commands that advice names, if the version is unknown."""
+    version_hints: tuple[VersionHints, ...] = ()
     launcher: Launcher | None = None
     """How to run the product on the `hosts` backend; None if that is not supported."""
     api: StateApi | None = None
@@ -331,6 +341,14 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     def differences(self, version: str) -> list[Earlier]:
         """Return how a version differs from the current release."""
         return [one for one in self.earlier if is_before(version, one.before)]
+
+    def hints_for(self, versions: Collection[tuple[int, ...]]) -> ProductHints:
+        """Return the hints for a cluster in which these versions were seen."""
+        phrases = self.hints._asdict()
+        for differing in self.version_hints:
+            if versions and all(map(differing.applies_to, versions)):
+                phrases |= differing.phrases
+        return ProductHints(**phrases)
 
     def defaults_for(self, profile: Profile) -> dict[str, object]:
         """Return the values that differ from those of a profile."""

@@ -144,13 +144,12 @@ def _echo_details(finding: Finding, *, all_repairs: bool) -> None:
 
 
 def _echo_cause(finding: Finding) -> None:
-    cause = descriptions.blame(finding.cause, finding.nodes)
-    echo_wrapped(f"Cause: {', '.join([cause, *descriptions.facts(finding)])}", indent="  ")
+    echo_wrapped(f"Cause: {', '.join(descriptions.facts(finding))}", indent="  ")
     if finding.impact:
         echo_wrapped(f"Impact: {finding.impact.summary}.", indent="  ")
-    if finding.alternatives:
-        others = (descriptions.blame(other.cause, other.nodes) for other in finding.alternatives)
-        echo_wrapped(f"Also possible: {', '.join(others)}", indent="  ")
+    label, others = descriptions.possible_causes(finding)
+    if others:
+        echo_wrapped(f"{label}: {others}", indent="  ")
     if finding.decide:
         echo_wrapped(f"To decide: {finding.decide}", indent="  ")
     directory = _long_directory([event.file for event in finding.evidence])

@@ -188,21 +188,16 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
         fit = min(fit, Fit.LIKELY)
     if rule.needs_two_views and case.has_one_view and not explanation.injected:
         fit = min(fit, Fit.PLAUSIBLE)
-    candidates = [(rule.cause, explanation.nodes)]
-    candidates += [(other.cause, other.nodes) for other in explanation.alternatives]
-    checks = [
-        f"For {cause}, {check}."
-        for cause, nodes in candidates
-        if (check := fill_template(case, RULES[cause].check, nodes))
+    own_check = explanation.check or fill_template(case, rule.check, explanation.nodes)
+    candidates = [(rule.cause, own_check)]
+    candidates += [
+        (other.cause, fill_template(case, RULES[other.cause].check, other.nodes))
+        for other in explanation.alternatives
     ]
+    checks = [f"For {cause}, {check}." for cause, check in candidates if check]
     if any(RULES[cause].is_probed for cause, _ in candidates):
         command = f"swimnomad probe ADDRESS --product {case.product.name}"
         checks.append(f"While the fault lasts, `{command}` tests every link.")
-    advice = explanation.advice or [
-        fill_template(case, text, explanation.nodes) for text in rule.advice
-    ]
-    if rule.may_merge and not explanation.injected and _has_led(case, explanation):
-        advice = [fill_template(case, "{reunite}."), *advice]
     return Finding(
         cause=rule.cause,
         nodes=tuple(explanation.nodes),
@@ -213,13 +208,24 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
         evidence=tuple(sorted(_representative(events), key=BY_TIME)),
         alternatives=tuple(explanation.alternatives),
         decide="" if fit is Fit.CERTAIN else " ".join(checks),
-        advice=tuple(filter(None, advice)),
+        advice=_advice(case, explanation) if fit in _CONFIDENCE else (),
         fault=explanation.fault,
         pool=case.pool,
-        is_tunable=rule.is_tunable and not explanation.injected,
+        is_tunable=rule.is_tunable and fit in _CONFIDENCE and not explanation.injected,
         impact=impact,
         is_harmless=rule.is_harmless,
     )
+
+
+def _advice(case: PoolCase, explanation: Explanation) -> tuple[str, ...]:
+    """Return the remedies for a cause. They may do harm unless the cause is established."""
+    rule = RULES[explanation.cause]
+    advice = explanation.advice or [
+        fill_template(case, text, explanation.nodes) for text in rule.advice
+    ]
+    if rule.may_merge and not explanation.injected and _has_led(case, explanation):
+        advice = [fill_template(case, "{reunite}."), *advice]
+    return tuple(filter(None, advice))
 
 
 def _has_led(case: PoolCase, explanation: Explanation) -> bool:

@@ -7,11 +7,13 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import filterfalse
 from typing import NamedTuple
 
+from swimnomad.base.durations import duration_text
 from swimnomad.base.prose import abbreviated, plural
 from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.configuration.values import port_in
 from swimnomad.products.joining import Fact
 from swimnomad.products.logs.messages import MessageKind, host_of
+from swimnomad.tools.diagnose.facts.probe_timing import probe_timings
 from swimnomad.tools.diagnose.facts.record import MemberStatus, NodeFacts, Role, list_items
 from swimnomad.tools.diagnose.findings import EVIDENCE_MAX, Confidence, Finding
 from swimnomad.tools.diagnose.model import LogEvent
@@ -201,6 +203,18 @@ def _replicas(nodes: Nodes) -> Problems:
                 yield [node], f"has {setting}, too few for a replication factor of {factor}"
 
 
+def _probe_timeout(nodes: Nodes) -> Problems:
+    for node in nodes:
+        for pool, interval, timeout in probe_timings(node):
+            if 0 < interval <= timeout:  # An interval of 0 turns probing off.
+                problem = (
+                    f"gives {pool.title} a probe timeout of {duration_text(timeout)} and a probe"
+                    f" interval of {duration_text(interval)}, which leaves no time for indirect"
+                    " probes. One lost packet then makes a healthy member suspect"
+                )
+                yield [node], problem
+
+
 def _bind_differs(nodes: Nodes) -> Problems:
     for node in nodes:
         bind, host = host_of(node.bind), host_of(node.advertise)
@@ -301,6 +315,9 @@ CHECKS = (
           decide="Check that this configuration is in effect."),
     Check("replicas", _replicas, [Fact.REPLICAS, Fact.REPLICATION_FACTOR],
           "Add replicas. A lower factor works too, but then one lost disk can lose data."),
+    Check("probe timeouts", _probe_timeout, [Fact.PROBE_TIMING],
+          "Set the probe timeout well below the probe interval, for example to half of it.",
+          decide="Check that these settings are in effect, and that no other file changes them."),
     Check("member lists", _separate_lists, [Fact.LISTED_IN], "{reunite}.", cause="split-view",
           decide="Check that the lists are complete, and from the same time and installation."),
     Check("member counts", _few_members, [Fact.MEMBER_COUNT, Fact.JOIN],

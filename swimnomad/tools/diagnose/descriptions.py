@@ -18,6 +18,7 @@ from swimnomad.tools.diagnose.next_step import next_step
 from swimnomad.tools.diagnose.reasoning.restarts import Restart, restarts_in
 from swimnomad.tools.diagnose.state.result import Assessment, Unread
 
+_NOT_ESTABLISHED = "not established"
 _DOUBTS_MAX = 5
 _RESTARTS_MAX = 5
 _QUIET_MIN = 60.0
@@ -227,7 +228,7 @@ def outages(findings: Sequence[Finding]) -> list[str]:
             if finding.confidence != "low":
                 blamed.append(blame(finding.cause, finding.nodes))
     return [
-        f"Outage: {text}. Cause: {abbreviated(blamed or ['not established'])}."
+        f"Outage: {text}. Cause: {abbreviated(blamed or [_NOT_ESTABLISHED])}."
         for text, blamed in causes.items()
     ]
 
@@ -258,11 +259,24 @@ def origin(group: Unexplained) -> str:
     return f"{plural(group.count, 'line')} from {writers}{about}{when}"
 
 
+def possible_causes(finding: Finding) -> tuple[str, str]:
+    """Return a label, and the causes that fit the evidence but are not established."""
+    causes = [blame(other.cause, other.nodes) for other in finding.alternatives]
+    if finding.confidence == "low":
+        return "Possible", ", ".join([blame(finding.cause, finding.nodes), *causes])
+    return "Also possible", ", ".join(causes)
+
+
 def facts(finding: Finding) -> list[str]:
-    """Return the confidence, time and pool of a finding, as short phrases."""
-    phrases = [f"{finding.confidence} confidence"]
+    """Return the cause, confidence, time and pool of a finding, as short phrases."""
+    phrases = [blame(finding.cause, finding.nodes), f"{finding.confidence} confidence"]
+    if finding.confidence == "low":
+        phrases = [_NOT_ESTABLISHED]
     if finding.start is not None and finding.end is not None:
-        phrases.append(period(finding.start, finding.end))
+        # The warnings about a fault can stop long before the fault does.
+        is_open = any(end is None for _, end in finding.fault.intervals)
+        first_seen = f"first seen {period(finding.start, finding.start)}"
+        phrases.append(first_seen if is_open else period(finding.start, finding.end))
     if finding.pool == "wan":
         phrases.append("WAN pool")
     return phrases

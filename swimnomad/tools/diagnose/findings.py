@@ -118,7 +118,9 @@ class Finding(Value, frozen=True):
     decide: str = ""
     """The log or command that would decide between the alternatives; empty if there are none."""
     advice: tuple[str, ...] = ()
-    """What to check or change for this product, one sentence or two each."""
+    """What to check or change for this product, one sentence or two each. A finding from log lines
+    has none if its confidence is low.
+    """
     fault: InferredFault = InferredFault()
     pool: Pool = "lan"
     is_tunable: bool = False

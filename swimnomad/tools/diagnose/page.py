@@ -73,17 +73,18 @@ def findings_page(
 
 
 def _finding(finding: Finding) -> Element:
-    facts = [f"Inferred cause: {descriptions.blame(finding.cause, finding.nodes)}"]
-    others = [descriptions.blame(other.cause, other.nodes) for other in finding.alternatives]
+    label, others = descriptions.possible_causes(finding)
     return tag(
         "section",
         tag("h3", descriptions.headline(finding)),
-        tag("p", " · ".join([*facts, *descriptions.facts(finding)]), class_="quiet"),
+        tag("p", f"Inferred cause: {' · '.join(descriptions.facts(finding))}", class_="quiet"),
         tag("p", tag("b", "Impact: "), f"{finding.impact.summary}.") if finding.impact else None,
-        tag("p", tag("b", "Also possible: "), ", ".join(others)) if others else None,
+        tag("p", tag("b", f"{label}: "), others) if others else None,
         tag("p", tag("b", "To decide: "), *with_code(finding.decide)) if finding.decide else None,
         *_evidence(finding),
-        tag("h4", descriptions.advice_title(finding)),
+        tag("h4", descriptions.advice_title(finding))
+        if finding.advice or finding.repairs
+        else None,
         *map(_repair, finding.repairs),
         tag("ul", *(tag("li", *with_code(advice)) for advice in finding.advice)),
         class_=f"finding {finding.confidence}",

@@ -12,8 +12,7 @@ from swimnomad.tools.diagnose.diagnosis import diagnose
 DIRECTORY = Path(__file__).with_name("excerpts")
 WRITER = "writer"
 FINDINGS = {
-    "intent-queue.log": ("overload", ["n1"], "joins and leaves"),
-    "invented-clock-skew.log": ("cluster-wide", [], "for about 4 h"),
+    "invented-clock-skew.log": ("cluster-wide", [], "for at least 4 h"),
     "join-http-port.log": ("join-failed", [], "10.0.0.2:8080 is for HTTP"),
     "left-but-told-to-leave.log": ("address-change", ["n2"], "its peers still listed it"),
     "loki-join-dns.log": ("join-failed", [], "publishNotReadyAddresses"),
@@ -81,6 +80,7 @@ def test_graceful_alertmanager_shutdown_is_not_a_fault(name):
     ("name", "count", "meaning"),
     [
         ("grafana-unknown-state-key.log", 1, "key"),
+        ("intent-queue.log", 2, "joins and leaves"),
         ("dskit-loki-caller", 4, "time"),
         ("dskit-mimir-caller", 4, "time"),
         ("nomad-heartbeats", 4, "heartbeat"),

@@ -108,12 +108,11 @@ def test_intermittently_reachable_node_is_diagnosed_as_packet_loss():
     assert (finding.cause, finding.nodes) == ("packet-loss", ("db",))
 
 
-@pytest.mark.parametrize(
-    ("failures", "confidence"), [([], "medium"), (seen_by_all(46, "Failed", OLD), "high")]
-)
-def test_inbound_blocked_confidence_depends_on_failure_events(failures, confidence):
+@pytest.mark.parametrize("failures", [[], seen_by_all(46, "Failed", OLD)])
+def test_inbound_blocked_has_medium_confidence_without_the_log_of_the_node(failures):
+    """A node that is cut off from only these peers gets the same lines in their logs."""
     (finding,) = findings_of([*ACCUSES_AND_IS_SUSPECTED, *failures])
-    assert (finding.cause, finding.confidence) == ("inbound-blocked", confidence)
+    assert (finding.cause, finding.confidence) == ("inbound-blocked", "medium")
 
 
 @pytest.mark.parametrize(("size", "faulty"), [(3, 2), (4, 2), (5, 3), (7, 3), (12, 4)])

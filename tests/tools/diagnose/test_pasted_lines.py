@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.tools.diagnose.analysis import analyse
-from swimnomad.tools.diagnose.descriptions import advice_title
 from swimnomad.tools.diagnose.reading.reader import read_texts
 
 WRITER = "pasted"
@@ -77,7 +76,6 @@ CASES = {
         "inbound-blocked",
         WRITER,
     ),
-    "is accused by one peer": (every(40, *[refuted("db")] * 5), "inbound-blocked", "db"),
     "is accused by many": (every(200, *map(refuted, "abcdb")), "pause", WRITER),
     "sees a confirmed failure": (
         [(0, suspect("db")), (4, marked("db", 2)), (4, member("Failed", "db"))],
@@ -138,6 +136,10 @@ def test_unconfirmed_failure_implicates_neither_side(more):
     assert findings_of([(0, suspect("db")), *more]) == []
 
 
+def test_refutations_of_one_accuser_implicate_neither_side():
+    assert findings_of(every(40, *[refuted("db")] * 5)) == []
+
+
 def test_mutual_suspicion_is_not_evidence_of_a_pause():
     unanswered = "memberlist: Failed fallback ping: read tcp 10.1.0.1:4->10.1.0.9:7946: i/o timeout"
     lines = [(second, text) for second in (3, 6, 9) for text in (unanswered, suspect("db"))]
@@ -186,7 +188,7 @@ def test_no_times_are_reported_without_timestamps():
 
 def test_braces_in_node_names_are_not_interpreted():
     (finding,) = findings_of(every(7, *[tcp_only("{port}")] * 3))
-    assert "to and from {port}:" in finding.advice[0]
+    assert "`tcpdump -n udp` on {port} and" in finding.decide
 
 
 @pytest.mark.parametrize(
@@ -204,4 +206,4 @@ def test_only_writer_is_not_blamed_for_peers_with_bridge_addresses():
     assert (finding.cause, finding.nodes) == ("bad-advertise-address", ("a", "b"))
     assert finding.confidence == "low"
     assert [one.nodes for one in finding.alternatives] == [(WRITER,)]
-    assert advice_title(finding).endswith("once this cause is confirmed")
+    assert finding.advice == ()

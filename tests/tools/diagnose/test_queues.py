@@ -73,23 +73,40 @@ def test_rebroadcast_leave_on_real_consul_names_the_member(name, confidence):
     (finding,) = diagnosis.findings
     assert (finding.cause, finding.nodes) == ("leave-storm", ("n4",))
     assert finding.confidence == confidence
-    prune, upgrade = finding.advice
+    prune, _, upgrade = finding.advice
     assert "consul force-leave -prune" in prune
     assert "Consul 1.7.5" in upgrade
     assert not any("duplicated" in note for note in diagnosis.clusters[0].logs.notes)
 
 
-def test_intent_warnings_alone_name_both_possible_causes():
-    (finding,) = diagnose(edited("consul-leave-storm", r".*\[INFO].*\n")).findings
-    assert finding.cause == "overload"
-    assert "many joins and leaves" in finding.advice[0]
-    assert "one leave is probably being rebroadcast" in finding.advice[0]
+@pytest.mark.parametrize(
+    "omitted", [r"\[INFO]", "Force leaving", "EventMemberLeave"], ids=["info", "second", "first"]
+)
+def test_full_intent_queue_without_a_repeated_leave_has_no_cause(omitted):
+    diagnosis = diagnose(edited("consul-leave-storm", rf".*{omitted}.*\n"))
+    assert not diagnosis.findings
+    assert "rebroadcast" not in diagnosis.unexplained[0].check
 
 
 def test_intent_queue_that_churn_has_filled_is_no_leave_storm():
     warning = "[WARN] serf: Intent queue depth (4200) exceeds limit (4096), dropping messages!"
-    causes = [one.cause for one in diagnose(serf_log(*churn(500), warning)).findings]
-    assert causes == ["overload"]
+    forced = "[INFO] agent: Force leaving node: node=n2"
+    quiet = ["[INFO] agent: Synced node info"] * 50
+    assert not diagnose(serf_log(*churn(500), *quiet, forced, warning)).findings
+    (finding,) = diagnose(serf_log(*churn(1), *quiet, forced, warning)).findings
+    assert finding.cause == "leave-storm"
+
+
+@pytest.mark.parametrize(
+    ("version", "is_affected"),
+    [("1.7.4", True), ("1.7.5", False), ("1.8.0", True), ("1.8.1", False), ("1.13.6", False)],
+)
+def test_leave_storm_follows_the_version_in_the_banner(version, is_affected):
+    inferred = diagnose(edited("consul-leave-storm", r"v1\.7\.3", version)).findings
+    assert [finding.cause for finding in inferred] == ["leave-storm"] * is_affected
+    (logged,) = diagnose(edited("consul-leave-storm-debug", r"v1\.7\.3", version)).findings
+    assert logged.cause == "leave-storm"
+    assert any("Upgrade" in sentence for sentence in logged.advice) == is_affected
 
 
 def test_normal_copies_of_many_leaves_are_no_leave_storm():

@@ -198,10 +198,9 @@ def test_instance_that_lost_all_peers_is_blamed_instead_of_them():
     diagnosis = diagnose(texts_of("mimir-no-rejoin"))
     assert blamed(diagnosis) == [("partition", "distributor-1")]
     assert diagnosis.clusters[0].logs.product == "mimir"
-    restart, rejoin, forget = diagnosis.findings[0].advice
-    assert "restart" in restart
-    assert "rejoin_interval" in rejoin
-    assert forget.startswith("Do not forget")
+    # One log does not show whether the peers still run.
+    assert diagnosis.findings[0].advice == ()
+    assert "distributor-1 rejoins them only when it is restarted" in diagnosis.findings[0].decide
 
 
 def test_peers_whose_failure_others_confirm_are_stale_ring_entries():

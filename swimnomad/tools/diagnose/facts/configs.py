@@ -20,6 +20,7 @@ from swimnomad.products.configuration.documents import ConfigDocument, ConfigEnt
 from swimnomad.products.configuration.settings import BLOCKS, detect_product
 from swimnomad.products.joining import Fact
 from swimnomad.products.product import Product
+from swimnomad.tools.diagnose.facts.probe_timing import probe_places
 from swimnomad.tools.diagnose.facts.record import NodeFacts, Statement
 
 _Setting = tuple[str, Statement]
@@ -85,6 +86,7 @@ def _in_service(entry: ConfigEntry) -> tuple[str, ...]:
 
 def _node(name: str, product: Product, settings: Iterable[_Setting]) -> NodeFacts:
     all_places = product.joining.places() | _CONTAINER
+    all_places[Fact.PROBE_TIMING] = probe_places(product)
     statements: dict[Fact, list[Statement]] = defaultdict(list)
     for key, statement in settings:
         for fact, places in all_places.items():

@@ -123,6 +123,8 @@ class NodeFacts(msgspec.Struct, eq=False):
     """Its status in `nomad node status`, such as `ready` or `down`."""
     member_count: int = 0
     """Number of members in its list, including itself, according to its metrics."""
+    probe_timing: tuple[tuple[str, str], ...] = ()
+    """The key and the text of each setting of a probe interval or a probe timeout."""
 
     @property
     def may_be_server(self) -> bool:
@@ -187,6 +189,8 @@ def _parse(fact: Fact, statements: Sequence[Statement]) -> object:
             return list_items(statements)
         case Fact.DEPRECATED_JOIN:
             return tuple(dict.fromkeys(source.key for source in statements))
+        case Fact.PROBE_TIMING:
+            return tuple((source.key, source.value) for source in statements)
         case Fact.LISTED_IN:
             return tuple(source.value for source in statements)
         case Fact.REPLICAS:

@@ -31,6 +31,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     accusers,
     events_of,
     having,
+    involvement,
     targets,
 )
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
@@ -90,7 +91,7 @@ def _set_congestion_aside(case: PoolCase) -> None:
 def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | None:
     """Return the cause that fits best, with those that fit nearly as well as alternatives."""
     opinions = _opinions(trouble, rules)
-    if not opinions:
+    if not opinions or _is_hearsay(trouble):
         return None
     (rule, best), *others = opinions
     fit, node = best.fit, trouble.node
@@ -115,6 +116,16 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
         fit = min(fit, Fit.PLAUSIBLE)
     events += best.events
     return Explanation(rule.cause, (node,), fit, best.summary, events, best.fault, alternatives)
+
+
+def _is_hearsay(trouble: Trouble) -> bool:
+    """Return whether the only symptoms are refutations between the node and one or two peers.
+
+    Those fit a fault of the peers, or of the paths to them, as well as a fault of the node.
+    """
+    refutations = trouble.both(Sign.REFUTED)
+    peers = involvement(refutations).keys() - {trouble.node}
+    return len(refutations) == len(trouble.symptoms) and len(peers) < SEVERAL
 
 
 def _rival(trouble: Trouble) -> str:

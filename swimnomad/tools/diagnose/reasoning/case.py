@@ -77,6 +77,8 @@ class PoolCase:
         self.pool = pool
         name = "consul-wan" if pool == "wan" else logs.product
         self.product = BY_NAME.get(name, BY_NAME["memberlist"])
+        self.hints = self.product.hints_for({node.version for node in logs.nodes if node.version})
+        """The phrases for advice, which suit the versions that were read."""
         settings = self.product.values()
         self.events = [event for event in logs.events if event.pool == pool]
         default = cast(float, settings["probe_interval"])

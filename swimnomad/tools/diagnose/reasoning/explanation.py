@@ -57,6 +57,8 @@ class Explanation:
     alternatives: Sequence[Alternative] = ()
     advice: Sequence[str] = ()
     """Finished sentences that replace the rule's advice."""
+    check: str = ""
+    """A finished clause that replaces the rule's check."""
     injected: tuple[float, float] | None = None
     """Its recorded start and end, if swimnomad has injected it."""
 

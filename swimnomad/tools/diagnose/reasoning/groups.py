@@ -31,6 +31,11 @@ class Grouping(NamedTuple):
     bridges: list[str]
     """The other nodes, which reach every group."""
 
+    @property
+    def is_one_node(self) -> bool:
+        """Whether all failures are between a single node and some of its peers."""
+        return len(self.groups) == 2 and len(self.groups[0]) == 1
+
 
 def grouping_of(
     pairs: Sequence[Pair], observers: Collection[str], regions: Mapping[str, str]
@@ -53,7 +58,8 @@ def grouping_of(
     bridge_bits = math.log2(math.comb(len(peers) + len(bridges), len(bridges)))
     for groups, group_bits in _candidates(peers, regions):
         grouping = Grouping(sorted(map(sorted, groups), key=lambda one: (len(one), one)), bridges)
-        needed = CHECKS_CERTAIN + group_bits + bridge_bits
+        # A lossy link would single out that node too, so choosing it costs nothing.
+        needed = CHECKS_CERTAIN + bridge_bits + (0 if grouping.is_one_node else group_bits)
         if len(groups) > 1 and _evidence(grouping, pairs) >= needed:
             return grouping
     return None
@@ -123,7 +129,9 @@ def _evidence(grouping: Grouping, pairs: Sequence[Pair]) -> float:
     crossing = sum(index[node] != index[other] for node, other in known)
     if crossing < CROSSING_MIN * len(pairs):
         return 0.0
-    links = math.comb(len(index) + len(grouping.bridges), 2)
+    size = len(index) + len(grouping.bridges)
+    # If one node is in all failures, the random loss may be on that node's own link.
+    links = size - 1 if grouping.is_one_node else math.comb(size, 2)
     cut = math.comb(len(index), 2) - sum(math.comb(len(group), 2) for group in grouping.groups)
     # Choosing which failures to dismiss as unrelated costs bits, as in `sides.split_of`.
     return crossing * math.log2(links / cut) - math.log2(math.comb(len(pairs), crossing))

@@ -27,7 +27,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     accusers,
     having,
 )
-from swimnomad.tools.diagnose.reasoning.wording import node_text
+from swimnomad.tools.diagnose.reasoning.wording import at_logs_end, node_text
 
 _SUPPRESSED = re.compile(r"\((\d{1,9}) more since the last such line\)")
 """The suffix with which swimnomad's agent counts repeated warnings."""
@@ -180,6 +180,13 @@ class Trouble:
     def is_gone(self) -> bool:
         """Whether the node was marked failed and had not come back when the logs end."""
         return bool(self.outages) and self.outages[-1].end is None
+
+    @property
+    def absence(self) -> str:
+        """A clause that says for how long the node has been gone; empty if it came back."""
+        if not self.is_gone:
+            return ""
+        return f" and was not back {at_logs_end(self.case, self.outages[-1].start)}"
 
     @cached_property
     def has_accused(self) -> bool:

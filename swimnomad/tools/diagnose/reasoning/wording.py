@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import math
+from collections.abc import Callable, Sequence
 from string import Formatter
 
 from swimnomad.base.prose import NAMES_SHOWN_MAX, listed
@@ -30,7 +31,7 @@ def fill_template(case: PoolCase, template: str, nodes: Sequence[str] = ()) -> s
     product = case.product
     multiplier = product.settings.get("suspicion_mult")
     values = {
-        **product.hints._asdict(),
+        **case.hints._asdict(),
         "node": nodes_text(case, nodes) if nodes else "each node",
         "transports": "UDP and TCP" if product.packets == "udp" else "TCP",
         "patience": f"a longer suspicion timeout (`{multiplier}`)" if multiplier else "",
@@ -41,24 +42,33 @@ def fill_template(case: PoolCase, template: str, nodes: Sequence[str] = ()) -> s
 
 
 def lasting(case: PoolCase, seconds: float, *, is_minimum: bool = False) -> str:
-    """Return ` for about 10 s`, or nothing if the duration is unknown or negligible."""
-    if not case.logs.timed or seconds < 1:
-        return ""
-    precision = "at least" if is_minimum else "about"
-    for unit, size in (("h", 3600), ("min", 60)):
-        if seconds >= 2 * size:
-            return f" for {precision} {seconds / size:.0f} {unit}"
-    return f" for {precision} {seconds:.0f} s"
+    """Return ` for about 10 s`, or nothing if the duration is unknown or negligible.
 
-
-def reaches_log_ends(case: PoolCase, start: float, end: float) -> bool:
-    """Return whether a period may have started before the logs do, or may outlast them."""
-    return start - case.logs.start <= case.slack or case.logs.end - end <= case.slack
+    Unless `is_minimum`, the logs must show the end. For a run of symptoms, use `lasting_between`.
+    """
+    text = _duration(case, seconds, math.floor if is_minimum else round)
+    return text and f" for {'at least' if is_minimum else 'about'} {text}"
 
 
 def lasting_between(case: PoolCase, start: float, end: float) -> str:
-    """Like `lasting`, for a period of symptoms that the logs may show only in part."""
-    return lasting(case, end - start, is_minimum=reaches_log_ends(case, start, end))
+    """Like `lasting`, from the first symptom to the last. Only a quiet period shows the end."""
+    is_cut = start - case.logs.start <= case.slack or case.logs.end - end <= case.gap
+    return lasting(case, end - start, is_minimum=is_cut)
+
+
+def at_logs_end(case: PoolCase, start: float) -> str:
+    """Return `when the logs end, 9 min later`, for an episode that has no end in the logs."""
+    text = _duration(case, case.logs.end - start, round)
+    return f"when the logs end, {text} later" if text else "when the logs end"
+
+
+def _duration(case: PoolCase, seconds: float, rounded: Callable[[float], int]) -> str:
+    if not case.logs.timed or seconds < 1:
+        return ""
+    for unit, size in (("h", 3600), ("min", 60)):
+        if seconds >= 2 * size:
+            return f"{rounded(seconds / size)} {unit}"
+    return f"{rounded(seconds)} s"
 
 
 def capitalised(text: str) -> str:

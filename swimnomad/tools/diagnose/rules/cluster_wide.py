@@ -34,7 +34,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     targets,
 )
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
-from swimnomad.tools.diagnose.reasoning.wording import lasting
+from swimnomad.tools.diagnose.reasoning.wording import lasting_between
 
 SCATTERED_GAPS = 8
 """Occasional failures within this many gaps of each other count as one period of loss."""
@@ -139,7 +139,7 @@ def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanatio
     nodes = plural(len({*accusers(failures), *targets(failures)}), "node")
     what = "probe" if having(failures, *PROBE_FAILURES) else "message"
     happened = f"{plural(len(failures), what)} among {nodes} failed"
-    happened += lasting(case, failures[-1].time - failures[0].time + case.interval)
+    happened += lasting_between(case, failures[0].time - case.interval, failures[-1].time)
     events = events_of(symptoms)
     is_clear = len(accusers(failures)) >= SEVERAL and len(failures) > SOME
     fit = Fit.CERTAIN if is_clear else Fit.PLAUSIBLE

@@ -78,10 +78,7 @@ def _judge_outage(trouble: Trouble, fault: InferredFault) -> Assessment:
     case, name, log = trouble.case, trouble.name, trouble.log
     start, end = trouble.outages[0]
     happened = f"{name} stopped responding"
-    if trouble.is_gone:
-        happened += " and was not back when the logs end"
-    else:
-        happened += lasting(case, (end or start) - start)
+    happened += trouble.absence or lasting(case, (end or start) - start)
     if log and any(abs(stop - trouble.start) <= case.gap for stop in log.stops):
         summary = f"{name} was shut down without leaving the cluster, so its peers marked it failed"
         return Assessment(Fit.PLAUSIBLE, summary, fault)
@@ -94,7 +91,9 @@ def _judge_outage(trouble: Trouble, fault: InferredFault) -> Assessment:
         # Without Serf, a node that is cut off may log nothing after its last failed probe.
         is_shown = len(witnesses) > 1 and not trouble.has_accused
         fit = Fit.CERTAIN if is_shown or trouble.is_refused else Fit.PLAUSIBLE
-        return Assessment(fit, f"{happened}; its own log ends then, so it crashed", fault)
+        return Assessment(
+            fit, f"{happened}; its own log ends when it stopped, so it crashed", fault
+        )
     return _judge_by_peers(trouble, happened, fault)
 
 

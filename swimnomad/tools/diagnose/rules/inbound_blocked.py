@@ -71,8 +71,8 @@ def _judge_accusations(trouble: Trouble, fault: InferredFault, *, has_refuted: b
         return Assessment(Fit.PLAUSIBLE, summary, fault)
     # A newcomer's address may be wrong.
     is_clear = len(trouble.inbound(Sign.SUSPECT)) > 1 and not trouble.is_newcomer
-    # Without its log, only being marked failed shows that it refuted nothing.
-    is_clear &= trouble.log is not None or bool(trouble.inbound(Sign.FAILED))
+    # Only its own log shows that it refuted nothing.
+    is_clear &= trouble.log is not None
     fit = Fit.CERTAIN if is_clear else Fit.LIKELY
     return Assessment(fit, summary, fault, is_shown=len(targets(heard)) > 1)
 

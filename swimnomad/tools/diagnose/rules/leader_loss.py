@@ -15,6 +15,8 @@ from swimnomad.tools.diagnose.reasoning.rule import Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import node_text
 
+_MISSED_HEARTBEATS = (MessageKind.ELECTION, MessageKind.STEPPED_DOWN)
+
 
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield one explanation for all remaining elections."""
@@ -51,7 +53,9 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     else:
         nodes = []
         summary = f"The leader was lost {count}, and these logs show no fault that explains it"
-    fit = Fit.LIKELY if len(periods) >= SEVERAL and not nodes else Fit.PLAUSIBLE
+    # A leader that meets a higher term, as when two clusters merge, has missed no heartbeat.
+    is_stall = all(period.events[0].kind in _MISSED_HEARTBEATS for period in periods)
+    fit = Fit.LIKELY if len(periods) >= SEVERAL and is_stall and not nodes else Fit.PLAUSIBLE
     fault = InferredFault(tuple((period.start, period.end) for period in periods))
     yield Explanation("leader-loss", nodes, fit, summary, events, fault)
 

@@ -1,12 +1,13 @@
 """The members keep rebroadcasting a leave, which fills Serf's intent queue.
 
 Before 0.9.3, Serf takes each copy of a second leave of the same member for news
-(hashicorp/serf#606). At debug level, every copy is logged. At info level, the intent queue is far
-deeper than the joins and leaves in the log can explain.
+(hashicorp/serf#606). At debug level, every copy is logged. At info level, a member that had left
+is forced to leave, and the intent queue then gets far deeper than the joins and leaves can explain.
 """
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Iterator, Sequence
 from operator import attrgetter
@@ -45,17 +46,29 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         summary += ", and filled Serf's intent queue" if warnings else ""
         fault = InferredFault(((start, end),))
         yield Explanation("leave-storm", nodes, Fit.CERTAIN, summary, [*copies, *warnings], fault)
-    elif warnings and _is_unaccounted_for(case, warnings):
+    elif warnings and case.hints.leave_fix and _is_unaccounted_for(case, warnings):
         start, end = warnings[0].time, warnings[-1].time
-        leaves = between(case.of_kind(MessageKind.LEFT), start - DRAIN_TIME, start)
-        nodes = list(grouped(leaves, attrgetter("subject")))
-        whose = f"the leave of {nodes[0]}" if len(nodes) == 1 else "a leave"
-        summary = (
-            f"Serf's intent queue held up to {max(map(_depth, warnings)):,} messages, far more than"
-            f" the logged joins and leaves explain, so {whose} is probably being rebroadcast"
-        )
-        fault = InferredFault(((start, end),))
-        yield Explanation("leave-storm", nodes, Fit.LIKELY, summary, [*leaves, *warnings], fault)
+        if leaves := list(_repeated_leaves(case, start - DRAIN_TIME, start)):
+            nodes = list(grouped(leaves, attrgetter("subject")))
+            summary = (
+                f"After a force-leave of {nodes_text(case, nodes)}, which had left already, Serf's"
+                f" intent queue held up to {max(map(_depth, warnings)):,} messages. That is far"
+                " more than the logged joins and leaves explain, so the second leave is probably"
+                " being rebroadcast"
+            )
+            fault, events = InferredFault(((start, end),)), [*leaves, *warnings]
+            yield Explanation("leave-storm", nodes, Fit.LIKELY, summary, events, fault)
+
+
+def _repeated_leaves(case: PoolCase, start: float, end: float) -> Iterator[LogEvent]:
+    """Yield the force-leaves in a period of members that had left, each after that leave."""
+    for line in between(case.of_kind(MessageKind.OTHER), start, end):
+        if has_id(line, "force-leave"):
+            leaves = between(case.about(line.subject, MessageKind.LEFT), -math.inf, line.time)
+            # The force-leave of a failed member logs its first leave at the same moment.
+            earlier = [leave for leave in leaves if leave.time < line.time - case.slack]
+            if earlier and case.rejoin_time(line.subject, earlier[-1].time) > line.time:
+                yield from (earlier[-1], line)
 
 
 def _excess_copies(case: PoolCase) -> list[LogEvent]:
@@ -94,9 +107,9 @@ RULE = Rule(
     order=4,
     searches=((SearchStage.MESSAGES, search),),
     advice=(
-        "Prune the member that has left: {prune}. That may time out, but the queues then drain."
-        " A force-leave without pruning can start the rebroadcasts.",
-        "Upgrade to {leave_fix}, which stops the rebroadcasts.",
+        "Prune the member that has left: {prune}. That may time out, but the queues then drain.",
+        "Do not force a member to leave that has left already, which can start the rebroadcasts.",
+        "Upgrade any older member to {leave_fix}, which stops the rebroadcasts.",
     ),
     check="set the log level to debug, and see whether `messageLeaveType` repeats for one member",
 )

@@ -33,7 +33,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     targets,
 )
 from swimnomad.tools.diagnose.reasoning.trouble import BLOCKED_RATE, Trouble
-from swimnomad.tools.diagnose.reasoning.wording import lasting, node_text, nodes_text
+from swimnomad.tools.diagnose.reasoning.wording import lasting_between, node_text, nodes_text
 
 TIMEOUTS_PER_FAILURE = 1.5
 """Lost direct pings per failed probe above which indirect pings clearly get through."""
@@ -62,8 +62,8 @@ def search_groups(case: PoolCase) -> Iterator[Explanation]:
         case.explain_with_aftermath(symptoms)
         summary = (
             f"{plural(len(burst), 'probe')} between {nodes_text(case, split.small)} and the other"
-            f" nodes failed{lasting(case, end - start)}, while other messages got through; the path"
-            " between these groups loses packets in one direction or both"
+            f" nodes failed{lasting_between(case, start, end)}, while other messages got through;"
+            " the path between these groups loses packets in one direction or both"
         )
         sides = tuple(split.small), tuple(split.large)
         fault = InferredFault(((start - case.interval, end),), sides=sides)
@@ -89,7 +89,8 @@ def search_sends(case: PoolCase) -> Iterator[Explanation]:
         case.explain_with_aftermath(symptoms, node)
         summary = (
             f"{plural(count, 'packet')} to or from {node_text(case, node)} timed out"
-            f"{lasting(case, end - start)} while most probes succeeded, so its link loses packets"
+            f"{lasting_between(case, start, end)} while most probes succeeded, so its link loses"
+            " packets"
         )
         fit = Fit.LIKELY if len(accusers(burst)) > 1 else Fit.PLAUSIBLE
         if min(len(accusers(burst)), len(targets(burst))) >= SEVERAL:
@@ -110,12 +111,23 @@ def judge(trouble: Trouble) -> Assessment | None:
     loss = _loss_for(rate if rate is not None else RATE_ASSUMED)
     fault = InferredFault(intervals=trouble.periods, loss=loss, is_udp_only=not suspicions)
     count = plural(failures or len(timeouts) or len(refutations), "probe")
-    summary = (
-        f"{count} to or from {trouble.name} failed{lasting(case, trouble.end - trouble.start)}"
-        " while other messages got through, so its link loses or delays packets"
-    )
-    is_shown = failures >= SOME and trouble.stands_out
+    duration = lasting_between(case, trouble.start, trouble.end)
+    summary = f"{count} to or from {trouble.name} failed{duration} while other messages got through"
+    is_shown = failures >= SOME and trouble.stands_out and _are_paths_open(trouble)
+    summary += ", so its link loses or delays packets" if is_shown else ""
     return Assessment(_fit(trouble), summary, fault, is_shown=is_shown)
+
+
+def _are_paths_open(trouble: Trouble) -> bool:
+    """Return whether TCP pings show that the failing paths carry some packets.
+
+    Refutations do not show that, because other peers relay them around a blocked path.
+    """
+    connected, suspicions = trouble.both(Sign.TCP_ONLY, Sign.UNANSWERED), trouble.both(Sign.SUSPECT)
+    if not trouble.case.has_tcp_pings or len(connected) > len(suspicions):
+        return True
+    failing = {frozenset(suspicion.pair) for suspicion in suspicions}
+    return any(frozenset(ping.pair) in failing for ping in connected)
 
 
 def _fit(trouble: Trouble) -> Fit:

@@ -1,4 +1,4 @@
-"""Several groups of nodes cannot reach each other.
+"""Several groups of nodes cannot reach each other. One group may be a single node.
 
 If other nodes reach all groups, as in a hub-and-spoke network, they relay the refutations. Members
 then flap as they do under packet loss, but no probe fails within a group or with those nodes, and
@@ -34,8 +34,8 @@ from swimnomad.tools.diagnose.reasoning.wording import lasting_between, nodes_te
 GROUPS_SHOWN_MAX = 6
 CONCURRENT_MIN = 0.75
 """The fraction of the pairs of groups that must have been cut off at the same time."""
-TCP_ONLY_MAX = 0.1
-"""Probes that succeed only over TCP, per suspicion, from which the paths are merely lossy."""
+CONNECTED_MAX = 0.1
+"""TCP pings that connect, per suspicion, from which the paths are lossy or a node is paused."""
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -49,9 +49,10 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         nearby = case.unexplained(start - case.slack, end + case.linger)
         window = [line for line in nearby if line.target not in down]
         suspicions = having(window, Sign.SUSPECT)
-        is_lossy = len(having(window, Sign.TCP_ONLY)) > TCP_ONLY_MAX * len(suspicions)
+        connected = having(window, Sign.TCP_ONLY, Sign.UNANSWERED)
+        is_open = len(connected) > CONNECTED_MAX * len(suspicions)
         pairs = [line.pair for line in window if _is_own_failure(case, line)]
-        if len(suspicions) < PLENTY or is_lossy or not pairs:
+        if len(suspicions) < PLENTY or is_open or not pairs:
             continue
         observers = set(case.observers(start)) & case.members - down
         grouping = grouping_of(pairs, observers, regions)
@@ -75,9 +76,11 @@ def _explain(
     index = {node: number for number, group in enumerate(groups) for node in group}
     probes = having(window, Sign.SUSPECT)
     crossing = [probe for probe in probes if _crosses(probe, index)]
-    # Nodes that only others accuse may be down, and a single node has rules of its own.
-    silent = [group for group in groups if set(accusers(crossing)).isdisjoint(group)]
-    if silent or (len(groups) < SEVERAL and len(groups[0]) == 1):
+    # Nodes that only others accuse may be down.
+    if any(set(accusers(crossing)).isdisjoint(group) for group in groups):
+        return None
+    # One or two failing links also fit a slow node, whose other peers have not probed it yet.
+    if grouping.is_one_node and len(groups[1]) < SEVERAL:
         return None
     start, end = crossing[0].time, crossing[-1].time
     refutations = having(case.unexplained(start, end - case.gap), Sign.REFUTED)
@@ -88,7 +91,7 @@ def _explain(
     symptoms = [line for line in window if line.sign is not Sign.SUSPECT or _crosses(line, index)]
     case.explain_with_aftermath(symptoms)
     summary = (
-        f"{_groups_text(case, groups, regions)} could not reach each other"
+        f"{_groups_text(case, grouping, regions)} could not reach each other"
         f"{lasting_between(case, start, end)}: {plural(len(crossing), 'probe')} between them failed"
     )
     if is_relayed:
@@ -99,7 +102,8 @@ def _explain(
     intervals = ((start - case.interval, end if is_over else None),)
     fault = InferredFault(intervals, sides=tuple(map(tuple, groups)))
     cause = "partial-mesh" if is_relayed else "partition"
-    nodes = [node for group in (groups if is_relayed else groups[:-1]) for node in group]
+    are_all_at_fault = is_relayed and not grouping.is_one_node
+    nodes = [node for group in (groups if are_all_at_fault else groups[:-1]) for node in group]
     # A TCP ping that is under way when the paths return succeeds too, so the end does not count.
     passed = (line for line in having(window, Sign.TCP_ONLY) if line.time < end - case.slack)
     is_leaky = any(_crosses(line, index) for line in passed)
@@ -120,8 +124,12 @@ def _is_simultaneous(probes: Sequence[Symptom], index: Mapping[str, int]) -> boo
     return len(concurrent) >= CONCURRENT_MIN * len(links)
 
 
-def _groups_text(case: PoolCase, groups: Sequence[list[str]], regions: Mapping[str, str]) -> str:
+def _groups_text(case: PoolCase, grouping: Grouping, regions: Mapping[str, str]) -> str:
     """Return `5 regions (a, b, c, d and e)`, or else the groups with some of their nodes."""
+    groups = grouping.groups
+    if grouping.is_one_node:
+        (node,), peers = groups
+        return f"{node} and {len(peers):,} of its peers ({nodes_text(case, peers)})"
     names = [{regions.get(node, "") for node in group} for group in groups]
     labels = sorted({name for own in names for name in own} - {""})
     if len(labels) == len(groups) and all(len(own) == 1 for own in names):

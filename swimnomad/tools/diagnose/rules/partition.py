@@ -34,6 +34,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 )
 from swimnomad.tools.diagnose.reasoning.trouble import PASSES_MAX, Trouble
 from swimnomad.tools.diagnose.reasoning.wording import (
+    at_logs_end,
     fill_template,
     lasting,
     lasting_between,
@@ -47,6 +48,10 @@ _ISOLATED = (
     "Check that {join} resolves to running instances, then restart {node}.",
     "{rejoin}, so that it rejoins by itself next time.",
     "Do not forget the other instances on the `/ring` page: that only hides the fault.",
+)
+_ISOLATED_CHECK = (
+    "see whether {join} resolves to running instances. If it does, {node} rejoins them only when"
+    " it is restarted"
 )
 
 
@@ -83,7 +88,10 @@ def search_isolated(case: PoolCase) -> Iterator[Explanation]:
         fault = InferredFault(((marks[0].time, None),), sides=((node,), peers))
         advice = [fill_template(case, text, [node]) for text in _ISOLATED]
         events, others = [*events_of(symptoms), *later], [Alternative("crash", peers)]
-        yield Explanation("partition", (node,), Fit.LIKELY, summary, events, fault, others, advice)
+        check = fill_template(case, _ISOLATED_CHECK, [node])
+        yield Explanation(
+            "partition", (node,), Fit.LIKELY, summary, events, fault, others, advice, check
+        )
 
 
 def _explain(case: PoolCase, probes: list[Symptom], down: set[str]) -> Explanation | None:
@@ -127,7 +135,7 @@ def _explain(case: PoolCase, probes: list[Symptom], down: set[str]) -> Explanati
     summary = (
         f"The network split{lasting(case, (healed or start) - start)}, separating"
         f" {nodes_text(case, small)} from the other {plural(len(large), 'node')}; {reason}."
-        f" {_outcome(case, side, healed)}"
+        f" {_outcome(case, side, start, healed)}"
     )
     fault = InferredFault(((start - case.interval, healed),), sides=(tuple(small), tuple(large)))
     return Explanation("partition", small, fit, summary, events_of(symptoms), fault, alternatives)
@@ -138,9 +146,9 @@ def _crossing(symptoms: Sequence[Symptom], side: set[str]) -> list[Symptom]:
     return [line for line in symptoms if (line.event.writer in side) != (line.target in side)]
 
 
-def _outcome(case: PoolCase, side: set[str], healed: float | None) -> str:
+def _outcome(case: PoolCase, side: set[str], start: float, healed: float | None) -> str:
     if healed is None:
-        return "It had not healed when the logs end"
+        return f"It had not healed {at_logs_end(case, start)}"
     if _has_merged(case, side, healed):
         return "It has healed"
     return "The network has recovered, but the logs do not show that the sides merged again"
@@ -246,10 +254,11 @@ def judge(trouble: Trouble) -> Assessment | None:
         return None
     sides = (trouble.node,), tuple(sorted(case.members - {trouble.node}))
     fault = InferredFault(tuple(trouble.outages) or trouble.periods, sides=sides)
-    duration = lasting_between(case, trouble.start, trouble.end)
+    # Peers stop probing a node once it is marked failed, so the symptoms end before the fault.
+    duration = "" if trouble.is_gone else lasting_between(case, trouble.start, trouble.end)
     if len(lengths := list(_spells(trouble))) > 1:
         duration = f" about {times(len(lengths))}{lasting(case, median(lengths))} each"
-    summary = f"{name} was cut off from the network{duration}"
+    summary = f"{name} was cut off from the network{duration}{trouble.absence}"
     if trouble.heard_accusations and not trouble.cannot_send:
         return None
     if accused and suspicions:

@@ -64,6 +64,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     lengths = [end - start for start, end in pauses if end is not None]
     happened = f"{name} stopped responding{f' {times(count)}' if count > 1 else ''}"
     happened += lasting(case, median(lengths)) if lengths else ""
+    happened += trouble.absence
     # A probe that was under way when the pause began fails when it ends.
     is_quiet = len(trouble.outbound(*PROBE_FAILURES)) <= count
     if trouble.unanswered_rate >= UNANSWERED_LIKELY:

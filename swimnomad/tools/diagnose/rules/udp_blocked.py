@@ -28,7 +28,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
     targets,
 )
 from swimnomad.tools.diagnose.reasoning.trouble import BLOCKED_RATE, Trouble
-from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
+from swimnomad.tools.diagnose.reasoning.wording import lasting_between, nodes_text
 
 CLEAR_RATE = 0.85
 """The estimated rate of failed probes that leaves no doubt; the estimate is rarely exactly 1."""
@@ -54,8 +54,8 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         case.explain_with_aftermath(burst)
         summary = (
             f"{plural(len(burst), 'probe')} from {nodes_text(case, split.small)} to the other nodes"
-            f" and back succeeded only over TCP{lasting(case, end - start)}, so UDP is blocked"
-            " between these groups"
+            f" and back succeeded only over TCP{lasting_between(case, start, end)}, so UDP is"
+            " blocked between these groups"
         )
         sides = tuple(split.small), tuple(split.large)
         fault = InferredFault(((start - case.interval, end),), sides=sides)
@@ -87,7 +87,7 @@ def judge(trouble: Trouble) -> Assessment | None:
     peers = accusers(trouble.inbound(Sign.TCP_ONLY)) + targets(trouble.outbound(Sign.TCP_ONLY))
     count = len(set(peers))
     others = plural(count, "peer") if count > 1 else nodes_text(trouble.case, peers[:1])
-    duration = lasting(trouble.case, trouble.end - trouble.start)
+    duration = lasting_between(trouble.case, trouble.start, trouble.end)
     summary = (
         f"{plural(len(tcp_only), 'probe')} between {name} and {others}"
         f" succeeded only over TCP{duration}, so UDP is blocked"

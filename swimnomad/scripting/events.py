@@ -42,7 +42,7 @@ class EventRecord(TypedDict):
     | `leader` | `node` became leader; None: there is none | | term | region |
     | `user-event` | `node` received a user event | | | its name |
     | `operation` | a client called the server `node` | `ok`, `failed`, `indeterminate` | latency in seconds | `read`, `write` |
-    | `check` | a check ended | `passed`, `failed` | | what was measured |
+    | `check` | a check ended | `passed`, `failed`, `unknown` | | what was measured |
     | `error` | `node` reported an error | | | message |
     | `log` | the application on `node` logged a line | level | | logger and message |
     """  # noqa: E501 - a table cannot be wrapped
@@ -137,8 +137,8 @@ def _events(line: record.RecordLine, names: Mapping[int, str]) -> Iterator[Event
             yield row("leader", leader, value=term, detail=region)
         case record.OperationLine(_, server, action, result, latency):
             yield row("operation", server, result, latency, action)
-        case record.CheckLine(_, _, passed, _, measured):
-            yield row("check", status="passed" if passed else "failed", detail=measured)
+        case record.CheckLine():
+            yield row("check", status=line.outcome, detail=line.measured)
         case record.AppLogLine(_, node, level, text):
             yield row("log", node, level, detail=text)
         case record.ErrorLine(_, source, text):

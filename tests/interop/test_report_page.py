@@ -15,7 +15,12 @@ from swimnomad.tools.report.page import write_page
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.recorder import Recorder
 from tests.interop.browser import Tab, open_tab
-from tests.tools.report.records import write_crowd, write_followed, write_frozen_leader
+from tests.tools.report.records import (
+    write_crowd,
+    write_followed,
+    write_frozen_leader,
+    write_unknown,
+)
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
 
@@ -123,6 +128,17 @@ async def open_page_of(tab: Tab, record: Path) -> None:
     await tab.open(page.as_uri())
     await tab.until(DRAWN)
     assert await tab.evaluate(DRAWN) == "drawn", tab.complaints
+
+
+async def test_report_shows_an_unknown_check(tmp_path: Path) -> None:
+    write_unknown(record := tmp_path / "unknown.jsonl")
+    with trio.fail_after(LIMIT):
+        async with open_tab("about:blank", tmp_path / "browser") as tab:
+            await open_page_of(tab, record)
+            assert await text_of(tab, "#outcome") == "UNKNOWN 1 of 2 checks unknown: converged"
+            assert "converged UNKNOWN" in await text_of(tab, "#checks tbody tr")
+            mark = "document.querySelector('#timeline .check.unknown').textContent"
+            assert await tab.evaluate(mark) == "?"
 
 
 async def test_report_shows_paused_leader(tmp_path: Path) -> None:

@@ -46,7 +46,7 @@ duration: 14s
 def test_failed_set_up_is_reported_once():
     lines = report_lines(simulate_built_in("kill-one", "steps[0].timeout=1ms"))
     assert sum(line.startswith("FAIL  ") for line in lines) == 1
-    assert any(line.startswith("SKIP  detected, converged, agree") for line in lines)
+    assert any(line.startswith("UNKNOWN  detected, converged, agree") for line in lines)
 
 
 def test_partition_summary_speaks_of_both_sides():

@@ -1,6 +1,7 @@
 // The contents of the timeline's lanes. A scale maps times to x coordinates:
 // { from, to, end, left, right, tail, x(at) }.
 
+import { CHECK_OUTCOMES, worstChecks } from "./checks.js";
 import { faultIntervals } from "./conditions.js";
 import { Rects, fit, fitName, line, rect, svg, text, textWidth } from "./draw.js";
 import { isGoneAt, nameOf, visible } from "./record.js";
@@ -289,12 +290,10 @@ export function drawChecks(groups, scale, y) {
     { class: "lane" },
     text(scale.left - 8, y + 13, "name", "checks"),
     groups.map(({ x, checks }) => {
-      const failed = checks.filter(({ held }) => !held).length;
-      const words = failed
-        ? `✗${failed > 1 ? failed : ""}`
-        : `✓${checks.length > 1 ? checks.length : ""}`;
-      const place = Math.min(x, scale.right - 12);
-      return text(place, y + 13, failed ? "check bad" : "check good", words);
+      const worst = worstChecks(checks);
+      const { mark, look } = CHECK_OUTCOMES[worst[0].outcome];
+      const words = `${mark}${worst.length > 1 ? worst.length : ""}`;
+      return text(Math.min(x, scale.right - 12), y + 13, `check ${look}`, words);
     }),
   );
 }

@@ -1,6 +1,7 @@
 // Parses a run record into the data that the charts need. A record is a header, one array
 // `[time, kind, …]` per event, and a trailer. Unknown kinds are skipped.
 
+import { outcomeOf } from "./checks.js";
 import { faultsAt } from "./conditions.js";
 import { FAULTS } from "./fault_looks.js";
 
@@ -142,11 +143,11 @@ const KINDS = {
     if (step.fault) addFault(run, step);
     run.steps.push(step);
   },
-  check(run, at, [name, held, expected, measured]) {
+  check(run, at, [name, passed, expected, measured, unknown]) {
     run.checks.push({
       at,
       name: visible(name),
-      held,
+      outcome: outcomeOf({ passed, unknown }),
       expected: visible(expected),
       measured: visible(measured),
     });

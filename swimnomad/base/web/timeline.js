@@ -1,5 +1,6 @@
 // The timeline. Each node has a lane: its actual state below, and its peers' views above.
 
+import { CHECK_OUTCOMES } from "./checks.js";
 import { ClientLanes } from "./client_lanes.js";
 import { isTargeted } from "./conditions.js";
 import { html, line, picture, rect, svg, text, textWidth, ticks, withoutCode } from "./draw.js";
@@ -331,7 +332,8 @@ export class Timeline {
     }
     const group = extra?.groups?.find((one) => Math.abs(one.x - x) < 16);
     return (group?.checks ?? []).map(
-      ({ name, held, measured }) => `${held ? "✓" : "✗"} ${name}: ${withoutCode(measured)}`,
+      ({ name, outcome, measured }) =>
+        `${CHECK_OUTCOMES[outcome].mark} ${name}: ${withoutCode(measured)}`,
     );
   }
 

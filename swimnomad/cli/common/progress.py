@@ -9,6 +9,7 @@ import io
 import os
 import stat
 import sys
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
 from typing import TYPE_CHECKING
@@ -18,6 +19,8 @@ from swimnomad.cli.common.escaping import escaping
 if TYPE_CHECKING:
     from rich.console import Console
     from rich.progress import Progress, ProgressColumn, TaskID
+
+    from swimnomad.scenario.facts.events import Outcome
 
 ONE_WIDTH, MANY_WIDTH = 12, 64
 """Width of the fixed part of the display, for a single run and for multiple runs."""
@@ -34,7 +37,7 @@ class RunProgress:
         self._task = task
         self._text_width = text_width
         """Columns left for the status text. With longer text, Rich would truncate the counters."""
-        self._failed = 0
+        self._outcomes: Counter[Outcome] = Counter()
 
     @property
     def is_shown(self) -> bool:
@@ -53,11 +56,14 @@ class RunProgress:
             self._bar.update(self._task, clock=_SimulatedTime(read))
             self._text_width = max(self._text_width - CLOCK_WIDTH, 1)
 
-    def finish(self, passed: bool) -> None:
+    def finish(self, outcome: Outcome) -> None:
         """Count a finished run."""
-        self._failed += not passed
+        self._outcomes[outcome] += 1
         if self._bar is not None and self._task is not None:
-            self._bar.update(self._task, advance=1, failed=f"{self._failed} failed", at="")
+            text = f"{self._outcomes['failed']} failed"
+            if unknown := self._outcomes["unknown"]:
+                text += f", {unknown} unknown"
+            self._bar.update(self._task, advance=1, failed=text, at="")
 
 
 class _SimulatedTime:

@@ -163,8 +163,8 @@ def command(
         _show(comparison, results)
     if json_path is not None:
         write_json(msgspec.json.encode(comparison), json_path)
-    has_failed = any(not result.passed for backend in real for result in results[backend])
-    return OPERATION_FAILED if has_failed or comparison.differences else 0
+    has_passed = all(result.passed for backend in real for result in results[backend])
+    return 0 if has_passed and not comparison.differences else OPERATION_FAILED
 
 
 def compare_file(
@@ -172,8 +172,8 @@ def compare_file(
 ) -> bool:
     """Compare one run on real agents with `sim_runs` simulated runs, and print the table.
 
-    Return whether any measurement differs. A failed check does not count as a difference if the
-    simulator predicts it.
+    Return whether any measurement differs, or the real run is unknown. A failed check does not
+    count as a difference if the simulator predicts it.
     """
     scenario, left_out = load(path, ("sim", backend), programs)
     for why in left_out.values():
@@ -181,7 +181,7 @@ def compare_file(
     seeds = range(seed, seed + 1)
     comparison, results = _measure(scenario, [backend], seeds, sim_runs, left_out)
     _show(comparison, results)
-    return bool(comparison.differences)
+    return bool(comparison.differences) or any(result.unknown for result in results[backend])
 
 
 def _measure(
@@ -269,7 +269,7 @@ def simulate(scenario: Scenario, seeds: range, *, with_program: bool = False) ->
     ):
         for number, result in runs:
             results[number] = result
-            progress.finish(result.passed)
+            progress.finish(result.outcome)
     return [results[number] for number in sorted(results)]
 
 
@@ -290,7 +290,7 @@ def _run(
         for seed in seeds:
             result = run_scenario(scenario, seed, options)
             results.append(result)
-            progress.finish(result.passed)
+            progress.finish(result.outcome)
     return results
 
 
@@ -300,14 +300,15 @@ def _show(comparison: Comparison, results: Mapping[str, Sequence[Result]]) -> No
     from swimnomad.cli.simulate.run_summary import seed_line
     from swimnomad.scenario.results.executed import describe_timings
     from swimnomad.tools.batch.compare import YARDSTICK
+    from swimnomad.tools.batch.sample import first_unpassed
 
     real = [backend for backend in results if backend != YARDSTICK]
     agreement = f"All measurements on {listed(real)} are within the simulated range."
     for line in comparison.differences or [agreement]:
         echo_wrapped(line)
     for backend, its in results.items():
-        if failure := next((result for result in its if not result.passed), None):
-            echo_wrapped(f"{backend}, {seed_line(failure)}")
+        if worst := first_unpassed(its):
+            echo_wrapped(f"{backend}, {seed_line(worst)}")
     for line in describe_timings((run.product, run.profile) for run in results[YARDSTICK]):
         echo_wrapped(line)
     click.echo()

@@ -110,9 +110,10 @@ class Narrator:
                 if text not in self._announced and not self._has_failed:
                     self._print(now, f"done: {text}", "magenta")
             case CheckDecided(now, result) if not result.passed:
-                self._has_failed |= self._is_in_step  # Only a failing step reports a check.
+                # A step reports a check only if it fails.
+                self._has_failed |= self._is_in_step and not result.unknown
                 for line in check_lines(result):
-                    self._print(now, line, "bold red")
+                    self._print(now, line, "bold yellow" if result.unknown else "bold red")
             case NetworkStalled(time=now, text=text, until=until):
                 self._print(now, f"the network stalls for {until - now:.3g} s: {text}", "yellow")
             case FaultEnded(now, step):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -15,13 +16,15 @@ from swimnomad.cli.common.output import echo_wrapped
 from swimnomad.cli.simulate.batch_progress import batch_progress, echo_estimate, is_slow, time_left
 from swimnomad.cli.simulate.run_summary import (
     LEGEND,
-    failed_checks,
+    deciding_checks,
     outcome,
     seed_lines,
     summary_lines,
 )
 from swimnomad.scenario.forecast import Forecast
+from swimnomad.scenario.results.check_text import RUN_STATUS
 from swimnomad.scenario.steps.rollout import rollout_of
+from swimnomad.tools.batch.sample import first_unpassed
 
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.scenario_file import ScenarioFile
@@ -55,9 +58,9 @@ class Case:
         return rollout_of(self.scenario) is not None
 
     @property
-    def failure(self) -> Result | None:
-        """The result of the lowest seed that failed."""
-        return next((result for result in self.ordered if not result.passed), None)
+    def unpassed(self) -> Result | None:
+        """The result of the lowest seed that failed or, if none has, that is unknown."""
+        return first_unpassed(self.ordered)
 
 
 Results = Generator[tuple[int, int, "Result"]]
@@ -98,7 +101,7 @@ class ManyRuns:
                     case.results[seed] = result
                     self.report(case, result)
                     forecast.add(number, result.wall_seconds)
-                    progress.bar.finish(result.passed)
+                    progress.bar.finish(result.outcome)
                     if len(self.cases) == 1:
                         progress.report(partial(_brief_line, result))
                     elif prints_results and case.is_complete:
@@ -110,7 +113,7 @@ class ManyRuns:
             # Summarize even if a run crashed: the other results are still useful.
             if not self.is_quiet:
                 self._summarize()
-        has_passed = all(case.is_complete and case.failure is None for case in self.cases)
+        has_passed = all(case.is_complete and case.unpassed is None for case in self.cases)
         return 0 if has_passed else OPERATION_FAILED
 
     def results(self) -> list[Result]:
@@ -131,9 +134,9 @@ class ManyRuns:
         click.echo()
         for line in seed_lines(case.ordered):
             echo_wrapped(line)
-        if failure := case.failure:
-            click.echo(f"lowest failing seed: {failure.seed}")
-            click.echo(f"  repeat: {self.repeat(case.file, failure.seed)}")
+        if result := case.unpassed:
+            click.echo(f"lowest {'unknown' if result.unknown else 'failing'} seed: {result.seed}")
+            click.echo(f"  repeat: {self.repeat(case.file, result.seed)}")
 
     def _summarize_files(self) -> None:
         for case in self.cases:
@@ -141,15 +144,18 @@ class ManyRuns:
                 _print_outcome(case)
         if len(self.cases[0].seeds) > 1:
             echo_wrapped(LEGEND)
-        failures = [(case, case.failure) for case in self.cases if case.failure]
-        for case, failure in failures:
+        counts = Counter({"passed": 0, "failed": 0})
+        for case in self.cases:
+            if (result := case.unpassed) is None:
+                counts["passed" if case.is_complete else "not finished"] += 1
+                continue
+            counts[result.outcome] += 1
+            status = f"{RUN_STATUS[result.outcome]}: {deciding_checks(result)}"
             click.echo()
-            echo_wrapped(f"{case.file.word}, seed {failure.seed}: FAILED: {failed_checks(failure)}")
-            click.echo(f"  repeat: {self.repeat(case.file, failure.seed)}")
-        unfinished = sum(not case.is_complete and not case.failure for case in self.cases)
-        passed = len(self.cases) - len(failures) - unfinished
-        rest = f", {unfinished} not finished" if unfinished else ""
-        click.echo(f"\n{len(self.cases)} files: {passed} passed, {len(failures)} failed{rest}")
+            echo_wrapped(f"{case.file.word}, seed {result.seed}: {status}")
+            click.echo(f"  repeat: {self.repeat(case.file, result.seed)}")
+        totals = ", ".join(f"{count} {word}" for word, count in counts.items())
+        click.echo(f"\n{len(self.cases)} files: {totals}")
 
 
 def _brief_line(result: Result) -> str:

@@ -6,10 +6,11 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 
 from swimnomad.base.prose import abbreviated, plural
+from swimnomad.scenario.results.check_text import RUN_STATUS
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import sample
-from swimnomad.tools.batch.measures import APPENDED, MEASURES, estimate, show_number
+from swimnomad.tools.batch.measures import APPENDED, MEASURES, UNKNOWN, estimate, show_number
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import percentile, wilson_interval
 
@@ -18,24 +19,30 @@ LEGEND = "Ranges in parentheses are 95% confidence intervals."
 
 
 def seed_line(result: Result) -> str:
-    """Return the outcome of one run with its seed and its failed checks."""
+    """Return the outcome of one run with its seed, and the checks that decided it."""
     line = f"seed {result.seed}: {outcome(result)}"
-    return line if result.passed else f"{line}; {failed_checks(result)}"
+    return line if result.passed else f"{line}; {deciding_checks(result)}"
 
 
 def seed_lines(results: Sequence[Result]) -> Iterator[str]:
-    """Yield one line for each group of seeds that failed the same checks, and one for the rest."""
+    """Yield one line for each group of seeds with the same outcome in the same checks.
+
+    Failed runs come first, and then unknown ones.
+    """
     groups: dict[tuple[str, ...], list[Result]] = {}
     for result in results:
-        groups.setdefault(tuple(sample.failed_checks(result)), []).append(result)
-    for _, (first, *others) in sorted(groups.items(), key=lambda item: not item[0]):
+        names = (check.name for check in result.deciding_checks)
+        groups.setdefault((result.outcome, *names), []).append(result)
+    for first, *others in sorted(
+        groups.values(), key=lambda runs: (runs[0].passed, runs[0].unknown)
+    ):
         seeds = _ranges([result.seed for result in (first, *others)])
         if not others:
             yield seed_line(first)
         elif first.passed:
             yield f"seeds {seeds}: {_status(first)}"
         else:
-            yield f"seeds {seeds}: FAILED; in seed {first.seed}, {failed_checks(first)}"
+            yield f"seeds {seeds}: {_status(first)}; in seed {first.seed}, {deciding_checks(first)}"
 
 
 def _ranges(seeds: Sequence[int]) -> str:
@@ -46,7 +53,7 @@ def _ranges(seeds: Sequence[int]) -> str:
 
 
 def _status(result: Result) -> str:
-    return "FAILED" if not result.passed else "passed" if result.checks else "finished"
+    return "finished" if result.passed and not result.checks else RUN_STATUS[result.outcome]
 
 
 def outcome(result: Result) -> str:
@@ -65,9 +72,9 @@ def outcome(result: Result) -> str:
     return ", ".join(parts)
 
 
-def failed_checks(result: Result) -> str:
-    """Return the name and the measured value of each failed check."""
-    return "; ".join(f"{one.name}: {one.measured}" for one in result.checks if not one.passed)
+def deciding_checks(result: Result) -> str:
+    """Return the name and the measured value of each check that made a run failed or unknown."""
+    return "; ".join(f"{one.name}: {one.measured}" for one in result.deciding_checks)
 
 
 def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Iterator[str]:
@@ -77,6 +84,8 @@ def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Ite
         passed, count = sum(result.passed for result in results), len(results)
         low, high = wilson_interval(passed, count)
         yield f"passed: {passed} of {plural(count, 'seed')} ({_percent(low)} to {_percent(high)})"
+        if unknown := sum(result.unknown for result in results):
+            yield f"failed: {count - passed - unknown}, unknown: {unknown}"
     if false_positives := [run.false_positives for run in results if run.false_positives]:
         yield f"false positives: {sum(false_positives):,} in {plural(len(false_positives), 'run')}"
     calls = [(run.closest_call.left_s, run.seed) for run in results if run.closest_call]
@@ -90,7 +99,7 @@ def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Ite
     runs = sample.sample_of(results)
     for name in filter(runs.runs_with, APPENDED):
         measure = MEASURES[name]
-        if not measure.is_shown or max(runs.observed(name)) < measure.shown_from:
+        if name == UNKNOWN or not measure.is_shown or max(runs.observed(name)) < measure.shown_from:
             continue
         value = show_number(estimate(runs.values(name), measure.quantity).value, measure.quantity)
         yield f"{measure.label}: {value} {'in the median run' if measure.is_time else 'on average'}"

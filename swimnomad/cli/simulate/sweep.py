@@ -118,7 +118,8 @@ def command(
     Ctrl-C and SIGTERM print the results so far. They are cached, so a sweep that is resumed or
     extended runs only what is missing.
 
-    Exit status: 0 if all runs finish, 1 otherwise, 2 for invalid usage or an invalid file.
+    Exit status: 0 if every run finishes and either passes or fails, 1 if a run is unknown or does
+    not finish, 2 for invalid usage or an invalid file.
     """
     from swimnomad.cli.simulate.sweep_output import SweepFiles
     from swimnomad.scenario.forecast import speed_hints
@@ -163,7 +164,7 @@ def command(
         words += ["--skip-idle"] if skip_idle else []
         words += programs.arguments
         _report(sweep, report, jobs, words, is_complete=is_complete, open_browser=open_browser)
-    return 0 if is_complete else OPERATION_FAILED
+    return 0 if is_complete and not sweep.outcomes.has_unknown else OPERATION_FAILED
 
 
 def _report(
@@ -222,7 +223,7 @@ def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool)
             progress.is_long = is_slow(forecast)
             for place, result in results:
                 forecast.add(place, result.wall_seconds)
-                progress.bar.finish(result.passed)
+                progress.bar.finish(result.outcome)
                 if shows_first and result.seed == sweep.seeds[0]:
                     progress.say(_row_so_far(sweep, place))
                 else:

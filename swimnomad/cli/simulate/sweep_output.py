@@ -267,4 +267,4 @@ def _write_pages(slowest: SlowestRuns, table: SweepTable, grid: Grid, jobs: int 
         closing(slowest.write(engine, runs)) as done,
     ):
         for _ in done:
-            progress.finish(passed=True)
+            progress.finish("passed")

@@ -5,14 +5,12 @@ from __future__ import annotations
 from swimnomad.base.junit import Case, Suite
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.check_text import check_lines
-from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP, Result
+from swimnomad.scenario.results.result import Result
 
 
 def suite_of(result: Result, name: str, repeat_command: str) -> Suite:
     """Return a suite with one case for each check. A run without checks proves nothing."""
     cases = [_case_of(check, repeat_command) for check in result.checks]
-    if not result.passed and not any(case.outcome == "failure" for case in cases):
-        cases.append(Case("run", "error", "the run ended before its checks", repeat_command))
     if not cases:
         cases.append(Case("run", "skipped", "the scenario has no checks"))
     return Suite(
@@ -24,7 +22,5 @@ def _case_of(check: CheckResult, repeat_command: str) -> Case:
     name = f"{check.name}: {check.expected}"
     if check.passed:
         return Case(name, "passed", check.measured)
-    if check.measured in (NOT_REACHED, NOT_SET_UP):
-        return Case(name, "skipped", check.measured)
     details = "\n".join([*check_lines(check), f"repeat: {repeat_command}"])
-    return Case(name, "failure", check.measured, details)
+    return Case(name, "error" if check.unknown else "failure", check.measured, details)

@@ -492,6 +492,12 @@ class Result(Value, frozen=True):
         """The worst outcome of the checks: a failure comes before an unknown."""
         return "passed" if self.passed else "unknown" if self.unknown else "failed"
 
+    @property
+    def deciding_checks(self) -> tuple[CheckResult, ...]:
+        """The failed checks of a failed run, or the unknown checks of an unknown one."""
+        unpassed = (check for check in self.checks if not check.passed)
+        return tuple(check for check in unpassed if check.outcome == self.outcome)
+
     def with_checks(self, *added: CheckResult) -> Result:
         """Return the result with further checks, and with the outcome that follows from all."""
         checks = (*self.checks, *added)

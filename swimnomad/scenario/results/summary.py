@@ -135,7 +135,7 @@ def _errors(run: ObservedRun) -> Clauses:
     for kind in SAFETY_CHECKS:
         if kind is NoLostWritesCheck and lost_quorum:
             continue  # It could not read the writes, which does not show that any is lost.
-        if not all(check.passed for check in run.checks(kind)):
+        if any(check.outcome == "failed" for check in run.checks(kind)):
             yield Topic.ERROR, f"the safety check `{word_of(kind)}` failed"
 
 

@@ -15,7 +15,7 @@ from swimnomad.base.texts import printable
 from swimnomad.scenario.expect.flap_text import flap_rows
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.messages import DROP_TEXTS, WARNING_TEXTS
-from swimnomad.scenario.results.check_text import INDENT, check_lines
+from swimnomad.scenario.results.check_text import CHECK_STATUS, INDENT, RUN_STATUS, check_lines
 from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP, Result
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.units import show_seconds
@@ -47,6 +47,7 @@ def print_report(result: Result, console: Console | None = None, *, verbose: boo
         text = Text(line, "bold" if number < headline_end else "")
         text.highlight_regex("^PASS(?=  )", "green")
         text.highlight_regex("^FAIL(?=  )|^FAILED(?=:)", "bold red")
+        text.highlight_regex("^UNKNOWN(?=  |:)", "bold yellow")
         console.print(text, soft_wrap=True)
 
 
@@ -108,7 +109,7 @@ def _check_list(result: Result) -> Iterator[str]:
         yield from check_lines(check)
     if skipped:
         names = ", ".join(dict.fromkeys(check.name for check in skipped))
-        yield f"SKIP  {names}: not checked, because the run ended early"
+        yield f"{CHECK_STATUS['unknown']}  {names}: not checked, because the run ended early"
 
 
 def _traceback(result: Result) -> list[str]:
@@ -150,9 +151,7 @@ def _figures(result: Result, verbose: bool) -> Iterator[str]:
     if result.busy_seconds:
         saturated = show_seconds(result.busy_seconds)
         yield f"warning: the CPU was saturated for {saturated}; timings may be inflated"
-    status = "passed" if result.checks else "no checks"
-    if not result.passed:
-        status = "FAILED"
+    status = "no checks" if result.passed and not result.checks else RUN_STATUS[result.outcome]
     length = show_seconds(result.cluster_seconds)
     if capabilities(result.backend).is_simulated:
         length = f"{length} simulated in {show_seconds(result.wall_seconds)}"

@@ -81,6 +81,7 @@ class Cell(Value, frozen=True):
     Attributes:
         middle: The median or, for a check, the number of runs that passed.
         differs: Whether the values are outside the accepted range.
+        unknown: For a check, the number of runs in which it is unknown. They are not compared.
     """
 
     runs: int
@@ -88,6 +89,7 @@ class Cell(Value, frozen=True):
     low: float | None
     high: float | None
     differs: bool
+    unknown: int = 0
 
 
 class Row(Value, frozen=True):
@@ -155,7 +157,11 @@ def compare(
         _row(name, unit, {one: list(map(read, its)) for one, its in results.items()})
         for name, unit, read in _measures(scenario, results[YARDSTICK][0], set(results))
     ]
-    said = [row for row in rows if any(cell.middle is not None for cell in row.cells.values())]
+    said = [
+        row
+        for row in rows
+        if any(cell.middle is not None or cell.unknown for cell in row.cells.values())
+    ]
     runs = {backend: len(its) for backend, its in results.items()}
     return Comparison(scenario.name, runs, tuple(said), dict(left_out or {}))
 
@@ -191,8 +197,9 @@ def _bytes(has_model: bool, run: Result) -> float | None:
     return run.load.bytes if has_model else run.load.bytes - run.load.added_bytes
 
 
-def _passed(place: int, run: Result) -> float:
-    return run.checks[place].passed
+def _passed(place: int, run: Result) -> float | None:
+    check = run.checks[place]
+    return None if check.unknown else check.passed
 
 
 def _after(place: int, run: Result) -> float | None:
@@ -207,7 +214,8 @@ def _row(name: str, unit: Unit, values: Mapping[str, Sequence[float | None]]) ->
         differs = backend != YARDSTICK and _differs(unit, known, allowed)
         middle = (sum(known) if unit is Unit.HELD else median(known)) if known else None
         low, high = (known[0], known[-1]) if known else (None, None)
-        cells[backend] = Cell(len(its), middle, low, high, differs)
+        unknown = len(its) - len(known) if unit is Unit.HELD else 0
+        cells[backend] = Cell(len(its), middle, low, high, differs, unknown)
     return Row(name, unit, allowed, cells)
 
 
@@ -240,10 +248,11 @@ def _differs(unit: Unit, known: Sequence[float], allowed: tuple[float, float] | 
 def show_cell(row: Row, backend: str) -> str:
     """Format one backend's cell of a row."""
     cell = row.cells[backend]
+    if row.unit is Unit.HELD:
+        passed = f"{cell.middle or 0:g} of {cell.runs}"
+        return f"{passed}, {cell.unknown} unknown" if cell.unknown else passed
     if cell.middle is None or cell.low is None or cell.high is None:
         return "–"
-    if row.unit is Unit.HELD:
-        return f"{cell.middle:g} of {cell.runs}"
     middle = show_number(cell.middle, row.unit)
     if cell.low == cell.high:
         return middle
@@ -262,9 +271,9 @@ def show_number(value: float, unit: Unit) -> str:
 
 
 def _show_allowed(row: Row) -> str:
+    if row.unit is Unit.HELD:
+        return f"{YARDSTICK} {show_cell(row, YARDSTICK)}"
     if row.allowed is None:
         return f"not measured on {YARDSTICK}"
     low, high = row.allowed
-    if row.unit is Unit.HELD:
-        return f"{YARDSTICK} {show_cell(row, YARDSTICK)}"
     return f"expected {show_number(low, row.unit)} to {show_number(high, row.unit)}"

@@ -205,6 +205,7 @@ DAMAGES = (
     ),
     Harm(FAILED, _failed, is_grave=True),
     _grave(measures.LOST_QUORUM, "the quorum was lost in", "no outage was due to a lost quorum"),
+    _grave(measures.UNKNOWN, "the outcome is unknown in", "no run is unknown"),
     Harm(
         measures.OUTAGE_TOTAL,
         _write_outage,

@@ -30,7 +30,7 @@ LOST_DATA, UNRECOVERED, UNCONVERGED = "lost_data", "not_recovered", "not_converg
 LOST_QUORUM, OUTAGES, OUTAGE_TOTAL = "lost_quorum", "write_outages", "write_outage_total_s"
 HEALTHY_FLAPS, FAULTY_FLAPS = "healthy_flaps", "faulty_flaps"
 CONVERGENCE, EVENT_SPREAD = "convergence_s", "event_spread_all_s"
-FALSE_POSITIVE_RATE = "false_positives_per_node_hour"
+FALSE_POSITIVE_RATE, UNKNOWN = "false_positives_per_node_hour", "unknown"
 """Names of the measures that summaries and charts use."""
 
 
@@ -258,11 +258,18 @@ _RELEASED: Mapping[str, Measure] = {
             _per_node_second(3600 * result.false_positives, result), result
         ),
     ),
+    **dict(_queue_measures()),
+    **_declared("events_lost", "events_replayed", "tag_spread_s", "queue_peak"),
+    UNKNOWN: Measure(
+        "unknown",
+        Quantity.FRACTION,
+        "runs in which no check failed, but one could not be decided",
+        attrgetter("unknown"),
+    ),
 }
 """The released columns, whose order is fixed. Measures that are not figures are defined here."""
 MEASURES: Mapping[str, Measure] = {
     **_RELEASED,
-    **dict(_queue_measures()),
     **{name: measure for name, measure in _every_figure() if name not in _RELEASED},
 }
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
@@ -271,6 +278,7 @@ APPENDED = tuple(MEASURES)[tuple(MEASURES).index(CONVERGENCE) :]
 
 
 _DISPLAY_FIRST = (
+    UNKNOWN,
     *(LOST_DATA, UNRECOVERED, UNCONVERGED, LOST_QUORUM, WRITE_OUTAGE, OUTAGE_TOTAL, OUTAGES),
     *(LEADERLESS, CLIENTS_DOWN, HEALTHY_FLAPS, DETECTION, FAULTY_FLAPS, LEADER_CHANGES),
     *(EVENT_SPREAD, TRAFFIC, FALSE_POSITIVE_RATE),

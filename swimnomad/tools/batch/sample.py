@@ -49,7 +49,13 @@ class Sample:
 
 def failed_checks(result: Result) -> list[str]:
     """Return the names of a run's failed checks and steps."""
-    return [check.name for check in result.checks if not check.passed]
+    return [check.name for check in result.checks if check.outcome == "failed"]
+
+
+def first_unpassed(results: Sequence[Result]) -> Result | None:
+    """Return the first run that failed or, if none has, the first that is unknown."""
+    unpassed = (result for result in results if not result.passed)
+    return min(unpassed, key=lambda result: result.unknown, default=None)
 
 
 def sample_of(results: Sequence[Result], *, cites_seeds: bool = False) -> Sample:
@@ -58,7 +64,7 @@ def sample_of(results: Sequence[Result], *, cites_seeds: bool = False) -> Sample
     @cache
     def values(name: str) -> list[float]:
         if name == FAILED:
-            return [float(not result.passed) for result in results]
+            return [float(result.outcome == "failed") for result in results]
         return [MEASURES[name].value(result) for result in results]
 
     names = dict.fromkeys(name for result in results for name in failed_checks(result))

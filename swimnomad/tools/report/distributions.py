@@ -13,6 +13,7 @@ from functools import cached_property, partial
 from operator import attrgetter
 from xml.etree.ElementTree import Element
 
+from swimnomad.scenario.facts.events import Outcome
 from swimnomad.scenario.results.result import Quantity, Result, declared_figures
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.runs_summary import show_interval
@@ -34,14 +35,14 @@ class Distribution:
         title: Name of the metric.
         values: Duration in seconds, by seed.
         without: Seeds of the runs in which the event never occurred.
-        failed: Seeds of the runs that failed.
+        outcomes: The outcome of each run, by seed.
         shares: The quantiles to mark; low quantiles if smaller values are worse.
     """
 
     title: str
     values: Mapping[int, float]
     without: frozenset[int]
-    failed: frozenset[int]
+    outcomes: Mapping[int, Outcome]
     shares: Sequence[float] = (0.5, 0.9, 0.99)
 
     @cached_property
@@ -53,7 +54,7 @@ class Distribution:
 
 def distributions_of(results: Sequence[Result]) -> list[Distribution]:
     """Return the distributions to plot for the runs of one scenario, without duplicates."""
-    failed = frozenset(result.seed for result in results if not result.passed)
+    outcomes = {result.seed: result.outcome for result in results}
     found: list[Distribution] = []
 
     def add(title: str, value_of: Callable[[Result], float | None], *, is_due: bool) -> None:
@@ -62,7 +63,7 @@ def distributions_of(results: Sequence[Result]) -> list[Distribution]:
         without = frozenset(values.keys() - known.keys()) if is_due else frozenset()
         is_new = not any(one.without == without and _is_same(one.values, known) for one in found)
         if is_new and (any(known.values()) or (without and known)):
-            found.append(Distribution(title, known, without, failed))
+            found.append(Distribution(title, known, without, outcomes))
 
     add("Detection time of the slowest peer", lambda result: result.detection.max_s, is_due=False)
     add("Detection time of the median peer", lambda result: result.detection.p50_s, is_due=False)
@@ -77,7 +78,7 @@ def distributions_of(results: Sequence[Result]) -> list[Distribution]:
     calls = {one.seed: one.closest_call.left_s for one in results if one.closest_call is not None}
     if calls:
         title = "Time left at the closest call"
-        found.append(Distribution(title, calls, frozenset(), failed, (0.01, 0.1, 0.5)))
+        found.append(Distribution(title, calls, frozenset(), outcomes, (0.01, 0.1, 0.5)))
     return found
 
 
@@ -125,7 +126,7 @@ def nice_step(span: float, parts_max: int) -> float:
 def histogram(
     distribution: Distribution, pages: Container[int], address_of: Callable[[int], str]
 ) -> Element:
-    """Draw a histogram of passed and failed runs, with percentiles and runs without a value.
+    """Draw a histogram of the runs by outcome, with percentiles and runs without a value.
 
     Args:
         distribution: The data; at least one run must have a value.
@@ -145,9 +146,9 @@ def histogram(
         return LEFT + (value / step - first) / (last - first) * (WIDTH - LEFT - RIGHT)
 
     def bar(x: float, width: float, seeds: Sequence[int], words: str) -> Element:
-        failed = sum(seed in distribution.failed for seed in seeds)
         parts, top = [], float(FLOOR)
-        for kind, count in (("passed", len(seeds) - failed), ("failed", failed)):
+        for kind in ("passed", "unknown", "failed"):
+            count = sum(distribution.outcomes[seed] == kind for seed in seeds)
             height = count / tallest * (FLOOR - TOP)
             top -= height
             if count:

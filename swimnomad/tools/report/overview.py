@@ -15,10 +15,13 @@ from xml.etree.ElementTree import Element
 
 from swimnomad.base.prose import plural
 from swimnomad.scenario.expect.flap_text import flap_rows
+from swimnomad.scenario.facts.events import Outcome
+from swimnomad.scenario.results.check_text import RUN_STATUS
 from swimnomad.scenario.results.result import Figure, Quantity, Result, declared_figures
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.measures import show_figure
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
+from swimnomad.tools.batch.sample import first_unpassed
 from swimnomad.tools.batch.statistics import Estimate, wilson_interval
 from swimnomad.tools.report.distributions import distributions_of, histogram
 from swimnomad.tools.report.markup import document, table, tag, with_code
@@ -66,9 +69,9 @@ class RunSet:
     is_rollout: bool = False
 
     @property
-    def passed(self) -> int:
-        """Number of runs that passed."""
-        return sum(result.passed for result in self.results)
+    def outcomes(self) -> Counter[Outcome]:
+        """The number of runs with each outcome."""
+        return Counter(result.outcome for result in self.results)
 
 
 def overview_page(runs: RunSet) -> str:
@@ -111,34 +114,45 @@ def scenarios_page(sets: Sequence[RunSet], addresses: Sequence[str]) -> str:
     """Render an index of several scenarios, with a link to each one's report."""
     rows = []
     for runs, address in zip(sets, addresses, strict=True):
-        count = len(runs.results)
-        has_all_passed = runs.passed == count == runs.total
-        outcome = (
-            "passed" if has_all_passed else "FAILED" if runs.passed < count else "not finished"
-        )
-        if runs.total > 1:
-            outcome = f"{runs.passed} of {count} passed"
-        first_failed = next((result for result in runs.results if not result.passed), None)
+        unpassed = first_unpassed(runs.results)
         rows.append(
             (
                 tag("a", runs.name, href=address),
-                tag("span", outcome, class_="passed" if has_all_passed else "failed"),
+                _outcome_of(runs),
                 _errors([result.flaps for result in runs.results]),
                 _errors([result.false_positives for result in runs.results]),
                 _longest(result.detection.max_s for result in runs.results),
                 _nearest(runs.results),
-                tag("span", *with_code(_what_failed(first_failed)))
-                if first_failed
-                else runs.description,
+                tag("span", *with_code(_what_decided(unpassed))) if unpassed else runs.description,
             )
         )
-    failed = sum(runs.passed < len(runs.results) for runs in sets)
-    headline = f"{len(sets)} scenarios" + (f", {failed} with failed runs" if failed else "")
+    headline = f"{len(sets)} scenarios"
+    for outcome in ("failed", "unknown"):
+        if count := sum(runs.outcomes[outcome] > 0 for runs in sets):
+            headline += f", {count} with {outcome} runs"
     figures = ("Flaps", "False positives", "Slowest detection", "Closest call")
     headings = ("Scenario", "Outcome", *figures, "")
     return document(
         f"{len(sets)} scenarios", overview_style(), tag("h1", headline), table(headings, rows)
     )
+
+
+def _outcome_of(runs: RunSet) -> Element:
+    """Return the outcome of a scenario's runs. A batch that was interrupted has not passed."""
+    outcomes, count = runs.outcomes, len(runs.results)
+    worst = _worst_outcome(outcomes)
+    text = RUN_STATUS[worst] if count else "not finished"
+    if runs.total > 1:
+        text = f"{outcomes['passed']} of {count} passed{_unknown_suffix(outcomes)}"
+    return tag("span", text, class_="failed" if count < runs.total else worst)
+
+
+def _worst_outcome(outcomes: Counter[Outcome]) -> Outcome:
+    return "failed" if outcomes["failed"] else "unknown" if outcomes["unknown"] else "passed"
+
+
+def _unknown_suffix(outcomes: Counter[Outcome]) -> str:
+    return f", {outcomes['unknown']} unknown" if outcomes["unknown"] else ""
 
 
 def overview_style() -> str:
@@ -147,10 +161,13 @@ def overview_style() -> str:
 
 
 def _figures(runs: RunSet) -> Element:
-    passed, count = runs.passed, len(runs.results)
+    outcomes = runs.outcomes
+    passed, count = outcomes["passed"], len(runs.results)
     low, high = wilson_interval(passed, count)
     rate = f"{passed} of {count} ({passed / count:.1%}; {low:.1%} to {high:.1%})"
-    pairs = [("Passed", tag("dd", rate, class_="passed" if passed == count else "failed"))]
+    pairs = [
+        ("Passed", tag("dd", rate + _unknown_suffix(outcomes), class_=_worst_outcome(outcomes)))
+    ]
     if count < runs.total:
         pairs.append(("Interrupted", tag("dd", f"after {count} of {runs.total} runs")))
     for field, figure in declared_figures().items():
@@ -214,7 +231,7 @@ def _longest(found: Iterator[float | None]) -> str:
 
 def _key() -> Element:
     flapped = "passed with flaps or false positives"
-    words = (("passed", "passed"), ("failed", "failed"), ("false", flapped))
+    words = (("passed", "passed"), ("failed", "failed"), ("unknown", "unknown"), ("false", flapped))
     parts: list[Element | str] = []
     for kind, text in words:
         parts += [tag("i", class_=kind), f"{text} "]
@@ -236,18 +253,20 @@ def _squares(runs: RunSet) -> Element:
 
 
 def _square(runs: RunSet, group: Sequence[Result], *, is_numbered: bool) -> Element:
-    failed = [result for result in group if not result.passed]
-    shown = failed[0] if failed else max(group, key=lambda one: (one.flaps, one.false_positives))
-    if failed:
-        kind, outcome = "failed", f"FAILED: {_what_failed(shown).replace('`', '')}"
+    shown = first_unpassed(group) or max(group, key=lambda one: (one.flaps, one.false_positives))
+    kind: str = shown.outcome
+    if not shown.passed:
+        outcome = f"{RUN_STATUS[shown.outcome]}: {_what_decided(shown).replace('`', '')}"
     elif shown.flaps or shown.false_positives:
         counts = plural(shown.flaps, "flap"), plural(shown.false_positives, "false positive")
         kind, outcome = "false", f"passed with {' and '.join(counts)}"
     else:
-        kind, outcome = "passed", "passed"
+        outcome = "passed"
     title = f"seed {shown.seed}: {outcome}"
     if len(group) > 1:
-        title = f"{len(failed)} of seeds {group[0].seed} to {group[-1].seed} failed; {title}"
+        outcomes = Counter(result.outcome for result in group)
+        failed = f"{outcomes['failed']} of seeds {group[0].seed} to {group[-1].seed} failed"
+        title = f"{failed}{_unknown_suffix(outcomes)}; {title}"
     has_page = shown.seed in runs.pages
     return tag(
         "a",
@@ -264,11 +283,11 @@ def _worst(runs: RunSet) -> Element:
     rows = []
     for seed, reasons in runs.reasons.items():
         result = by_seed[seed]
-        what = [] if result.passed else [tag("div", *with_code(_what_failed(result)))]
+        what = [] if result.passed else [tag("div", *with_code(_what_decided(result)))]
         rows.append(
             (
                 tag("a", f"seed {seed}", href=runs.address_of(seed)),
-                tag("span", ", ".join(reasons), class_=None if result.passed else "failed"),
+                tag("span", ", ".join(reasons), class_=None if result.passed else result.outcome),
                 str(result.flaps),
                 _longest(iter((result.detection.max_s,))),
                 "–" if result.convergence_s is None else show_seconds(result.convergence_s),
@@ -277,14 +296,13 @@ def _worst(runs: RunSet) -> Element:
             )
         )
     figures = ("Flaps", "Detection", "Convergence", "Closest call")
-    return table(("Run", "Reason", *figures, "Failed checks and command to reproduce"), rows)
+    return table(("Run", "Reason", *figures, "Checks and command to reproduce"), rows)
 
 
-def _what_failed(result: Result) -> str:
+def _what_decided(result: Result) -> str:
     found = "; ".join(
         f"{check.name}: expected {check.expected}, measured {check.measured}"
-        for check in result.checks
-        if not check.passed
+        for check in result.deciding_checks
     )
     return found if len(found) <= DETAIL_MAX else f"{found[: DETAIL_MAX - 1]}…"
 
@@ -294,17 +312,14 @@ def _checks(results: Sequence[Result]) -> Element:
 
     Checks are matched by name and text, not position, because the list includes failed steps.
     """
-    held: Counter[tuple[str, str]] = Counter()
-    counts: Counter[tuple[str, str]] = Counter()
+    checks: dict[tuple[str, str], Counter[Outcome]] = {}
     for result in results:
         for check in result.checks:
-            counts[check.name, check.expected] += 1
-            held[check.name, check.expected] += check.passed
+            checks.setdefault((check.name, check.expected), Counter())[check.outcome] += 1
     rows = []
-    for (name, expected), count in counts.items():
-        passed = held[name, expected]
-        kind = "passed" if passed == count else "failed"
-        rows.append((name, expected, tag("span", f"{passed} of {count}", class_=kind)))
+    for (name, expected), outcomes in checks.items():
+        text = f"{outcomes['passed']} of {outcomes.total()}{_unknown_suffix(outcomes)}"
+        rows.append((name, expected, tag("span", text, class_=_worst_outcome(outcomes))))
     return table(("Check", "Expected", "Passed"), rows)
 
 

@@ -9,6 +9,7 @@ from xml.etree.ElementTree import Element
 import msgspec
 
 from swimnomad.base.prose import plural
+from swimnomad.scenario.results.check_text import CHECK_STATUS
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.report.contents import figures_in
@@ -21,6 +22,7 @@ STEPS_MAX = 50
 """Maximum number of steps in the table."""
 VALUE_MAX = 1e15
 """Limit on the values of a chart, since a record may come from anywhere."""
+_LOOKS = {"passed": "good", "failed": "bad", "unknown": "unknown"}
 _QUEUE_COLOURS = {"broadcasts": 2, "intents": 0, "events": 4}
 _STATUS_COLOURS = {"alive": 2, "leaving": 1, "failed": 3, "left": 5}
 _Values = Mapping[str, tuple[int, Sequence[float]]]
@@ -64,13 +66,13 @@ def _summary(result: Result) -> Element:
         (tag("dt", label), tag("dd", *with_code(text)))
         for label, text in (result.facts or {}).items()
     )
-    verdict = tag("b", "Passed" if result.passed else "Failed")
+    verdict = tag("b", result.outcome.capitalize())
     return tag(
         "div",
         tag("p", *with_code(result.headline), class_="headline"),
         tag("dl", *(element for pair in facts for element in pair)),
         tag("p", *with_code(" ".join(result.notes)), class_="faint"),
-        tag("p", verdict, class_="good" if result.passed else "bad") if result.checks else None,
+        tag("p", verdict, class_=_LOOKS[result.outcome]) if result.checks else None,
         class_="result-summary",
         id="summary",
     )
@@ -134,7 +136,7 @@ def _queues(result: Result) -> Element | None:
 def _checks(record: RunRecord) -> Element | None:
     rows = [
         (
-            tag("b", "PASS" if line.passed else "FAIL", class_="good" if line.passed else "bad"),
+            tag("b", CHECK_STATUS[line.outcome], class_=_LOOKS[line.outcome]),
             line.name,
             show_seconds(line.time),
             tag(

@@ -14,6 +14,7 @@ import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
+from swimnomad.scenario.facts.events import Outcome
 
 VERSION = 1
 """The format version. Adding a kind of line or a trailing field does not change it."""
@@ -94,13 +95,19 @@ class OverLine(RecordLine, frozen=True, array_like=True):
 
 
 class CheckLine(RecordLine, frozen=True, array_like=True):
-    """A check passed or failed."""
+    """A check has its outcome. One that is `unknown` has neither passed nor failed."""
 
     kind = "check"
     name: str
     passed: bool
     expected: str
     measured: str
+    unknown: bool = False
+
+    @property
+    def outcome(self) -> Outcome:
+        """Whether the check has passed, has failed, or is unknown."""
+        return "passed" if self.passed else "unknown" if self.unknown else "failed"
 
 
 class MeetsLine(RecordLine, frozen=True, array_like=True):

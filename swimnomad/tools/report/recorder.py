@@ -185,8 +185,10 @@ class LineMaker:
             case FaultEnded(now, step):
                 self._write(OverLine(_time(now), _text(step)))
             case CheckDecided(now, result):
-                expected, measured = _text(result.expected), _text(result.measured)
-                self._write(CheckLine(_time(now), result.name, result.passed, expected, measured))
+                texts = _text(result.expected), _text(result.measured)
+                self._write(
+                    CheckLine(_time(now), result.name, result.passed, *texts, result.unknown)
+                )
             case StartedConverged(now, nodes):
                 numbers = tuple(self._number(now, node) for node in nodes)
                 self._write(MeetsLine(_time(now), None, numbers))

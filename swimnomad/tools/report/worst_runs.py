@@ -32,7 +32,8 @@ def _slowness(result: Result) -> float | None:
 
 
 REASONS: Mapping[str, Callable[[Result], float | None]] = {
-    "failed": lambda result: None if result.passed else -result.seed,
+    "failed": lambda result: -result.seed if result.outcome == "failed" else None,
+    "unknown": lambda result: -result.seed if result.unknown else None,
     "flaps": lambda result: result.flaps or None,
     "false positives": lambda result: result.false_positives or None,
     "leader changes": lambda result: result.leader_changes or None,

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.base.texts import printable
+from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.executed import describe_timings
 from swimnomad.scenario.results.result import (
     SPREAD_FIELDS,
@@ -28,6 +30,7 @@ from swimnomad.tools.batch.measures import (
     LOST_DATA,
     MEASURES,
     NEVER,
+    UNKNOWN,
     UNRECOVERED,
     WRITE_OUTAGE,
     display_order,
@@ -48,6 +51,8 @@ if TYPE_CHECKING:
 CellValue = str | int | float | bool | None
 """The type of a cell in machine-readable output."""
 ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
+EXAMPLES_MAX = 3
+"""Maximum number of failed or unknown checks for which the conclusion quotes a run."""
 RANK_LEGEND = "Rank 1 is the least harmful."
 LEGEND = (
     "Times and rates are those of the median run, counts and totals"
@@ -91,6 +96,11 @@ class Combination(Value, frozen=True):
     def runs_passed(self) -> int:
         """Number of runs in which all checks passed."""
         return round(self.passed.value * self.runs)
+
+    @property
+    def runs_unknown(self) -> int:
+        """Number of runs in which no check failed, but one is unknown."""
+        return round(self.value(UNKNOWN) * self.runs)
 
     @property
     def has_broken(self) -> bool:
@@ -190,6 +200,8 @@ class Outcomes:
         self._timings: dict[int, tuple[str | None, str | None]] = {}
         """The product and the profile of each combination."""
         self._failed_checks: defaultdict[int, dict[str, None]] = defaultdict(dict)
+        self._examples: dict[tuple[str, str], tuple[int, int, CheckResult]] = {}
+        """The first combination and seed that each check has decided, by its outcome and name."""
         self._curves: defaultdict[int, dict[str, array[float]]] = defaultdict(dict)
         """The concatenated `times_s` of each combination's runs, by the field of the result."""
         shape = (len(grid), len(seeds), len(MEASURES) + 1)
@@ -200,6 +212,10 @@ class Outcomes:
         """Record the result of a run."""
         numbers = [float(result.passed), *(one.value(result) for one in MEASURES.values())]
         self._failed_checks[combination].update(dict.fromkeys(failed_checks(result)))
+        for check in result.deciding_checks:
+            key, example = (check.outcome, check.name), (combination, result.seed, check)
+            if key not in self._examples or example[:2] < self._examples[key][:2]:
+                self._examples[key] = example
         self._numbers[combination, result.seed - self.seeds[0]] = numbers
         self.scenario_name = result.scenario
         self._timings[combination] = result.product, result.profile
@@ -213,6 +229,11 @@ class Outcomes:
     def has(self, combination: int, seed: int) -> bool:
         """Return whether this run has been recorded."""
         return not math.isnan(self._numbers[combination, seed - self.seeds[0], 0])
+
+    @property
+    def has_unknown(self) -> bool:
+        """Whether the outcome of any run is unknown."""
+        return bool((self._numbers[:, :, _column(UNKNOWN)] == 1).any())
 
     @property
     def measured(self) -> list[str]:
@@ -239,6 +260,7 @@ class Outcomes:
             for place, sample, standing in zip(places, samples, standings, strict=True)
         ]
         sentences = conclusion(samples, variants) if places else []
+        sentences += self._quoted_checks()
         sentences += describe_timings(self._timings[place] for place in places)
         skipping = describe_skipping(self._skipped)
         return SweepTable(
@@ -251,6 +273,14 @@ class Outcomes:
             (*sentences, skipping) if skipping else tuple(sentences),
         )
 
+    def _quoted_checks(self) -> Iterator[str]:
+        """Yield what the failed checks measured, and what would decide the unknown ones."""
+        for outcome, verb in (("failed", "failed"), ("unknown", "is unknown")):
+            keys = sorted(key for key in self._examples if key[0] == outcome)
+            for place, seed, check in (self._examples[key] for key in keys[:EXAMPLES_MAX]):
+                run = f"With {self.name(place)} and seed {seed}"
+                yield printable(f"{run}, `{check.name}` {verb}: {check.measured.rstrip('.')}.")
+
     def sample(self, place: int) -> Sample:
         """Return the runs of a combination so far."""
         import numpy as np
@@ -259,8 +289,9 @@ class Outcomes:
         rows = np.flatnonzero(~np.isnan(runs[:, 0]))
 
         def values(name: str) -> list[float]:
-            column = 1 - runs[rows, 0] if name == FAILED else runs[rows, _column(name)]
-            return list(column.tolist())
+            if name == FAILED:
+                return list((1 - runs[rows, 0] - runs[rows, _column(UNKNOWN)]).tolist())
+            return list(runs[rows, _column(name)].tolist())
 
         return Sample((rows + self.seeds[0]).tolist(), values, sorted(self._failed_checks[place]))
 

@@ -135,10 +135,9 @@ def _table(table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, s
 
 def _cells(one: Combination, names: Sequence[str], page: str | None) -> list[Element | str]:
     cells: list[Element | str] = [*one.settings.values(), str(one.rank)]
-    passed = one.runs_passed
-    cells.append(
-        tag("span", f"{passed} of {one.runs}", class_=None if passed == one.runs else "failed")
-    )
+    has_failed = one.runs_passed + one.runs_unknown < one.runs
+    look = "failed" if has_failed else "unknown" if one.runs_unknown else None
+    cells.append(tag("span", f"{one.runs_passed} of {one.runs}", class_=look))
     for name in names:
         value, *below = one.cell(name)
         cells.append(tag("div", value, *(tag("small", line) for line in below)))

@@ -59,22 +59,11 @@ def test_each_scenario_and_seed_is_a_suite(command):
     }
 
 
-@pytest.mark.parametrize(
-    ("rest", "expected"),
-    [
-        ("duration: 1s", [Skipped]),
-        (
-            "steps: [kill: node-2, pause: random 3, kill: node-1],"
-            " expect: [{detected: , within: 9s}]",
-            [Failure, Skipped],
-        ),
-    ],
-)
-def test_unchecked_run_does_not_pass(command, rest, expected):
-    Path("s.yaml").write_text(f"{{cluster: {{nodes: 3, start: converged}}, {rest}}}")
+def test_run_without_checks_does_not_pass(command):
+    Path("s.yaml").write_text("{cluster: {nodes: 3, start: converged}, duration: 1s}")
     command("run", "s.yaml", "--junit", "j.xml")
     (suite,) = JUnitXml.fromfile("j.xml")
-    assert outcomes(suite) == expected
+    assert outcomes(suite) == [Skipped]
 
 
 def test_markup_and_control_characters_stay_text(command):

@@ -205,3 +205,19 @@ expect:
         run_scenario(aged(healed, seed), seed, NO_JOURNAL).checks[-1].after_s for seed in range(6)
     ]
     assert max(filter(None, times)) - min(filter(None, times)) > AGE_MAX / 2
+
+
+def undecided(backend: str) -> Result:
+    check = CheckResult("detected", False, "all report it", "add `duration`", unknown=True)
+    return msgspec.structs.replace(run(backend), checks=()).with_checks(check)
+
+
+def test_unknown_check_is_counted_and_not_compared() -> None:
+    found = compare_runs(SPAN, run("live"), undecided("live"))
+    assert show_cell(row_of(found, "all report it"), "live") == "1 of 2, 1 unknown"
+    assert found.differences == []
+
+
+def test_unknown_check_on_sim_does_not_predict_a_failure() -> None:
+    found = compare_runs([undecided("sim")], run("live", after=None))
+    assert found.differences == ["live differs: all report it: 0 of 1; sim 0 of 1, 1 unknown"]

@@ -8,18 +8,20 @@ from swimnomad.protocol.cluster_events import (
     ClaimRefuted,
     LeadershipChanged,
     LifeChanged,
+    RunEvent,
     StepDone,
     SuspicionResolved,
     TrafficSampled,
     ViewChanged,
 )
 from swimnomad.protocol.swim.remarks import SuspicionEnded
-from swimnomad.scenario.facts.events import PacketsCaptured, StartedConverged
+from swimnomad.scenario.facts.events import CheckDecided, PacketsCaptured, StartedConverged
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.results.result import Result
+from swimnomad.scenario.results.result import Result, RunEnded
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.tools.report.record import VERSION, Header
 from swimnomad.tools.report.recorder import Recorder
+from tests.tools.report.results import UNDECIDED
 
 NODES = tuple(f"node-{number}" for number in range(1, 6))
 NO_NOTABLE_GAP = """
@@ -119,3 +121,17 @@ def write_followed(path: Path) -> None:
         recorder(ViewChanged(15, observer, "s4", "failed"))
     recorder.stop(20)
     recorder.close()
+
+
+def write_unknown(path: Path) -> None:
+    """Write the record of a run with one check that passed, and one that is unknown."""
+    recorder = Recorder(path)
+
+    def observe(event: RunEvent) -> None:
+        if isinstance(event, RunEnded):
+            recorder(CheckDecided(event.time, UNDECIDED))
+            event = RunEnded(event.time, event.result.with_checks(UNDECIDED))
+        recorder(event)
+
+    scenario = load_text("{cluster: {start: converged}, duration: 2s, expect: [flaps: 0]}")
+    run_scenario(scenario, 1, RunOptions(has_journal=False, watched_by=observe))

@@ -9,6 +9,8 @@ from swimnomad.scenario.facts.failures import CloseCall
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.results.result import Result, detection_of
 
+UNDECIDED = CheckResult("converged", False, "it converges", "add `duration: 2m`", unknown=True)
+
 
 def result(
     seed: int,

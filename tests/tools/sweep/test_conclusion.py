@@ -19,7 +19,7 @@ from swimnomad.tools.sweep.page import sweep_page
 from swimnomad.tools.sweep.tradeoff import tradeoff_chart
 from tests.cli.cli_support import CommandLine
 from tests.tools.report.page_reader import PageReader
-from tests.tools.report.results import result
+from tests.tools.report.results import UNDECIDED, result
 
 GC_PAUSE = """\
 description: A GC pause of 8 s on one node every minute.
@@ -398,3 +398,12 @@ def test_all_outputs_agree_on_the_ranking_and_never_prefer_a_dead_cluster(rows):
     for value, kind in points.items():
         assert (kind == "optimal") == (ranks[value] == 1 and not dead[value])
         assert kind == "harmful" or not dead[value]
+
+
+def test_unknown_runs_rank_between_passed_and_failed_ones():
+    table = table_of(run(passed=False), run().with_checks(UNDECIDED), run(flaps=1))
+    assert [(one.rank, one.worse_in) for one in table.combinations] == [
+        (3, "failed"),
+        (2, "unknown"),
+        (1, None),
+    ]

@@ -2,6 +2,7 @@
 // Its figures, causes and sentences come from contents.py, and are embedded in the same way.
 
 import { drawCloseCalls } from "./calls.js";
+import { CHECK_OUTCOMES, outcomeOf, worstChecks, worstFirst } from "./checks.js";
 import { OUTCOMES } from "./client_lanes.js";
 import { Cursor } from "./cursor.js";
 import { Curves } from "./curves.js";
@@ -40,17 +41,21 @@ async function unpack(words) {
   return new Response(stream).json();
 }
 
-/** Return the outcome of the checks as { status, text }, or null if there is none. */
+/** Return the outcome of the checks as { status, look, text }, or null if there is none. */
 function outcome(run) {
-  const checks = run.result?.checks ?? run.checks.map(({ name, held }) => ({ name, passed: held }));
-  const failed = checks.filter(({ passed }) => !passed);
-  if (failed.length) {
-    const names = listed([...new Set(failed.map(({ name }) => visible(name)))]);
-    const text = `${failed.length} of ${count(checks.length, "check")} failed: ${names}`;
-    return { status: "FAIL", text };
+  const checks =
+    run.result?.checks?.map((check) => ({ ...check, outcome: outcomeOf(check) })) ?? run.checks;
+  const worst = worstChecks(checks);
+  const kind = worst[0]?.outcome;
+  const total = count(checks.length, "check");
+  if (kind === "failed" || kind === "unknown") {
+    const names = listed([...new Set(worst.map(({ name }) => visible(name)))]);
+    return { ...CHECK_OUTCOMES[kind], text: `${worst.length} of ${total} ${kind}: ${names}` };
   }
-  if (run.isCutOff) return { status: "INCOMPLETE", text: `the record stops at ${clock(run.end)}` };
-  return checks.length ? { status: "PASS", text: `${count(checks.length, "check")} passed` } : null;
+  if (run.isCutOff) {
+    return { status: "INCOMPLETE", look: "bad", text: `the record stops at ${clock(run.end)}` };
+  }
+  return kind ? { ...CHECK_OUTCOMES.passed, text: `${total} passed` } : null;
 }
 
 function showHead(run, summary) {
@@ -70,8 +75,7 @@ function showHead(run, summary) {
   const checked = outcome(run);
   $("outcome").hidden = !checked;
   if (checked) {
-    const look = checked.status === "PASS" ? "good" : "bad";
-    $("outcome").append(html("b", { class: look }, checked.status), ` ${checked.text}`);
+    $("outcome").append(html("b", { class: checked.look }, checked.status), ` ${checked.text}`);
   }
   if (run.result?.headline) {
     showResultSummary($("summary"), run.result);
@@ -138,13 +142,18 @@ function showMoment(run, cursor, moments) {
 
 function showChecks(run) {
   $("checks").hidden = !run.checks.length;
-  const failedFirst = [...run.checks].sort((one, other) => one.held - other.held);
   $("checks").append(
     makeTable(
       ["Check", "Result", "At", "Expected", "Measured"],
-      failedFirst.map(({ at, name, held, expected, measured }) => ({
-        isBad: !held,
-        cells: [name, held ? "PASS" : "FAIL", clock(at, 1), withCode(expected), withCode(measured)],
+      worstFirst(run.checks).map(({ at, name, outcome: kind, expected, measured }) => ({
+        isBad: kind === "failed",
+        cells: [
+          name,
+          CHECK_OUTCOMES[kind].status,
+          clock(at, 1),
+          withCode(expected),
+          withCode(measured),
+        ],
       })),
     ),
   );

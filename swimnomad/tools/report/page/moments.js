@@ -15,8 +15,11 @@ export function findMoments(run, episodes, incidents) {
       text: node === null ? text : `${nameOf(run, node)}: ${text}`,
     })),
     ...run.checks
-      .filter(({ held }) => !held)
-      .map(({ at, name, measured }) => ({ at, text: `check ${name} fails: ${withoutCode(measured)}` })),
+      .filter(({ outcome }) => outcome !== "passed")
+      .map(({ at, name, outcome, measured }) => {
+        const verb = outcome === "failed" ? "fails" : "is unknown";
+        return { at, text: `check ${name} ${verb}: ${withoutCode(measured)}` };
+      }),
     ...[...run.leaders.values()].flat().map(({ from, state, term }) => ({
       at: from,
       text: state === null ? "no leader" : leaderText(run, state, from, term),

@@ -69,6 +69,7 @@ _LOGS = LogFormat(
 ALERTMANAGER = Product(
     name="alertmanager",
     title="Alertmanager",
+    app_gossip="silences and notification logs",
     aliases=("prometheus-alertmanager",),
     defaults={
         "push_pull_interval": 60.0,

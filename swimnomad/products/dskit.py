@@ -113,6 +113,7 @@ DSKIT = Product(
     ),
     note="Only memberlist was simulated, not the ring: ring entries can be unhealthy or left over, "
     "and fail requests, while membership is correct.",
+    app_gossip="the hash ring",
     dskit=True,
     ingesters=Ingesters(
         directory_at=(

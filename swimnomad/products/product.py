@@ -258,6 +258,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """The first version that refuses to start with Raft protocol 2."""
     note: str = ""
     """What every result assumes about the product."""
+    app_gossip: str = ""
+    """What its members gossip besides membership, and is not simulated; empty if nothing."""
     serf: bool = False
     """Whether the product runs Serf, with its events, queries and graceful leave."""
     dskit: bool = False

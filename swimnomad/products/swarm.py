@@ -23,6 +23,7 @@ SWARM = Product(
     defaults={"reconnect_interval": 1.0},
     agent_settings={"advertise_addr": "advertise-addr"},
     has_raft=True,
+    app_gossip="the tables of overlay networks",
     logs=_LOGS,
     hints=ProductHints(
         port="port 7946",

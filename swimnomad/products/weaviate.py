@@ -1,7 +1,8 @@
 """Weaviate, which uses the WAN profile if it has an advertise address.
 
 Source: weaviate/weaviate, usecases/cluster/state.go, selectMemberlistConfig,
-configureMemberlistSettings and periodicRejoin; usecases/config/environment.go.
+configureMemberlistSettings and periodicRejoin; usecases/cluster/delegate.go, LocalState;
+usecases/config/environment.go.
 """
 
 from __future__ import annotations
@@ -37,6 +38,7 @@ WEAVIATE = Product(
     ),
     agent_settings={"advertise_addr": "CLUSTER_ADVERTISE_ADDR"},
     has_raft=True,
+    app_gossip="the nodes' disk usage",
     note="Weaviate was assumed to have RAFT_BOOTSTRAP_EXPECT set to the number of nodes; "
     "a node that sees that many members does not rejoin.",
     syntax=_syntax,

@@ -167,8 +167,8 @@ def command(
 
     Ctrl-C or SIGTERM stops the search and prints the best result so far.
 
-    Exit status: 0 if all targets are met, 1 if one is missed or real agents disagree with the
-    simulator, 2 for invalid usage or impossible targets.
+    Exit status: 0 if all targets are met, 1 if one is missed or unknown, or if real agents disagree
+    with the simulator, 2 for invalid usage or impossible targets.
     """
     from msgspec.structs import replace
 

@@ -106,7 +106,9 @@ def _name(procedure: Procedure) -> str:
 
 
 def _outcome(trial: Trial) -> str:
-    if trial.is_safe:
+    if trial.is_viable and trial.unknown_runs:
+        return f"unknown in {trial.unknown_runs} of {trial.runs} runs, and unsafe in none"
+    if trial.is_viable:
         return f"safe in all {trial.runs} runs"
     if trial.cannot_win:
         return f"dropped after {trial.runs} runs, because its outage is not clearly shorter"

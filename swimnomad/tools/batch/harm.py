@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from swimnomad.base.prose import abbreviated, all_of, plural
 from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
-from swimnomad.scenario.results.result import Quantity, Result
+from swimnomad.scenario.results.result import Quantity
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import measures
 from swimnomad.tools.batch.measures import NEVER, show_number
@@ -261,13 +261,6 @@ def harms_in(sample: Sample, *, is_compared: bool = False) -> Iterator[Harm]:
         measures.TRAFFIC: not is_compared,
     }
     yield from (one for one in HARMS if one.has_happened(sample) and not is_left_out.get(one.name))
-
-
-def is_safe_rollout(result: Result) -> bool:
-    """Return whether a run passed and kept its quorum or, without Raft, had no flap."""
-    if result.recovered is None:
-        return result.passed and not (result.flaps or result.lost_quorum)
-    return result.passed and result.recovered and not result.lost_quorum
 
 
 class Standing(NamedTuple):

@@ -9,7 +9,8 @@ from swimnomad.scenario.expect.flap_text import describe_flaps
 from swimnomad.scenario.results.executed import describe_timings
 from swimnomad.scenario.results.result import Result, SkippedTime, WriteOutage
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.tools.batch.harm import harms_in, is_safe_rollout, runs_text
+from swimnomad.tools.batch.harm import harms_in
+from swimnomad.tools.batch.rollouts import describe_safety
 from swimnomad.tools.batch.sample import Sample, sample_of
 from swimnomad.tools.batch.statistics import Estimate, nearest_rank
 
@@ -18,9 +19,7 @@ def summarize_runs(results: Sequence[Result], *, is_rollout: bool = False) -> It
     """Yield sentences on what happened in one or more runs, in the order of `HARMS`."""
     sample = sample_of(results, cites_seeds=True)
     if is_rollout:
-        unsafe = sum(not is_safe_rollout(result) for result in results)
-        outcome = "unsafe" if unsafe else "safe"
-        yield f"The rollout was {outcome} in {runs_text(unsafe or len(results), sample)}."
+        yield _sentence(describe_safety(results))
     yield from harm_sentences(sample) or [f"No harm was observed in {plural(len(results), 'run')}."]
     for details in (_writes, _leaders, _clients, _flaps):
         yield from details(results)
@@ -35,8 +34,11 @@ def summarize_runs(results: Sequence[Result], *, is_rollout: bool = False) -> It
 
 def harm_sentences(sample: Sample) -> list[str]:
     """Return a sentence for each harm that a sample shows."""
-    clauses = (harm.describe(sample) for harm in harms_in(sample))
-    return [f"{clause[0].upper()}{clause[1:]}." for clause in clauses]
+    return [_sentence(harm.describe(sample)) for harm in harms_in(sample)]
+
+
+def _sentence(clause: str) -> str:
+    return f"{clause[0].upper()}{clause[1:]}."
 
 
 def describe_skipping(skipped: Collection[SkippedTime]) -> str | None:

@@ -13,12 +13,13 @@ import msgspec
 from swimnomad.base.names import Value
 from swimnomad.base.prose import listed, plural
 from swimnomad.products.product import Profile
+from swimnomad.scenario.facts.events import Outcome
 from swimnomad.scenario.files.writing import written_value
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import show_seconds, write_duration
 from swimnomad.tools.tune.conclusion import conclusion
 from swimnomad.tools.tune.limits import rounded
-from swimnomad.tools.tune.scorecard import Figures, Scorecard
+from swimnomad.tools.tune.scorecard import CHECKS, Figures, Scorecard
 from swimnomad.tools.tune.search import SearchState, SettingsSearch
 from swimnomad.tools.tune.targets import MONTH, PERIODS, UNSEEN_FRACTION_MAX, Targets
 from swimnomad.tools.tune.timings import Timings
@@ -37,6 +38,7 @@ class Option(Value, frozen=True):
         unmet: Names of the targets that these settings miss, or that could not be confirmed.
         is_rough: Whether the search was stopped before these settings had all their runs.
         storm_members: The cluster size in the trials of cluster-wide stalls and loss bursts.
+        unknown: The `unmet` targets that are not known to be missed.
     """
 
     name: str
@@ -45,6 +47,7 @@ class Option(Value, frozen=True):
     unmet: tuple[str, ...]
     is_rough: bool
     storm_members: int
+    unknown: tuple[str, ...] = ()
 
 
 class Advice(Value, frozen=True):
@@ -65,6 +68,7 @@ class Advice(Value, frozen=True):
         conclusion: The answer, its price and its margin, in sentences.
         candidates: All simulated settings. Most have only a few runs.
         commands: The commands that repeat the cited runs of a scenario, by what each shows.
+        outcome: Whether the recommended settings meet all targets or miss one, or that is unknown.
     """
 
     profile: Profile
@@ -80,6 +84,7 @@ class Advice(Value, frozen=True):
     conclusion: tuple[str, ...] = ()
     candidates: tuple[Option, ...] = ()
     commands: dict[str, str] = msgspec.field(default_factory=dict)
+    outcome: Outcome = "unknown"
 
     @property
     def recommended(self) -> Option:
@@ -103,7 +108,8 @@ def advice_of(search: SettingsSearch) -> Advice:
     best = shown[0].timings
     changes = best.changes_from(targets.timings_of(best.profile))
     keep = shown[0] is search.current
-    answer = tuple(conclusion(search, is_confirmed=not options[0].unmet))
+    answer = tuple(conclusion(search, _unknown_targets(shown[0], search)))
+    unmet, unknown = options[0].unmet, options[0].unknown
     notes = (
         *answer,
         *targets.assumptions,
@@ -135,6 +141,7 @@ def advice_of(search: SettingsSearch) -> Advice:
             for one in search.tried.values()
             if one.is_usable
         ),
+        outcome="failed" if unmet != unknown else "unknown" if unknown else "passed",
     )
 
 
@@ -176,11 +183,7 @@ def _command(search: SettingsSearch, scorecard: Scorecard, number: int) -> str:
 
 
 def _option(scorecard: Scorecard, search: SettingsSearch, name: str) -> Option:
-    targets = search.targets
-    unmet = scorecard.unmet
-    is_unconfirmed = not targets.is_observed_enough or _is_scaled_down(scorecard, search)
-    if targets.false_verdicts and is_unconfirmed and "false-verdicts" not in unmet:
-        unmet = (*unmet, "false-verdicts")
+    unmet = tuple(dict.fromkeys((*scorecard.unmet, *_unknown_targets(scorecard, search))))
     return Option(
         name,
         scorecard.timings,
@@ -188,7 +191,27 @@ def _option(scorecard: Scorecard, search: SettingsSearch, name: str) -> Option:
         unmet,
         is_rough=not scorecard.is_complete,
         storm_members=search.trials_of(scorecard).storm_members,
+        unknown=tuple(target for target in unmet if target not in scorecard.missed),
     )
+
+
+def _unknown_targets(scorecard: Scorecard, search: SettingsSearch) -> dict[str, str]:
+    """Return the targets that good simulated figures do not prove, each with a sentence on why."""
+    targets, product = search.targets, search.targets.definition
+    reasons = {}
+    is_unconfirmed = not targets.is_observed_enough or _is_scaled_down(scorecard, search)
+    if targets.false_verdicts and is_unconfirmed:
+        reasons["false-verdicts"] = "The false positive target is unknown; the notes say why."
+    if targets.bandwidth and product.app_gossip:
+        reasons["bandwidth"] = (
+            f"The bandwidth target is unknown: {product.title} also gossips {product.app_gossip},"
+            " and that is not simulated. Measure the traffic of a real member."
+        )
+    if checks := scorecard.unknown_checks:
+        reasons[CHECKS] = " ".join(
+            f"The check `{name}` is unknown: {text}." for name, text in checks.items()
+        )
+    return reasons
 
 
 def _is_scaled_down(scorecard: Scorecard, search: SettingsSearch) -> bool:

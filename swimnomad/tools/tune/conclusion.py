@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from operator import attrgetter
 
 from swimnomad.base.durations import duration_text
@@ -69,8 +69,8 @@ def value_text(value: object) -> str:
     return duration_text(value) if isinstance(value, float) else str(value)
 
 
-def conclusion(search: SettingsSearch, *, is_confirmed: bool) -> Iterator[str]:
-    """Yield the sentences; `is_confirmed` is false if the simulation cannot cover a target."""
+def conclusion(search: SettingsSearch, unknown: Mapping[str, str]) -> Iterator[str]:
+    """Yield the sentences. `unknown` explains each target that the simulation cannot decide."""
     targets, best, current = search.targets, search.best, search.current
     name = "current settings" if targets.baseline == "current" else "default settings"
     if search.state == "interrupted":
@@ -85,7 +85,8 @@ def conclusion(search: SettingsSearch, *, is_confirmed: bool) -> Iterator[str]:
     if best.unmet:
         yield from _no_solution(search, name)
         return
-    met = "all targets" if is_confirmed else "the targets as far as they can be checked"
+    yield from unknown.values()
+    met = "the targets as far as they can be checked" if unknown else "all targets"
     if targets.scenario is not None:
         effects = "no flap or election" if targets.has_servers else "no flap"
         effects += " and no running client marked down" if targets.has_clients else ""
@@ -96,7 +97,7 @@ def conclusion(search: SettingsSearch, *, is_confirmed: bool) -> Iterator[str]:
         if not search.is_exhaustive:
             yield "A smaller change may also meet them."
     elif best.is_complete:
-        yield f"The {name} meet {met}: keep them."
+        yield f"The {name} meet {met}{'' if unknown else ': keep them'}."
     yield from _margin(best)
     failed = Counter(check for run in best.runs for check in set(run.failed_checks))
     for check, count in sorted(failed.items()):

@@ -11,7 +11,7 @@ import yaml
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
-from swimnomad.base.prose import listed, plural
+from swimnomad.base.prose import listed
 from swimnomad.products.agent_settings import AUTOPILOT_SETTINGS
 from swimnomad.products.product import Product
 from swimnomad.products.syntax import hcl_lines
@@ -31,7 +31,8 @@ class RolloutAdvice(Value, frozen=True):
     """What to change before a rollout."""
 
     product: str
-    is_safe: bool = msgspec.field(name="safe")
+    is_safe: bool | None = msgspec.field(name="safe")
+    """Whether the recommended procedure is safe; None if that is unknown."""
     conclusion: tuple[str, ...]
     commands: tuple[str, ...]
     """The kubectl and Helm commands that make the change, in order."""
@@ -85,9 +86,10 @@ def advise(
         notes += changes.notes(old, new, later, configuration)
     elif new.ready != old.ready:
         notes.append("To wait for the votes, run `cluster status --safe-to-stop` before each stop.")
+    best = choice.recommended
     return RolloutAdvice(
         product=product.name,
-        is_safe=choice.recommended.is_safe,
+        is_safe=None if best.is_viable and best.unknown_runs else best.is_viable,
         conclusion=tuple(_conclusion(product, choice, changes)),
         commands=tuple(changes.commands(old, new, configuration)) if changes else (),
         configuration=configuration,
@@ -108,11 +110,11 @@ def _conclusion(
     def difference(trial: Trial) -> str:
         return _difference(product, current.procedure, trial.procedure, changes)
 
-    if best is current and best.is_safe:
+    if best is current and best.is_viable and not best.unknown_runs:
         yield f"Keep the rollout as it is: {_outcome(best)}"
     else:
         yield f"As it is, {_outcome(current)}"
-        if not best.is_safe:
+        if not best.is_viable:
             yield "No procedure was found that is safe in every run."
         if best is not current:
             yield f"With {difference(best)}, {_outcome(best)}"
@@ -138,10 +140,7 @@ def _difference(
 
 def _outcome(trial: Trial) -> str:
     """Return whether a procedure is safe, followed by sentences on its worst harms."""
-    if trial.is_safe:
-        return " ".join([f"the rollout was safe in all {trial.runs} runs.", *trial.summary[:1]])
-    opening = f"the rollout was unsafe in {trial.unsafe_runs} of {plural(trial.runs, 'run')}."
-    return " ".join([opening, *trial.summary[:HARMS_SHOWN]])
+    return " ".join([f"{trial.safety}.", *trial.summary[: 1 if trial.is_viable else HARMS_SHOWN]])
 
 
 def _first_rollout(choice: RolloutChoice) -> tuple[Procedure, str]:
@@ -176,6 +175,7 @@ def trial_rows(product: Product, advice: RolloutAdvice) -> list[list[str]]:
         outage_cells = [bound + show_seconds(outage) for outage in seconds]
         remarks += ["no better"] if trial.cannot_win else []
         remarks += ["current"] if trial is advice.current else []
+        remarks += [f"{trial.unknown_runs} unknown"] if trial.unknown_runs else []
         remarks += ["recommended"] if trial is advice.recommended and advice.is_safe else []
         rows.append(
             [

@@ -1,6 +1,8 @@
 """Finds the procedure that makes a rollout safe: what it waits for, a leave, and then settings.
 
 A rollout is safe if every run passes its checks and keeps its quorum or, without Raft, has no flap.
+A procedure whose safety is unknown is searched like a safe one, but is never called safe.
+
 The outage does not fall steadily with the pause, so every pause is tried in turn. A candidate is
 dropped at its first unsafe run, or after a few runs if it cannot replace the best one so far.
 """
@@ -23,8 +25,8 @@ from swimnomad.scenario.run import RunOptions
 from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
 from swimnomad.scenario.steps.loops import map_steps
 from swimnomad.scenario.steps.rollout import Readiness, RolloutStep, rollout_of
-from swimnomad.tools.batch.harm import is_safe_rollout
 from swimnomad.tools.batch.many import Job, run_jobs
+from swimnomad.tools.batch.rollouts import describe_safety, rollout_outcome
 from swimnomad.tools.batch.runs_summary import harm_sentences
 from swimnomad.tools.batch.sample import sample_of
 from swimnomad.tools.engines import Engine, in_order
@@ -96,9 +98,13 @@ class Trial(Value, frozen=True):
     """Whether it was dropped, though safe so far, because its outage was not clearly shorter."""
     summary: tuple[str, ...] = ()
     """What happened, in the order of harm."""
+    unknown_runs: int = 0
+    """The number of runs that were not unsafe, but do not prove the procedure safe."""
+    safety: str = ""
+    """A clause that says in how many runs it was unsafe, unknown or safe."""
 
     @property
-    def is_safe(self) -> bool:
+    def is_viable(self) -> bool:
         """Whether it has had all its runs, and none was unsafe."""
         return self.runs == RUNS and not self.unsafe_runs
 
@@ -194,7 +200,7 @@ class RolloutSearch:
 
     def _search(self) -> None:
         current = self._try(self._current)
-        if current.is_safe:
+        if current.is_viable:
             self._safe.append(current)
         else:
             self._add_paced(self._current)
@@ -230,7 +236,7 @@ class RolloutSearch:
         gates = (ready for ready in self._levers.gates if ready in stronger)
         trials = (self._try(replace(procedure, ready=ready)) for ready in gates)
         weakest = next((trial for trial in trials if not trial.unsafe_runs), None)
-        return [weakest] if weakest and weakest.is_safe else []
+        return [weakest] if weakest and weakest.is_viable else []
 
     def _shortest_safe(self, procedure: Procedure) -> list[Trial]:
         """Return the shortest safe pause whose successor is safe too, since real timings vary.
@@ -243,19 +249,19 @@ class RolloutSearch:
         for pause in (procedure.pause_s, *longer):
             # A successor only has to be safe, so it gets all its runs.
             trial = self._try(replace(procedure, pause_s=pause), must_win=previous is None)
-            if previous and trial.is_safe:
+            if previous and trial.is_viable:
                 return [previous, trial] if _is_better(trial, previous) else [previous]
             if trial.cannot_win:
                 return []
-            previous = trial if trial.is_safe else None
+            previous = trial if trial.is_viable else None
         return [previous] if previous else []
 
     def _with_quick_elections(self) -> Iterator[Trial]:
         best = self._best()
-        if best.is_safe and self._scenario.cluster.raft and self._can_change(_QUICK_ELECTIONS):
+        if best.is_viable and self._scenario.cluster.raft and self._can_change(_QUICK_ELECTIONS):
             settings = {**best.procedure.settings, **_QUICK_ELECTIONS}
             trial = self._try(replace(best.procedure, settings=settings))
-            yield from [trial] if trial.is_safe and _is_better(trial, best) else ()
+            yield from [trial] if trial.is_viable and _is_better(trial, best) else ()
 
     def _can_change(self, settings: dict[str, object]) -> bool:
         cluster = self._scenario.cluster
@@ -300,7 +306,7 @@ class RolloutSearch:
                     raise _TimeLimitReached
                 if not is_dropped:  # Stopping a worker would cost more than its last run.
                     results.append(result)
-                    is_unsafe = bool(self._trials) and not is_safe_rollout(result)
+                    is_unsafe = bool(self._trials) and rollout_outcome(result) == "failed"
                     is_dropped = is_unsafe or _cannot_win(results, rival)
         self._trials.append(_trial_of(procedure, results))
         self._on_trial(self._trials[-1])
@@ -327,12 +333,13 @@ def _cannot_win(results: Sequence[Result], rival: Trial | None) -> bool:
 
 def _trial_of(procedure: Procedure, results: Sequence[Result]) -> Trial:
     outages = [run.write_outage_s for run in results if run.write_outage_s is not None]
-    unsafe_runs = sum(not is_safe_rollout(run) for run in results)
+    outcomes = [rollout_outcome(run) for run in results]
+    unsafe_runs = outcomes.count("failed")
     return Trial(
         procedure=procedure,
         runs=len(results),
         unsafe_runs=unsafe_runs,
-        failed_runs=sum(not run.passed for run in results),
+        failed_runs=sum(run.outcome == "failed" for run in results),
         median_outage_s=statistics.median_low(outages) if outages else None,
         worst_outage_s=max(outages, default=None),
         flaps_per_run=statistics.fmean(run.flaps for run in results),
@@ -340,4 +347,6 @@ def _trial_of(procedure: Procedure, results: Sequence[Result]) -> Trial:
         is_lower_bound=any(run.write_outage_is_lower_bound for run in results),
         cannot_win=len(results) < RUNS and not unsafe_runs,
         summary=tuple(harm_sentences(sample_of(results))),
+        unknown_runs=outcomes.count("unknown"),
+        safety=describe_safety(results),
     )

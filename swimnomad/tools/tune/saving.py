@@ -18,6 +18,7 @@ from swimnomad.scenario.expect.failures import (
 )
 from swimnomad.scenario.expect.nodes import LoadCheck
 from swimnomad.scenario.expect.servers import LeaderChangesCheck
+from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.spec.cluster import StallSpec
 from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Scenario, TimedStep
@@ -68,7 +69,7 @@ def _find_pair(advice: Advice, members_max: int) -> tuple[list[Scenario], bool]:
         if targets.has_servers:  # Some elections are necessary, as after killing the leader.
             check = Expectation(LeaderChangesCheck(good.leader_changes or 0))
             pair = [replace(one, expect=(*one.expect, check)) for one in pair]
-        if good.passed and not run_scenario(pair[1], options=NO_JOURNAL).passed:
+        if good.passed and run_scenario(pair[1], options=NO_JOURNAL).outcome == "failed":
             return pair, True
         fallback = fallback or (pair if good.passed else None)
         spent += good.nodes * good.cluster_seconds
@@ -147,18 +148,29 @@ def _with_settings(given: Scenario, name: str, targets: Targets, timings: Timing
     """Return the user's scenario with these settings, and checks that no live node is lost."""
     checks: list[CheckKind] = [FlapsCheck(), *[ClientsDownCheck()] * targets.has_clients]
     added = [one for one in map(Expectation, checks) if one not in given.expect]
-    # A longer suspicion must not pass the check by outlasting the run.
-    longer = timings.suspicion_least(targets.members) - targets.current.suspicion_least(
-        targets.members
-    )
+    cluster = targets.cluster(timings, targets.members)
     return replace(
         given,
         name=name,
-        cluster=targets.cluster(timings, targets.members),
-        duration=given.duration and given.duration + max(math.ceil(longer), 0),
+        cluster=cluster,
+        duration=_duration(given, cluster.bound(targets.members).detection),
         settle=Trials(targets, timings).given().settle,
         expect=(*given.expect, *added),
     )
+
+
+def _duration(given: Scenario, detection: float) -> float:
+    """Return a duration that lets the faults of a scenario have their effects; 0 for none.
+
+    A run without a duration waits for those effects. The duration is therefore kept only if it
+    prolongs the faults or the observation, and is then extended by the `detection` bound.
+    """
+    steps, network = given.steps, given.network
+    ends = (minimum_length(steps[:count]) + one.args.span for count, one in enumerate(steps, 1))
+    steps_end = max(ends, default=0.0)
+    has_recurring = network.highest_loss or network.stalls or any(one.args.period for one in steps)
+    is_needed = given.duration and (has_recurring or given.duration > steps_end)
+    return given.duration + math.ceil(detection) if is_needed else 0.0
 
 
 def _stall(spec: StallSpec, fraction: float) -> StallStep:

@@ -175,6 +175,12 @@ class Scorecard:
         return {name for run in self.runs if not run.has_failed_step for name in run.failed_checks}
 
     @property
+    def unknown_checks(self) -> dict[str, str]:
+        """What would decide each check that is unknown in a run that had all its steps."""
+        complete = (run for run in self.runs if not run.has_failed_step)
+        return {name: text for run in complete for name, text in run.unknown_checks.items()}
+
+    @property
     def missed(self) -> set[str]:
         """The unmet targets that more trials would not confirm."""
         return {name for name in self.unmet if name != "false-verdicts" or self.is_flapping}

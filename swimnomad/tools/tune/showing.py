@@ -70,7 +70,9 @@ def _figures(one: Option, targets: Targets) -> dict[str, str]:
         cells["slowest failover"] = time_text(figures.failover)
     if targets.has_clients:
         cells["clients down/run"] = _mean(figures.clients_down)
-    cells["traffic/member"] = _marked(f"{figures.bandwidth:,.0f} B/s", "bandwidth" in one.unmet)
+    least = "at least " if targets.definition.app_gossip else ""
+    traffic = f"{least}{figures.bandwidth:,.0f} B/s"
+    cells["traffic/member"] = _marked(traffic, "bandwidth" in one.unmet)
     cells["longest pause"] = outage_text(figures.longest_pause)
     if targets.scenario is None or longest_outage(targets, "stall"):
         stall = outage_text(figures.longest_stall)

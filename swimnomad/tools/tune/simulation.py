@@ -33,6 +33,7 @@ from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.cores import gossip_node
+from swimnomad.tools.batch.sample import failed_checks
 from swimnomad.tools.sweep.store import run_digest
 from swimnomad.tools.tune.estimates import no_push_pull
 
@@ -89,6 +90,7 @@ class TrialResult(Value, frozen=True):
         elections: The fault behind each election that a longer timeout might have prevented.
         clients_down: The number of Nomad clients that were marked down while they were running.
         failed_checks: The names of the scenario's failed steps and checks.
+        unknown_checks: What would decide each of its unknown checks, by name.
         is_unstable: Whether `run` shows a flap, an election or a client down. It may end too early.
     """
 
@@ -105,6 +107,7 @@ class TrialResult(Value, frozen=True):
     failed_checks: tuple[str, ...] = ()
     clients_down: int = 0
     is_unstable: bool = False
+    unknown_checks: dict[str, str] = msgspec.field(default_factory=dict)
 
     @property
     def has_failed_step(self) -> bool:
@@ -144,7 +147,8 @@ def _scenario_result(
         elections=tuple(elections),
         clients_down=result.running_clients_down or 0,
         is_unstable=bool(result.flaps or result.leader_changes or result.running_clients_down),
-        failed_checks=tuple(check.name for check in result.checks if not check.passed),
+        failed_checks=tuple(failed_checks(result)),
+        unknown_checks={check.name: check.measured for check in result.checks if check.unknown},
     )
 
 

@@ -56,8 +56,9 @@ def test_current_settings_do_not_dominate_any_suggestion(tmp_path):
         for option in others if targets.tunable else others[: not advice.keep]:
             pairs = zip(*(targeted_figures(one, targets) for one in (option, current)), strict=True)
             assert any(new < old for new, old in pairs), seed
-        assert bool(advice.configuration) == bool(current.unmet and not advice.recommended.unmet)
-        outcomes.add((advice.keep, bool(advice.recommended.unmet)))
+        was_missed, is_missed = (one.unmet != one.unknown for one in (current, advice.recommended))
+        assert bool(advice.configuration) == (was_missed and not is_missed)
+        outcomes.add((advice.keep, is_missed))
     assert outcomes == {(True, False), (False, False), (True, True)}
 
 

@@ -142,7 +142,7 @@ def test_candidate_is_dropped_once_it_is_unsafe_or_cannot_win():
     assert [(one.runs, one.cannot_win) for one in paused] == [(1, False), (FEW_RUNS, True)]
     assert (advice.current.runs, advice.recommended.runs) == (RUNS, RUNS)
     assert advice.conclusion[0].startswith(
-        "As it is, the rollout was unsafe in 20 of 20 runs. The quorum was lost in all 20 runs."
+        "As it is, the rollout was unsafe in all 20 runs. The quorum was lost in all 20 runs."
     )
 
 
@@ -243,3 +243,21 @@ def test_saved_scenarios_show_the_shorter_outage(capsys, monkeypatch, tmp_path):
         for name in ("current", "recommended")
     )
     assert recommended < current / 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("product", ["loki", "alertmanager"])
+def test_rollout_is_unknown_if_the_products_own_gossip_is_not_simulated(
+    capsys, monkeypatch, tmp_path, product
+):
+    path, answer = tmp_path / "all-at-once.yaml", tmp_path / "answer.json"
+    path.write_text(
+        f"cluster: {{nodes: 3, product: {product}, start: converged}}\n"
+        "steps: [rollout: {batch: 3, how: leave}]"
+    )
+    command = CommandLine(capsys, monkeypatch)
+    outcome = command("tune", "--scenario", str(path), "--jobs=1", "--json", str(answer))
+    assert (outcome.status, json.loads(answer.read_text())["safe"]) == (1, None)
+    assert outcome.out.startswith("As it is, the safety of the rollout is unknown in all 20 runs")
+    seeds = command("run", str(path), "--seeds=1..2", "--jobs=1")
+    assert seeds.out.startswith("The safety of the rollout is unknown in both runs")

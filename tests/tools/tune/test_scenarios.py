@@ -156,3 +156,32 @@ def test_settings_that_break_a_passing_check_are_not_recommended(targets_of):
     assert slower.unmet == ("checks",)
     current.runs += slower.runs  # The current settings are no better.
     assert slower.unmet == ()
+
+
+def test_saved_scenario_fails_the_settings_that_flap_after_its_original_duration(targets_of):
+    targets = targets_of(CONSUL, "at: 2s, stall: {for: 5s}", duration="5s")
+    weaker = demonstration("fix", targets, replace(targets.current, suspicion_mult=5))
+    assert weaker.duration == 0
+
+    def passes(scenario):
+        return [run_scenario(scenario, seed, NO_JOURNAL).passed for seed in range(1, 9)]
+
+    assert passes(weaker) == passes(replace(weaker, duration=60.0))
+    assert not all(passes(weaker))
+
+
+@pytest.mark.parametrize("step", ["stall: {for: 1s}", "stall: {for: 40s, every: 1m}", "loss: 5%"])
+def test_saved_scenario_extends_a_duration_that_it_needs(targets_of, step):
+    targets = targets_of(CONSUL, step, duration="30s")
+    saved = demonstration("fix", targets, targets.current)
+    assert saved.duration >= 30 + saved.cluster.bound(3).detection
+
+
+def test_unknown_check_of_the_scenario_makes_the_answer_unknown(targets_of):
+    search = SettingsSearch(targets_of(CONSUL, "stall: {for: 100ms}"), SerialEngine(), effort=SMALL)
+    search.run()
+    assert advice_of(search).outcome == "passed"
+    search.current.runs.append(TrialResult(unknown_checks={"queues": "use a later version"}))
+    advice = advice_of(search)
+    assert (advice.outcome, advice.recommended.unknown) == ("unknown", ("checks",))
+    assert advice.conclusion[0] == "The check `queues` is unknown: use a later version."

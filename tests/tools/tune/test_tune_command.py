@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -10,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.products.catalog import PRODUCTS
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.tools.tune.saving import MEMBERS_MAX, demonstration
 from swimnomad.tools.tune.targets import read_targets
@@ -137,7 +139,7 @@ def test_a_scenario_needs_no_other_options(tune: CommandLine, tmp_path) -> None:
     assert re.search(r"\ngossip_lan {\n  suspicion_mult = 1\d\n}\n$", outcome.out)
     given, saved = load_scenario(CRASH), load_scenario(tmp_path / "recommended.yaml", "hosts")
     assert (saved.steps, saved.expect) == (given.steps, given.expect)
-    assert saved.duration == given.duration + saved.cluster.overrides["suspicion_mult"] - 4
+    assert saved.duration == given.duration + math.ceil(saved.cluster.bound(7).detection)
     answer = json.loads((tmp_path / "out.json").read_bytes())
     assert (answer["wishes"]["scenario"], answer["wishes"]["members"]) == ("incident", 7)
     assert [one["figures"]["flaps"] for one in answer["options"]] == [0, 1]
@@ -201,3 +203,27 @@ def test_variable_in_a_tcp_setting_gets_a_note(tune: CommandLine, tmp_path: Path
     assert outcome.status == 0, outcome
     note = f"{path}:3: packet_dial_timeout has no known value; assumed the default, 2s."
     assert note in outcome.json()["notes"]
+
+
+@pytest.mark.parametrize("product", [product.name for product in PRODUCTS if product.app_gossip])
+def test_bandwidth_is_unknown_if_the_product_gossips_its_own_data(
+    tune: CommandLine, tmp_path: Path, product: str
+) -> None:
+    path = tmp_path / "out.json"
+    target = ("--members", "12", "--bandwidth", "1kB", "--json", str(path))
+    outcome = tune("tune", "--product", product, *target)
+    assert outcome.status == 1
+    assert outcome.out.startswith("The bandwidth target is unknown: ")
+    assert not re.search("meet all targets|keep them", " ".join(outcome.out.split()))
+    advice = json.loads(path.read_text())
+    assert (advice["outcome"], advice["options"][0]["unknown"]) == ("unknown", ["bandwidth"])
+
+
+@pytest.mark.parametrize(
+    ("product", "bandwidth", "expected"), [("consul", "1kB", "passed"), ("loki", "1B", "failed")]
+)
+def test_bandwidth_is_decided_if_membership_gossip_is_enough_to_decide_it(
+    tune: CommandLine, product: str, bandwidth: str, expected: str
+) -> None:
+    outcome = tune("tune", "--product", product, "--bandwidth", bandwidth, "--json", "-")
+    assert outcome.json()["outcome"] == expected

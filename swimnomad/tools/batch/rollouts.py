@@ -1,0 +1,41 @@
+"""Whether a rollout was safe, unsafe or unknown, for `run --seeds` and `tune`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from swimnomad.base.prose import all_of, plural
+from swimnomad.products.catalog import product_named
+from swimnomad.scenario.facts.events import Outcome
+from swimnomad.scenario.results.result import Result
+
+
+def rollout_outcome(result: Result) -> Outcome:
+    """Return whether a run passed and kept its quorum or, without Raft, had no flap."""
+    is_harmed = result.flaps > 0 if result.recovered is None else not result.recovered
+    if is_harmed or result.lost_quorum or result.outcome == "failed":
+        return "failed"
+    return "unknown" if _why_unknown(result) else "passed"
+
+
+def describe_safety(results: Sequence[Result]) -> str:
+    """Return a clause that says in how many runs a rollout was unsafe, unknown or safe."""
+    total = len(results)
+
+    def runs(count: int) -> str:
+        return all_of(total, "run") if count == total else f"{count:,} of {plural(total, 'run')}"
+
+    if unsafe := sum(rollout_outcome(result) == "failed" for result in results):
+        return f"the rollout was unsafe in {runs(unsafe)}"
+    if reasons := list(filter(None, map(_why_unknown, results))):
+        return f"the safety of the rollout is unknown in {runs(len(reasons))}: {reasons[0]}"
+    return f"the rollout was safe in {runs(total)}"
+
+
+def _why_unknown(result: Result) -> str:
+    """Return why a run without harm does not prove a rollout safe; empty if it does."""
+    product = product_named(result.product) if result.product else None
+    # With Raft, the quorum decides whether the cluster serves requests.
+    if product and product.app_gossip and result.recovered is None:
+        return f"{product.title} also gossips {product.app_gossip}, and that is not simulated"
+    return "; ".join(f"`{check.name}`: {check.measured}" for check in result.deciding_checks)

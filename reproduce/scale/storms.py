@@ -76,12 +76,11 @@ def figures_of(case: Case, on: str, seed: int) -> Figures:
     seconds += 60 * (case.members == 600 and case.storm != "leave")
     text = f"cluster: {{nodes: {case.members}, {cluster}}}\nsteps: [{steps}]\nduration: {seconds}s"
     result = run_scenario(load_text(text, on), seed, RunOptions(on=on, has_journal=False))
-    leaves = (flap for flap in result.flap_episodes if flap.fault == "leave")
     # What has not happened by the end of the run counts as happening then.
     figures = {
         "convergence (s)": seconds if result.convergence_s is None else result.convergence_s,
         "packets per member": (result.messages or 0) / case.members,
-        "leaves taken for crashes": sum(flap.observers for flap in leaves),
+        "leaves taken for crashes": result.leave_failure_events,
         "events lost": result.events_lost or 0,
     }
     for name in QUEUE_NAMES:

@@ -37,7 +37,7 @@ def test_check_of_the_final_state_is_not_postponed():
     result = run(ENDS_AT_RESTART + "  - status: {of: node-1, as: failed, seen-by: node-2}")
     assert result.passed
     summary = " ".join(result.summary)
-    assert "had not converged yet when the run ended" in result.headline
+    assert "had not converged when the run ended" in result.headline
     assert result.facts["Membership"] == (
         "node-2, node-3 list node-1 as failed; node-1 does not list node-2, node-3"
     )

@@ -70,10 +70,8 @@ def test_outdated_address_is_reported():
 def test_graceful_leaves_seen_as_failures_are_reported():
     # With the safe rules, this is too rare for one seed to show it.
     result = run(text_of("rolling").replace("profile: lan", "profile: lan, compat: upstream"))
-    flaps = result.flap_episodes
-    assert {flap.fault for flap in flaps} == {"leave"}
-    nodes = re.match(r"(.*) were marked failed .* despite a graceful leave", result.headline)[1]
-    assert set(re.findall(r"node-\d+", nodes)) == {flap.node for flap in flaps}
+    assert result.flaps == 0 < result.leave_failure_events
+    assert f"a graceful leave for a crash ({result.leave_failure_events} failure" in result.headline
 
 
 def test_probes_answered_only_over_tcp_are_counted():

@@ -77,7 +77,7 @@ def test_suggested_grace_keeps_a_cut_off_zone_ready():
 def test_client_that_dies_in_a_failover_is_marked_down_after_five_minutes():
     result = built_in("client-dies-in-failover")
     assert 300 <= delays(result)[0] <= 305
-    assert "a new leader waits failover_heartbeat_ttl (300 s)" in result.summary[0]
+    assert "A new leader waits failover_heartbeat_ttl (300 s)" in " ".join(result.notes)
 
 
 def test_run_that_ends_too_soon_says_that_a_dead_client_is_still_ready():

@@ -88,7 +88,7 @@ def test_temporary_kill_is_described_apart_from_a_permanent_one():
 def test_longer_duration_is_not_advised_after_a_failed_step():
     text = summary(RAFT, "partition: leader", "after: 700ms, kill: leader")
     assert "A step failed" in text
-    assert "before peers could react to the last fault." in text
+    assert "after a fault started." in text
 
 
 def test_slow_election_names_the_delay_as_well_as_an_earlier_crash():

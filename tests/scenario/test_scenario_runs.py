@@ -109,7 +109,7 @@ steps:
 duration: 60s
 """)
     assert result.convergence_s is None
-    assert result.headline.startswith("Membership did not converge")
+    assert result.headline.startswith("Membership had not converged")
 
 
 def test_failed_check_fails_the_run_and_reports_the_measurement(lab: Lab) -> None:

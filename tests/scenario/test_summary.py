@@ -109,7 +109,7 @@ def test_paused_leader_resuming_too_late_does_not_end_the_leaderless_period():
 
 def test_summary_reports_a_run_that_ends_too_soon():
     result = run("steps: [{after: converged, partition: node-5}]\nexpect: converged")
-    assert "ended before peers could react to the last fault" in result.headline
+    assert "ended 0 s after a fault started" in result.headline
 
 
 def test_busy_run_summary_has_a_short_headline_and_fits_80_columns():

@@ -60,8 +60,8 @@ class NamedEvents:
     """When each node first received each of the events that it was expected to get."""
     replays: Counter[str] = field(default_factory=Counter)
     """How many events each node has received again."""
-    longest_delay: float = 0.0
-    """The most seconds that one of the `arrivals` took."""
+    delays: list[float] = field(default_factory=list)
+    """The seconds that each of the `arrivals` took, from the sending of its own event."""
     is_identified: bool = True
     """Whether every delivery came with the event's identity."""
     too_old: dict[str, set[int]] = field(default_factory=dict)
@@ -188,7 +188,7 @@ class Deliveries:
             sent_at = events.origins[identity].time
         if sent_at >= self._first_starts[node]:
             self._append(events.arrivals.setdefault(node, []), now)
-            events.longest_delay = max(events.longest_delay, now - sent_at)
+            events.delays.append(max(now - sent_at, 0.0))
 
     def _events(self, name: str) -> NamedEvents:
         return self.by_name.get(name) or self.by_name.setdefault(name, NamedEvents())

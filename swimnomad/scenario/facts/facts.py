@@ -20,6 +20,7 @@ from swimnomad.scenario.facts.faults import FaultLog, ProbeTiming
 from swimnomad.scenario.facts.flaps import Flaps
 from swimnomad.scenario.facts.history import History
 from swimnomad.scenario.facts.leadership import Leadership
+from swimnomad.scenario.facts.leaves import Leaves
 from swimnomad.scenario.facts.lists import MemberLists
 from swimnomad.scenario.facts.messages import Messages
 from swimnomad.scenario.facts.nodes import NodeTable
@@ -42,6 +43,7 @@ class Facts:
         self.detection = Detections(timeline, nodes, lists, faults)
         self.failures = FailureEvents(nodes, lists, faults)
         self.flaps = Flaps(nodes, lists, faults)
+        self.leaves = Leaves(nodes)
         self.leadership = Leadership(nodes, faults)
         self.raft = RaftStates(timeline, nodes)
         self.history = History()

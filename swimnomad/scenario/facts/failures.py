@@ -45,7 +45,7 @@ class CloseCall(Value, frozen=True):
 
 
 class LiveNodeFailed(Change, frozen=True):
-    """A running node has marked a peer failed whose process exists."""
+    """A running node has marked a peer failed that is running or paused."""
 
     report: Report
     blame: Blame
@@ -132,14 +132,13 @@ class FailureEvents:
         now, observer, subject, nodes = report.time, report.observer, report.subject, self._nodes
         if suspicion := self._behind(observer, subject, report.incarnation):
             self._hold(observer, subject, suspicion)
-        life = nodes.lives.get(subject, "killed")
-        is_relevant = nodes.lives.get(observer) == "running" and life != "killed"
+        is_relevant = nodes.lives.get(observer) == "running" and nodes.is_live(subject)
         if not is_relevant or nodes.is_apart(observer, subject):
             return None
         accusation = self._accusation(now, observer, subject, report.incarnation)
-        if life == "running" and not self._is_caused_by_fault(accusation, report):
+        if nodes.lives[subject] == "running" and not self._is_caused_by_fault(accusation, report):
             self.false_positives.append(report)
-        elif life != "left":
+        else:
             self.during_faults += 1
         return LiveNodeFailed(report, self._faults.blame(accusation, now, observer, subject))
 

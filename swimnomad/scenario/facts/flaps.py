@@ -1,12 +1,12 @@
-"""Flaps: episodes in which a node whose process exists is marked failed by at least one peer.
+"""Flaps: episodes in which a live node is marked failed by at least one peer.
 
-The node may be running, paused, starved, behind a bad link or leaving gracefully. An episode starts
-with the first failure event and ends when no running peer lists the node as failed any more. A peer
-that marks it failed a second time starts a new episode, even if another peer is still catching up.
+The node may be running, paused, starved or behind a bad link. An episode starts with the first
+failure event and ends when no running peer lists the node as failed any more. A peer that marks it
+failed a second time starts a new episode, even if another peer is still catching up.
 
-Two kinds of episode are not flaps. One that starts while the node is dead is the detection of a
-crash, even if it outlasts a restart; the same goes for stale news of a leave after a restart. One
-across a partition is expected, and is listed separately.
+Two kinds of episode are not flaps. One that starts while the node is dead or has left is news of
+its exit, even if it outlasts a restart. One across a partition is expected, and is listed
+separately.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from swimnomad.base.names import Value
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.facts.failures import LiveNodeFailed
-from swimnomad.scenario.facts.faults import LEAVE, Blame, FaultLog
+from swimnomad.scenario.facts.faults import Blame, FaultLog
 from swimnomad.scenario.facts.lists import MemberLists
 from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
 from swimnomad.scenario.facts.pair_watch import Report
@@ -160,9 +160,7 @@ class Flaps:
         if fault is None or not fault.kind.ends_process:
             return False
         views = self._lists.peer_views(report.subject)
-        if fault.kind == LEAVE:
-            return fault.end <= report.time and "left" in views
-        return views.count("failed") > 1
+        return views.count("failed") + views.count("left") > 1
 
     def _add(self, flap: Flap) -> None:
         self.episodes.append(flap)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.facts.faults import FaultLog
-from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
+from swimnomad.scenario.facts.nodes import LabelChanged, NodeTable, ProcessChanged
 from swimnomad.scenario.facts.topic import on
 
 STEP_DOWN_TIME = 0.5
@@ -39,6 +39,8 @@ class RegionLeadership:
     """End of the latest leaderless period."""
     has_resumed: bool = False
     """Whether that period ended because the claimant resumed, and not with an election."""
+    has_servers: bool = True
+    """False once all its servers have other labels. It then needs no leader."""
 
     def reopen_gap(self) -> None:
         """Continue the latest leaderless period, which only seemed to end."""
@@ -93,6 +95,13 @@ class Leadership:
             self._stepped_down(change.time, change.node, was_killed=True)
         self._set_paused(change.time, change.node, is_paused=change.life == "paused")
 
+    @on(LabelChanged)
+    def _on_label(self, event: LabelChanged) -> None:
+        pools = set(map(self._nodes.pool_of, self._nodes.places.servers))
+        for name, region in self.regions.items():
+            region.has_servers = name in pools
+            self._update(event.time, region)
+
     def _elected(self, now: float, node: str, region: str) -> None:
         its = self.regions.setdefault(region, RegionLeadership(led_since=now))
         if its.claimant == node or (its.claimant and node in self._deposed):
@@ -146,9 +155,11 @@ class Leadership:
 
     def _update(self, now: float, region: RegionLeadership) -> None:
         is_led = region.claimant is not None and region.claimant not in self._paused
-        if not is_led and region.leaderless_since is None:
+        lacks_leader, since = region.has_servers and not is_led, region.leaderless_since
+        if lacks_leader and since is None:
             region.leaderless_since = now
-        elif is_led and region.leaderless_since is not None:
-            region.gap_starts.append(region.leaderless_since)
-            region.gaps.append(max(now - region.leaderless_since, 0.0))
+        elif not lacks_leader and since is not None:
+            if is_led or now > since:
+                region.gap_starts.append(since)
+                region.gaps.append(max(now - since, 0.0))
             region.leaderless_since, region.led_since = None, now

@@ -6,7 +6,6 @@ depth rises or becomes 0, and at each step. Real agents are sampled, so their pe
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import get_args
 
 from swimnomad.protocol.cluster_events import QueueName, RunEvent
@@ -36,28 +35,16 @@ class QueueTrimmed(RunEvent, frozen=True):
     count: int
 
 
-@dataclass
-class Peak:
-    """The greatest depth of a queue, and the period around it in which some node had messages."""
-
-    time: float
-    depth: int
-    node: str
-    start: float
-    end: float | None = None
-
-
 class QueueHistory:
     """The depths of one kind of queue."""
 
     def __init__(self, now: float) -> None:
-        self.peak: Peak | None = None
+        self.peak: QueueDepthSeen | None = None
         """The peak since the scenario's time started; None if all queues were empty."""
         self.empty_since: float | None = now
         """The time since which the queue has been empty on all nodes; None while it is not."""
         self.dropped: int | None = None
         """The messages that were dropped at the queue's limit; None if they are not counted."""
-        self._busy_since = now
         self._records: list[QueueDepthSeen] = []
         """The depths that no later one has reached, so that the deepest comes first."""
 
@@ -71,16 +58,13 @@ class QueueHistory:
         if not seen.depth:
             if self.empty_since is None:
                 self.empty_since = now
-            if peak is not None and peak.end is None:
-                peak.end = now
             return
-        if self.empty_since is not None:
-            self.empty_since, self._busy_since = None, now
+        self.empty_since = None
         while self._records and self._records[-1].depth <= seen.depth:
             self._records.pop()
         self._records.append(seen)
         if now >= origin and (peak is None or peak.time < origin or seen.depth > peak.depth):
-            self.peak = Peak(now, seen.depth, seen.node, self._busy_since)
+            self.peak = seen
 
 
 class Queues:
@@ -93,7 +77,7 @@ class Queues:
         self.last_step = 0.0
         """The time at which the latest step started."""
 
-    def peak(self, name: QueueName) -> Peak | None:
+    def peak(self, name: QueueName) -> QueueDepthSeen | None:
         """Return the peak of a queue since the scenario's time started, if it has had one."""
         peak = self.read[name].peak if name in self.read else None
         return peak if peak is not None and peak.time >= self._faults.origin else None

@@ -96,15 +96,17 @@ class RaftStates:
         """The leader and the peers of each server that responds. Terms are not recorded."""
         self.lost_quorum = False
         self._without_leader_since: dict[str, float] = {}
-        self._without_leader: dict[str, list[tuple[float, float]]] = {}
+        self._without_leader: dict[str, dict[str, list[tuple[float, float]]]] = {}
+        """The periods that have ended, by Raft cluster and server."""
         self._election_causes: dict[str, CauseLog] = {}
         self._write_causes: dict[str, CauseLog] = {}
 
-    def periods_without_leader(self, now: float) -> dict[str, list[tuple[float, float]]]:
-        """Return the start and end of each period in which a running server knew no leader."""
-        periods = dict(self._without_leader)
+    def periods_without_leader(self, pool: str, now: float) -> dict[str, list[tuple[float, float]]]:
+        """Return the periods in which each running server of a Raft cluster knew no leader."""
+        periods = dict(self._without_leader.get(pool, {}))
         for server, since in self._without_leader_since.items():
-            periods[server] = [*periods.get(server, ()), (since, now)]
+            if self._nodes.pool_of(server) == pool:
+                periods[server] = [*periods.get(server, ()), (since, now)]
         return periods
 
     def election_causes(self, pool: str) -> CauseLog:
@@ -136,7 +138,8 @@ class RaftStates:
         if view and view.leader is None and self._nodes.lives.get(server) == "running":
             self._without_leader_since.setdefault(server, now)
         elif (since := self._without_leader_since.pop(server, None)) is not None:
-            self._without_leader.setdefault(server, []).append((since, now))
+            periods = self._without_leader.setdefault(self._nodes.pool_of(server), {})
+            periods.setdefault(server, []).append((since, now))
 
     @on(CausesSampled)
     def _on_causes(self, event: CausesSampled) -> None:

@@ -10,7 +10,6 @@ from swimnomad.base.prose import listed, natural_order, plural, some_names, time
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
 from swimnomad.scenario.facts.history import AccessOutcome
 from swimnomad.scenario.facts.leadership import RegionLeadership
-from swimnomad.scenario.facts.raft import ELECTION, OutageCause
 from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
 from swimnomad.scenario.results.result import MtuTraffic, Result, WriteOutage
@@ -36,6 +35,11 @@ def leaders(run: ObservedRun) -> Clauses:
         first_cause = next(iter(because.values()), "")
         yield Topic.NO_LEADER, f"no leader was elected{first_cause}"
     for name, region in list(regions.items())[:ITEMS_MAX]:
+        if not region.has_servers:
+            if gap := region.longest_gap(run.now):
+                text = f"there was no leader for {show_seconds(gap)}"
+                yield Topic.LEADER_CHANGE, f"in {name}, {text} before its servers were relabelled"
+            continue
         text = _describe_leader(region, run.now, because.get(name, ""))
         has_changed = bool(region.gaps) or len(region.leaders) > 1
         first_at = region.elected_at[0]
@@ -58,9 +62,8 @@ def _servers_without_leader(run: ObservedRun, pool: str) -> str:
     facts, region = run.facts, run.facts.leadership.regions[pool]
     lengths = {
         server: length
-        for server, periods in facts.raft.periods_without_leader(run.now).items()
-        if facts.nodes.pool_of(server) == pool
-        and (length := max(region.time_led(*period) for period in periods)) >= NOTABLE_OUTAGE
+        for server, periods in facts.raft.periods_without_leader(pool, run.now).items()
+        if (length := max(region.time_led(*period) for period in periods)) >= NOTABLE_OUTAGE
     }
     if not lengths:
         return ""
@@ -168,9 +171,6 @@ def causes(run: ObservedRun) -> Clauses:
         if periods:
             length, start = max(periods)
             cause = run.facts.raft.election_causes(name).main_cause(start, start + length)
-            if cause is None and not _fault_before(run, start + length):
-                # Without a fault, as in a handover, an election can end before the first sample.
-                cause = OutageCause(ELECTION)
             if cause:
                 subjects.setdefault(cause.text, f"there was no leader for {show_seconds(length)}")
     is_ambiguous = len(subjects) > 1 or any(stated)

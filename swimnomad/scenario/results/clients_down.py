@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from enum import IntEnum, auto
 
 from swimnomad.base.prose import some_names
@@ -16,12 +16,9 @@ from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.spec.units import show_seconds
 
-FAILOVER_SLACK = 5.0
-"""Seconds by which a new leader's first expiry may follow `failover_heartbeat_ttl`."""
-
 
 def heartbeats(run: ObservedRun) -> Clauses:
-    """Yield how many clients were marked down, when, and which setting decided that."""
+    """Yield how many clients were marked down, when, and for how long."""
     clients, settings = run.facts.clients, run.scenario.cluster.agent_values
     if not clients.lives:
         return
@@ -38,26 +35,23 @@ def heartbeats(run: ObservedRun) -> Clauses:
         dead = f"{some_names(undetected)} had died"
         yield Topic.CLIENTS_DOWN, f"{dead}, but {verb} still listed as ready at the end"
 
-    failover_ttl = settings["failover_heartbeat_ttl"]
-    regions = run.facts.leadership.regions.values()
-    failovers = [time for region in regions for time in region.elected_at[1:]]
-    expired_after_failover = any(
-        -1 < down.start_s - failover - failover_ttl < FAILOVER_SLACK
-        for down in clients.downs
-        for failover in failovers
-    )
-    if expired_after_failover or (failovers and (undetected or not clients.downs)):
-        wait = f"failover_heartbeat_ttl ({show_seconds(failover_ttl)})"
-        yield Topic.CLIENTS, f"a new leader waits {wait} for each client's first heartbeat"
-
     running = clients.running_downs
     lengths = [down.end_s - down.start_s for down in running if down.end_s is not None]
-    have_all_returned = len(lengths) == len(running)
-    if running and have_all_returned and not expired_after_failover:
+    # After a change of leader, `failover_heartbeat_ttl` may have expired instead of the grace.
+    if running and len(lengths) == len(running) and not run.result.leader_changes:
         # The leader notices an expiry only at its next tick.
         grace = math.ceil(settings["heartbeat_grace"] + max(lengths) + TICK_INTERVAL)
         kept = "it" if len(clients_in(running)) == 1 else "the running clients"
-        yield Topic.CLIENTS, f"in this run, heartbeat_grace = {grace}s would have kept {kept} ready"
+        down = f"the longest time down was {show_seconds(max(lengths))}"
+        yield Topic.CLIENTS, f"{down}, so heartbeat_grace = {grace}s would have kept {kept} ready"
+
+
+def notes(run: ObservedRun) -> Iterator[str]:
+    """Name the setting that replaces the clients' heartbeat timeouts after a change of leader."""
+    if run.facts.clients.lives and run.result.leader_changes:
+        ttl = show_seconds(run.scenario.cluster.agent_values["failover_heartbeat_ttl"])
+        wait = f"failover_heartbeat_ttl ({ttl})"
+        yield f"A new leader waits {wait} for each client's first heartbeat."
 
 
 def _describe_downs(facts: Facts, grace: float) -> str:

@@ -100,6 +100,7 @@ WRITERS = (
     deliveries.queries,
     deliveries.tags,
     availability.mtu_drops,
+    membership.leaves,
     membership.symptoms,
 )
 """The writers of a drill's summary."""

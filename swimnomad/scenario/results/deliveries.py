@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
 
 from swimnomad.base.prose import all_of, plural, some_names
+from swimnomad.scenario.expect.messages import EventDeliveredCheck
 from swimnomad.scenario.facts.deliveries import LossReason, loss_text
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.tags import TagChange
 from swimnomad.scenario.results.executed import ObservedRun
-from swimnomad.scenario.results.result import EventDelivery
+from swimnomad.scenario.results.result import EventDelivery, Spread, spread_of
 from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scenario.steps.requests import EventStep
 
 NAMES_MAX = 3
@@ -35,6 +39,27 @@ def event_deliveries(facts: Facts, cluster: ScenarioCluster) -> tuple[EventDeliv
         )
         found.append(delivery)
     return tuple(found)
+
+
+def event_spread(
+    scenario: Scenario, facts: Facts, deliveries: Sequence[EventDelivery]
+) -> Spread | None:
+    """Return the spread of the steps' user events, over all their deliveries.
+
+    In a scenario with checks, the events that no check names are only markers, and do not count.
+    """
+    checks = [expectation.args for expectation in scenario.expect]
+    checked = {check.name for check in checks if isinstance(check, EventDeliveredCheck)}
+    delays, lost, nodes = list[float](), 0, set[str]()
+    for delivery in deliveries:
+        name, events = delivery.name, facts.deliveries.by_name[delivery.name]
+        if events.sent and (name in checked or not checks):
+            delays += events.delays
+            lost += delivery.lost
+            expected = (one for one in facts.nodes.running if facts.deliveries.expected(name, one))
+            nodes.update(events.arrivals, expected)
+    spread = spread_of(delays, len(delays) + lost, 0.0)
+    return spread and replace(spread, nodes=len(nodes))
 
 
 def tag_spread(facts: Facts) -> float | None:
@@ -64,12 +89,13 @@ def user_events(run: ObservedRun) -> Clauses:
             count = len(events.arrivals)
             is_all = events.arrivals.keys() >= set(facts.nodes.running)
             nodes = all_of(count, "node") if is_all else plural(count, "node")
-            within = f" within {show_seconds(events.longest_delay)}" if events.longest_delay else ""
+            longest = max(events.delays)
+            within = f" within {show_seconds(longest)}" if longest else ""
             yield Topic.DELIVERY, f"{what} reached {nodes}{within}"
         if delivery.replayed:
             who, most = some_names(list(events.replays)), max(events.replays.values())
             again = f"{'up to ' if len(events.replays) > 1 else ''}{plural(most, f'{name} event')}"
-            yield Topic.REPLAYS, f"{who} received {again} again after a restart without a snapshot"
+            yield Topic.REPLAYS, f"{who} received {again} again after a restart"
 
 
 def queries(run: ObservedRun) -> Clauses:

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Sequence
 
-from swimnomad.scenario.expect.messages import EventDeliveredCheck
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.results.convergence import convergence_of
-from swimnomad.scenario.results.deliveries import event_deliveries, tag_spread
+from swimnomad.scenario.results.deliveries import event_deliveries, event_spread, tag_spread
 from swimnomad.scenario.results.outages import with_availability
 from swimnomad.scenario.results.queues import deepest_queue, queue_results
 from swimnomad.scenario.results.result import Result, Spread, detection_of, spread_of
@@ -34,6 +32,7 @@ def figures_of(
     )
     events, queues = event_deliveries(facts, scenario.cluster), queue_results(facts)
     replays = [one.replayed for one in events if one.replayed is not None]
+    noticed, mistaken = facts.leaves.noticed, sum(facts.leaves.mistaken.values())
     result = Result(
         scenario=scenario.name,
         backend=on,
@@ -62,7 +61,7 @@ def figures_of(
         logged_errors=facts.apps.logged if app else None,
         first_logged_error=facts.apps.first_logged,
         has_membership=facts.lists.has_membership,
-        event_spread=_event_spread(scenario, facts),
+        event_spread=event_spread(scenario, facts, events),
         failure_spread=_failure_spread(facts),
         unobserved=facts.lists.unobserved,
         user_events=events,
@@ -72,25 +71,10 @@ def figures_of(
         queues=queues,
         queue_peak=deepest_queue(queues),
         dropped_messages=dict(facts.messages.discarded.most_common()) if on == "sim" else None,
+        leave_failure_events=mistaken,
+        leaves_taken_for_crashes=mistaken / noticed if noticed else None,
     )
     return with_availability(result.with_checks(*checks), scenario, facts, now)
-
-
-def _event_spread(scenario: Scenario, facts: Facts) -> Spread | None:
-    """Return the spread of the first event that is not merely a marker for other checks."""
-    checks = [expectation.args for expectation in scenario.expect]
-    checked = {check.name for check in checks if isinstance(check, EventDeliveredCheck)}
-    for name, events in facts.deliveries.by_name.items():
-        if events.sent and (name in checked or not checks):
-            sent = events.sent[-1]
-            arrivals = {
-                node: times[first]
-                for node, times in events.arrivals.items()
-                if (first := bisect_left(times, sent)) < len(times)
-            }
-            nodes = (node for node in facts.nodes.running if facts.deliveries.expected(name, node))
-            return spread_of(list(arrivals.values()), len({*arrivals, *nodes}), sent)
-    return None
 
 
 def _failure_spread(facts: Facts) -> Spread | None:

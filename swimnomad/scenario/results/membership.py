@@ -17,7 +17,7 @@ from swimnomad.scenario.expect.flap_text import (
 from swimnomad.scenario.expect.nodes import HealthScoreCheck
 from swimnomad.scenario.expect.servers import PeersCheck
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE
+from swimnomad.scenario.facts.faults import CRASH, PAUSE
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.facts.messages import DROP_TEXTS, WARNING_TEXTS
 from swimnomad.scenario.results.convergence import (
@@ -25,7 +25,6 @@ from swimnomad.scenario.results.convergence import (
     Convergence,
     convergence_of,
     member_faults,
-    membership_changes,
 )
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.topics import Clause, Clauses, Topic
@@ -38,14 +37,13 @@ STOPPED_NODES_MAX = 100
 """Maximum number of stopped nodes whose final status is looked up. Each lookup is O(n)."""
 SPLIT_NODES_MAX = 1000
 """Maximum number of nodes that are searched for separate groups, which takes O(n²) time."""
-TOO_SOON = "the run ended before peers could react to the last fault"
 
 
 def flaps(run: ObservedRun) -> Clauses:
     """Describe the live nodes that were marked failed."""
     result = run.result
     across = [flap for flap in result.flap_episodes if flap.across_partition]
-    live = "live " if result.detection.count else ""
+    live = "live " if result.detection.count or result.leave_failure_events else ""
     if episodes := [flap for flap in result.flap_episodes if not flap.across_partition]:
         most_common, *others = flap_clauses(episodes, partial(run.describe, as_subject=True))
         if {flap.node for flap in episodes} & {flap.node for flap in across}:
@@ -54,13 +52,15 @@ def flaps(run: ObservedRun) -> Clauses:
         for text in others:
             yield Topic.MORE_FLAPS, text
         # Autopilot's cleanup ends a flap early, which must not read as a recovery.
-        flapped = {flap.node for flap in episodes if flap.fault != LEAVE.word}
+        flapped = {flap.node for flap in episodes}
         if left := [name for name in run.facts.flaps.then_left if name in flapped]:
             yield Topic.NO_OTHER_FLAPS, f"peers then listed {run.describe(left)} as left"
         if only_faulty_nodes_flapped(episodes):
             yield Topic.NO_OTHER_FLAPS, NO_OTHER_FLAPS
     elif across:
         yield Topic.NO_FLAPS, f"{live}nodes were marked failed only across the partition"
+    elif result.excused_reports:  # News of a crash or leave has outlasted the restart.
+        yield Topic.NO_FLAPS, "no node flapped"
     else:
         yield Topic.NO_FLAPS, f"no {live}node was marked failed"
     if across:
@@ -74,6 +74,16 @@ def flaps(run: ObservedRun) -> Clauses:
         yield Topic.PARTITION, f"{marked}{_partition_delay(run, across)}{late}"
     if result.false_positives:
         yield Topic.FALSE_POSITIVES, f"false positives: {result.false_positives:,}"
+
+
+def leaves(run: ObservedRun) -> Clauses:
+    """Say how many of the peers that noticed a graceful leave took it for a crash."""
+    fraction, events = run.result.leaves_taken_for_crashes, run.result.leave_failure_events
+    if fraction:
+        nodes = run.describe(run.facts.leaves.mistaken)
+        detail = f"{plural(events, 'failure event')} about {nodes}"
+        peers = f"{100 * fraction:.3g}% of the peers"
+        yield Topic.LEAVES, f"{peers} took a graceful leave for a crash ({detail})"
 
 
 def _partition_delay(run: ObservedRun, across: Sequence[Flap]) -> str:
@@ -196,15 +206,11 @@ def _group_sizes(facts: Facts) -> list[int]:
 def convergence(run: ObservedRun) -> Clauses:
     """Say whether the member lists are right at the end, and since when."""
     facts, converged = run.facts, convergence_of(run.facts, run.now)
-    detection_bound = run.scenario.cluster.bound(run.result.nodes).detection
     if converged is None:
-        past = (one.time for one in membership_changes(facts, run.now) if not one.starts_fault)
-        if not run.is_over:
-            yield Topic.DIVERGED, "membership has not converged yet"
-        elif run.now - max(past, default=0.0) < detection_bound:
-            yield Topic.DIVERGED, "membership had not converged yet when the run ended"
+        if run.is_over:
+            yield Topic.DIVERGED, "membership had not converged when the run ended"
         else:
-            yield Topic.DIVERGED, "membership did not converge"
+            yield Topic.DIVERGED, "membership has not converged yet"
         # Member lists show a suspect as alive, but the pages tell the two apart.
         if facts.lists.modelled is not None:
             yield Topic.WRONG_VIEWS, facts.lists.modelled.wrong_views()
@@ -218,15 +224,25 @@ def convergence(run: ObservedRun) -> Clauses:
     elif paused := [name for name, life in facts.nodes.lives.items() if life == "paused"]:
         exception = f"apart from {some_names(paused)} (still paused)"
         yield Topic.CONVERGED, f"membership converged, {exception}"
-    elif run.is_over and any(
-        converged.since <= step.time and run.now < min(step.fault.end, step.time + detection_bound)
-        for step in run.steps
-        if step.fault is not None and step.args.fault_kind.hinders_live_nodes
-    ):
+    elif run.is_over and (starts := _recent_faults(run, converged.since)):
         advice = "" if run.has_failed_step else " (set a longer `duration`)"
-        yield Topic.TOO_SOON, TOO_SOON + advice
+        since = show_seconds(run.now - max(starts))
+        yield Topic.TOO_SOON, f"the run ended {since} after a fault started{advice}"
     else:
         yield _converged(run, converged)
+
+
+def _recent_faults(run: ObservedRun, since: float) -> list[float]:
+    """Return the starts of the active faults since a time that peers may still detect."""
+    bound = run.scenario.cluster.bound(run.result.nodes).detection
+    return [
+        step.time
+        for step in run.steps
+        if step.fault is not None
+        and step.args.fault_kind.hinders_live_nodes
+        and since <= step.time
+        and run.now < min(step.fault.end, step.time + bound)
+    ]
 
 
 def end_state(run: ObservedRun) -> Clauses:
@@ -250,7 +266,7 @@ def end_state(run: ObservedRun) -> Clauses:
         return
     yield from _final_statuses(run)
     if facts.nodes.labels and (pools := facts.nodes.count_labels(facts.nodes.running)) > 1:
-        yield Topic.END_STATE, f"the {pools} labelled clusters stayed separate"
+        yield Topic.END_STATE, f"the {pools} labelled clusters are separate"
     elif any(isinstance(step.args, JoinStep) for step in run.steps):
         yield (
             Topic.END_STATE,
@@ -339,9 +355,10 @@ def _converged(run: ObservedRun, convergence: Convergence) -> Clause:
         return Topic.RECOVERED, f"membership was converged for the last {length}"
     if changes:
         return _converged_after(run, convergence)
-    if run.steps and not seconds:
+    if run.steps and not seconds and since <= run.steps[0].time:
         return Topic.CONVERGED, "membership stayed converged throughout"
-    return Topic.CONVERGED, f"membership was converged from {show_seconds(seconds)} on"
+    start = show_seconds(max(since - run.facts.faults.origin, 0.0))
+    return Topic.CONVERGED, f"membership was converged from {start} on"
 
 
 def _converged_after(run: ObservedRun, convergence: Convergence) -> Clause:

@@ -26,31 +26,23 @@ def deepest_queue(queues: QueueResults) -> int | None:
 
 
 def backlogs(run: ObservedRun) -> Clauses:
-    """Describe each queue that had a backlog, and what had to wait in it."""
+    """Describe each queue that had a backlog, and when it was empty again."""
     for name in QUEUE_NAMES:
         if (peak := run.facts.queues.peak(name)) is None or peak.depth < BACKLOG:
             continue
-        text = f"{peak.depth:,} {name} were queued on {peak.node}"
-        if peak.end is None:
-            text += f", and the queues {'had' if run.is_over else 'have'} not drained"
-            text += " when the run ended" if run.is_over else " yet"
-        else:
-            text += f", and the queues took {show_seconds(peak.end - peak.start)} to drain"
-        if dropped := run.facts.queues.read[name].dropped:
-            text += f" ({dropped:,} dropped at the limit)"
-        yield Topic.BACKLOG, text + _delayed(run, name)
+        figures: QueueFigures = getattr(run.result.queues, name)
+        dropped = f" ({figures.dropped:,} dropped at the limit)" if figures.dropped else ""
+        backlog = f"{peak.depth:,} {name} were queued on {peak.node}{dropped}"
+        yield Topic.BACKLOG, f"{backlog}, and the queues {_draining(run, figures.drained_s)}"
 
 
-def _delayed(run: ObservedRun, name: QueueName) -> str:
-    if name == "intents":
-        return ", which delayed the announcements of joins and leaves"
-    if name == "events":
-        delays = (events.longest_delay for events in run.facts.deliveries.by_name.values())
-        delay = max(delays, default=0.0)
-        return f", which delayed user events by up to {show_seconds(delay)}" if delay else ""
-    # Serf's messages get only the space that memberlist leaves in a packet.
-    behind = " and Serf's intents" if run.facts.queues.peak("intents") else ""
-    return f", which delayed membership changes{behind}"
+def _draining(run: ObservedRun, drained: float | None) -> str:
+    if drained is None:
+        return "had not drained when the run ended" if run.is_over else "have not drained yet"
+    origin = "the last step" if run.steps else "the start"
+    return (
+        f"drained {show_seconds(drained)} after {origin}" if drained else f"drained before {origin}"
+    )
 
 
 def _figures(facts: Facts, name: QueueName) -> QueueFigures:

@@ -46,6 +46,8 @@ class Quantity(Enum):
     PEAK = "at once"
     """A whole number too, but one that is not added up over runs."""
     FRACTION = "of the runs"
+    PEERS = "of the peers"
+    """A fraction too, but of the peers in one run."""
     RATE = "1/s"
     BYTES = "B/s"
     HOURLY = "1/h"
@@ -99,7 +101,7 @@ class Detection(Value, frozen=True):
 
 
 class Spread(Value, frozen=True):
-    """How fast one piece of news spread. A time is null if that many nodes never knew.
+    """How fast news spread. A time is null if that many nodes never knew.
 
     Attributes:
         nodes: The nodes that learned of it, or were still running at the end without it.
@@ -312,7 +314,8 @@ class Result(Value, frozen=True):
         write_outage_is_lower_bound: Whether the end of one of them was not observed.
         leaderless_is_lower_bound: Whether a region had no leader when the run ended.
         has_membership: False if the nodes ran the user's code, and had no member lists.
-        event_spread: The first user event, from when it was sent; null without one.
+        event_spread: The deliveries of user events, each timed from the sending of its own event;
+            null without any.
         failure_spread: The first crash, from its first failure event; null without one.
         outside: The real members of a simulated cluster; null unless its gossip ports are open.
         late_steps: The steps that started after their `at`.
@@ -326,6 +329,7 @@ class Result(Value, frozen=True):
         dropped_messages: The incoming messages that nodes discarded, by reason; null unless the
             nodes were simulated one by one.
         unknown: Whether a check is unknown, and none has failed. The run has then not passed.
+        leave_failure_events: The number of times that a peer took a graceful leave for a crash.
     """
 
     scenario: str
@@ -486,6 +490,15 @@ class Result(Value, frozen=True):
     ] = None
     dropped_messages: dict[str, int] | None = None
     unknown: bool = False
+    leave_failure_events: int = 0
+    leaves_taken_for_crashes: Annotated[
+        float | None,
+        Figure(
+            "leaves taken for crashes",
+            Quantity.PEERS,
+            "the fraction of peers that marked a node failed when they noticed its graceful leave",
+        ),
+    ] = None
 
     @property
     def outcome(self) -> Outcome:

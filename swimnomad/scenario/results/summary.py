@@ -46,6 +46,7 @@ WRITERS = (
     deliveries.tags,
     availability.mtu_drops,
     membership.flaps,
+    membership.leaves,
     membership.crashes,
     membership.splits,
     membership.convergence,
@@ -155,6 +156,7 @@ def _notes(run: ObservedRun) -> Iterator[str]:
     if periods := [period.text for period in run.result.unobserved]:
         yield printable(f"Changes may have been missed: {some(periods, '; ')}.")
     yield from availability.notes(run)
+    yield from clients_down.notes(run)
     yield from run.scenario.notes
     if ready := run.facts.faults.origin - run.scenario.settle:
         yield f"The cluster was ready at {show_seconds(ready)}; `at` counts from then."

@@ -17,6 +17,7 @@ class Topic(IntEnum):
     WRITE_OUTAGE = auto()
     OUTAGE_LEADER = auto()
     FLAPS = auto()
+    LEAVES = auto()
     UNDELIVERED = auto()
     SPLIT = auto()
     DIVERGED = auto()
@@ -63,6 +64,7 @@ LABELS: Mapping[Topic, str] = {
     Topic.FLAPS: "Flaps",
     Topic.MORE_FLAPS: "Flaps",
     Topic.NO_OTHER_FLAPS: "Flaps",
+    Topic.LEAVES: "Leaves",
     Topic.UNDELIVERED: "Delivery",
     Topic.SPLIT: "Membership",
     Topic.DIVERGED: "Membership",

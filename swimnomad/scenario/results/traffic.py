@@ -32,6 +32,7 @@ def notes(run: ObservedRun) -> Iterator[str]:
     omitted = " and Serf's coordinates (130 bytes per ack)" if lacks_coordinates else ""
     has_joins = cluster.start == "empty" and not run.scenario.settle
     joins = ", and includes the initial joins" if has_joins else ""
+    omitted += f" and {data}" if (data := cluster.definition.app_gossip) else ""
     yield f"Traffic excludes packet headers{omitted}{joins}."
     swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
     interval = push_pull_interval(swim.push_pull_interval, run.result.nodes)

@@ -13,6 +13,7 @@ from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from operator import le
+from statistics import fmean
 from typing import NamedTuple
 
 from swimnomad.base.prose import abbreviated, all_of, plural
@@ -25,6 +26,7 @@ from swimnomad.tools.batch.sample import FAILED, Sample
 from swimnomad.tools.batch.statistics import nearest_rank
 
 CHECKS_NAMED_MAX = 3
+NOT_MEASURED = "that was not measured"
 _ABOVE_ZERO = math.ulp(0.0)
 
 
@@ -88,6 +90,8 @@ def runs_text(count: int, sample: Sample) -> str:
 
 
 def _event(name: str, bad: str, good: str, sample: Sample) -> str:
+    if not sample.observed(name):
+        return NOT_MEASURED
     count = sample.runs_with(name)
     return f"{bad} {runs_text(count, sample)}" if count else good
 
@@ -170,6 +174,13 @@ def _faulty_flaps(sample: Sample) -> str:
     return f"{clause}, and no healthy one" if are_all else clause
 
 
+def _mistaken_leaves(sample: Sample) -> str:
+    if not (fractions := sample.observed(measures.MISTAKEN_LEAVES)):
+        return "no peer noticed a graceful leave"
+    peers = show_number(fmean(fractions), Quantity.PEERS)
+    return f"{peers} of the peers took a graceful leave for a crash"
+
+
 def _time(name: str, subject: str, absent: str, sample: Sample) -> str:
     return _median_and_worst(name, sample, 0.0, subject) if sample.observed(name) else absent
 
@@ -183,7 +194,9 @@ def _timed(name: str, subject: str, absent: str, margin: float = 0.0) -> Harm:
 
 
 def _traffic(sample: Sample) -> str:
-    rate = show_number(nearest_rank(sample.values(measures.TRAFFIC), 0.5), Quantity.BYTES)
+    if not sample.observed(measures.TRAFFIC):
+        return NOT_MEASURED
+    rate = show_number(nearest_rank(sample.observed(measures.TRAFFIC), 0.5), Quantity.BYTES)
     return f"each node sent {rate} in the median run"
 
 
@@ -224,8 +237,11 @@ DAMAGES = (
 COSTS = (
     _timed(measures.DETECTION, "a crash was detected after", "no crash was detected"),
     Harm(measures.FAULTY_FLAPS, _faulty_flaps, tolerance=0.1),
+    Harm(measures.MISTAKEN_LEAVES, _mistaken_leaves, tolerance=0.1),
     _timed(
-        measures.EVENT_SPREAD, "the event reached all nodes after", "the event missed some nodes"
+        measures.EVENT_SPREAD,
+        "each event reached all nodes within",
+        "events were not seen to reach all nodes",
     ),
     _timed(
         measures.CONVERGENCE, "the time to converge was", "convergence was not observed", margin=1.0

@@ -30,6 +30,7 @@ LOST_DATA, UNRECOVERED, UNCONVERGED = "lost_data", "not_recovered", "not_converg
 LOST_QUORUM, OUTAGES, OUTAGE_TOTAL = "lost_quorum", "write_outages", "write_outage_total_s"
 HEALTHY_FLAPS, FAULTY_FLAPS = "healthy_flaps", "faulty_flaps"
 CONVERGENCE, EVENT_SPREAD = "convergence_s", "event_spread_all_s"
+MISTAKEN_LEAVES = "leaves_taken_for_crashes"
 FALSE_POSITIVE_RATE, UNKNOWN = "false_positives_per_node_hour", "unknown"
 """Names of the measures that summaries and charts use."""
 
@@ -223,19 +224,19 @@ _RELEASED: Mapping[str, Measure] = {
     CONVERGENCE: Measure(
         "convergence",
         Quantity.PERIOD,
-        "time from the last step until all member lists were right",
+        "time from the last change of membership or faults until all member lists were right",
         lambda result: _of_membership(result.convergence_s, result),
     ),
     "event_spread_half_s": Measure(
         "event to half",
         Quantity.SECONDS,
-        "time from sending an event until half of the nodes have received it",
+        "time from sending an event until a node has received it, in the median delivery",
         lambda result: result.event_spread.half_s if result.event_spread else None,
     ),
     EVENT_SPREAD: Measure(
         "event to all",
         Quantity.SECONDS,
-        "time from sending an event until all nodes have received it",
+        "the longest time from sending an event until all nodes have received it",
         lambda result: result.event_spread.all_s if result.event_spread else None,
     ),
     "failure_spread_half_s": Measure(
@@ -281,7 +282,7 @@ _DISPLAY_FIRST = (
     UNKNOWN,
     *(LOST_DATA, UNRECOVERED, UNCONVERGED, LOST_QUORUM, WRITE_OUTAGE, OUTAGE_TOTAL, OUTAGES),
     *(LEADERLESS, CLIENTS_DOWN, HEALTHY_FLAPS, DETECTION, FAULTY_FLAPS, LEADER_CHANGES),
-    *(EVENT_SPREAD, TRAFFIC, FALSE_POSITIVE_RATE),
+    *(MISTAKEN_LEAVES, EVENT_SPREAD, TRAFFIC, FALSE_POSITIVE_RATE),
 )
 
 
@@ -296,7 +297,7 @@ def show_number(number: float | None, quantity: Quantity) -> str:
     """Format a number with its unit, or as `–` if it is unknown."""
     if number == NEVER and quantity is not Quantity.SECONDS:
         return "–"
-    if quantity is Quantity.FRACTION and number is not None:
+    if quantity in (Quantity.FRACTION, Quantity.PEERS) and number is not None:
         return f"{100 * number:.3g}%"
     if quantity.is_whole and number is not None and 0 < number < 100:
         return f"{number:.3g}" if number >= 0.001 else f"{number:.6f}"
@@ -332,7 +333,7 @@ def _unit(quantity: Quantity, number: float | None) -> tuple[float, str]:
     """Return the divisor and unit suffix for a number of this magnitude."""
     if number is None or quantity.is_whole or math.isinf(number):
         return 1.0, ""
-    if quantity is Quantity.FRACTION:
+    if quantity in (Quantity.FRACTION, Quantity.PEERS):
         return 0.01, "%"
     if quantity is Quantity.BYTES:
         return (1000.0, " kB/s") if number >= 1000 else (1.0, " B/s")
@@ -358,7 +359,7 @@ def estimate(values: Sequence[float], quantity: Quantity) -> Estimate:
         values: One value per run, possibly `NEVER`. Must not be empty.
         quantity: The kind of value.
     """
-    if quantity in (Quantity.FRACTION, Quantity.TOTAL, Quantity.HOURLY):
+    if quantity in (Quantity.FRACTION, Quantity.PEERS, Quantity.TOTAL, Quantity.HOURLY):
         mean, count = sum(values) / len(values), len(values)
         if quantity is not Quantity.FRACTION or mean == NEVER:
             return Estimate(mean, None, None)

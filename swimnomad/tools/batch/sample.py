@@ -8,6 +8,7 @@ from functools import cache
 
 from swimnomad.scenario.results.result import Result
 from swimnomad.tools.batch.measures import MEASURES, NEVER
+from swimnomad.tools.batch.statistics import is_changed
 
 FAILED = "failed"
 """The name of the value that is 1 if a check failed in a run, and 0 otherwise."""
@@ -40,6 +41,17 @@ class Sample:
     def mean(self, name: str) -> float:
         """Return the mean over all runs. A run without a value counts as 0."""
         return sum(self.observed(name)) / len(self.seeds)
+
+    def change_to(self, other: Sample, name: str) -> int:
+        """Return 1 or -1 if a measure is significantly higher or lower in other runs, else 0.
+
+        The runs are paired by seed.
+        """
+        before, after = (
+            dict(zip(one.seeds, one.values(name), strict=True)) for one in (self, other)
+        )
+        seeds = [seed for seed in before if seed in after]
+        return is_changed([before[seed] for seed in seeds], [after[seed] for seed in seeds])
 
     def is_lower_bound(self, name: str) -> bool:
         """Return whether a time is unknown in some run, because its end was not observed."""

@@ -32,6 +32,8 @@ from swimnomad.base.names import Value
 CONFIDENCE = 0.95
 Z = 1.959963984540054
 """The standard normal quantile with an upper tail probability of (1 − CONFIDENCE) / 2."""
+SIGNS_MIN = math.ceil(math.log2(2 / (1 - CONFIDENCE)))
+"""Minimum number of seeds with which the sign test can confirm a difference."""
 EXACT_SIGNS_MAX = 1000
 """Maximum number of seeds for the exact sign test; above it, a normal approximation is used."""
 BISECTION_STEPS = 60

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from swimnomad.base.prose import listed, plural
+from swimnomad.base.prose import abbreviated, listed, plural
 from swimnomad.tools.batch.harm import (
     COSTS,
     DAMAGES,
@@ -24,29 +24,37 @@ from swimnomad.tools.batch.measures import (
     DETECTION,
     EVENT_SPREAD,
     FAULTY_FLAPS,
+    MISTAKEN_LEAVES,
     TRAFFIC,
 )
 from swimnomad.tools.batch.sample import Sample, pooled
-from swimnomad.tools.batch.statistics import is_changed
+from swimnomad.tools.batch.statistics import SIGNS_MIN
 from swimnomad.tools.sweep.trend import trends
 
 NAMES_MAX = 3
 BENEFITS = {
     DETECTION: "faster detection",
     FAULTY_FLAPS: "fewer flaps",
+    MISTAKEN_LEAVES: "fewer leaves taken for crashes",
     EVENT_SPREAD: "faster events",
     CONVERGENCE: "faster convergence",
     TRAFFIC: "less traffic",
 }
 BY_CHANCE = "That difference may be due to chance; run more seeds to confirm it."
+TOO_FEW = f"There are too few runs to show a trend; run at least {SIGNS_MIN} seeds."
 
 
 class Variant(NamedTuple):
-    """A combination's display name, its sizes and loss rates, and its other values."""
+    """A combination's display name, its sizes and loss rates, and its other values.
+
+    `conditions_name` and `choices_name` are the two parts of the name.
+    """
 
     name: str
     conditions: tuple[float, ...]
     choices: tuple[str, ...]
+    conditions_name: str = ""
+    choices_name: str = ""
 
 
 def conclusion(samples: Sequence[Sample], variants: Sequence[Variant]) -> list[str]:
@@ -60,22 +68,31 @@ def conclusion(samples: Sequence[Sample], variants: Sequence[Variant]) -> list[s
 
 
 class _Conclusion:
-    def __init__(self, samples: Sequence[Sample], variants: Sequence[Variant]) -> None:
-        self._samples, self._variants = samples, variants
-        self._names = [variant.name for variant in variants]
+    """The sentences on some combinations. A `scope` starts those that hold only for these."""
+
+    def __init__(
+        self, samples: Sequence[Sample], variants: Sequence[Variant], scope: str = ""
+    ) -> None:
+        self._samples, self._variants, self._scope = samples, variants, scope
+        self._names = [variant.choices_name if scope else variant.name for variant in variants]
         self._all = list(range(len(samples)))
         self._told: set[str] = set()
         """The names of the harms that a sentence has covered."""
 
     def sentences(self) -> Iterator[str]:
         has_choice = len({variant.choices for variant in self._variants}) > 1
+        lines = self._lines()
+        # The runs of a sweep that was stopped can differ in number.
+        confirmable = [one for one in lines if min(map(self._seed_count, one)) >= SIGNS_MIN]
         sentences = [
             *(self._ranking() if has_choice else self._recovery()),
             *self._other_harms(DAMAGES),
-            *self._trends(),
+            *self._trends(confirmable),
             *self._other_harms(COSTS),
         ]
         yield from sentences or [f"No harm was observed in {plural(self._runs(), 'run')}."]
+        if confirmable != lines:
+            yield TOO_FEW
 
     def _ranking(self) -> Iterator[str]:
         """Yield who is worst and best by each harm that sets the best so far apart."""
@@ -85,10 +102,36 @@ class _Conclusion:
             if len(tiers) > 1:
                 yield from self._best_and_worst(harm, tiers)
                 best = tiers[0]
-        hardest = max(self._variants[place].conditions for place in best)
-        yield from self._costs(
-            [place for place in best if self._variants[place].conditions == hardest]
-        )
+        groups: dict[tuple[float, ...], list[int]] = {}
+        for place in sorted(best, key=lambda place: self._variants[place].conditions):
+            groups.setdefault(self._variants[place].conditions, []).append(place)
+        if len(groups) == 1:
+            yield from self._costs(best)
+            return
+        # A sentence on one condition must not come before a harm that all of them share.
+        yield from self._other_harms(DAMAGES)
+        yield from self._costs_by_condition(list(groups.values()), is_narrowed=best != self._all)
+
+    def _costs_by_condition(
+        self, groups: Sequence[Sequence[int]], *, is_narrowed: bool
+    ) -> Iterator[str]:
+        """Compare the costs under the last condition, and name those that rank them otherwise."""
+        *others, hardest = groups
+        where = self._variants[hardest[0]].conditions_name
+        scope = f"Among the best at {where}" if is_narrowed else f"At {where}"
+        variants = [self._variants[place] for place in hardest]
+        part = _Conclusion([self._samples[place] for place in hardest], variants, scope)
+        yield from part._costs(part._all)
+        for group in others[-NAMES_MAX:]:
+            winners = self._winners(group)
+            if len(winners) < len(group) and winners != self._winners(hardest):
+                where = self._variants[group[0]].conditions_name
+                yield f"At {where}, first place goes to {abbreviated(winners, NAMES_MAX)}."
+
+    def _winners(self, places: Sequence[int]) -> list[str]:
+        """Return the choices that no other of these combinations beats on costs."""
+        standings = cost_standings(cost_tiers(self._samples, places))
+        return [self._variants[one].choices_name for one in places if standings[one].rank == 1]
 
     def _recovery(self) -> Iterator[str]:
         """Yield the harms of the dead clusters, which the other sentences leave out."""
@@ -124,8 +167,9 @@ class _Conclusion:
             if self._may_be_chance(cost, groups[0], groups[-1]):
                 yield BY_CHANCE
 
-    def _trends(self) -> Iterator[str]:
-        """Yield the trends along each condition, with the other values of the first combination."""
+    def _lines(self) -> list[list[int]]:
+        """Return the combinations along each condition, with the other values of the first."""
+        lines = []
         first = self._variants[0]
         for axis in range(len(first.conditions)):
             line = sorted(
@@ -137,10 +181,15 @@ class _Conclusion:
                 and not is_dead(self._samples[place])
             )
             if len(line) > 1:
-                samples = [self._samples[place] for _, place in line]
-                for name, sentence in trends(samples, [self._names[place] for _, place in line]):
-                    self._told.add(name)
-                    yield sentence
+                lines.append([place for _, place in line])
+        return lines
+
+    def _trends(self, lines: Sequence[Sequence[int]]) -> Iterator[str]:
+        for line in lines:
+            samples = [self._samples[place] for place in line]
+            for name, sentence in trends(samples, [self._names[place] for place in line]):
+                self._told.add(name)
+                yield sentence
 
     def _best_and_worst(self, harm: Harm, tiers: Sequence[Sequence[int]]) -> Iterator[str]:
         if self._told:
@@ -154,6 +203,8 @@ class _Conclusion:
 
     def _lead(self, deciding: Harm) -> str:
         """Return the start of the first sentence, with any grave harm that all runs share."""
+        if self._scope:
+            return f"{self._scope}, the"
         everything = self._pooled(self._all)
         for harm in HARMS[: HARMS.index(deciding)]:
             if harm.is_grave and harm.has_happened(everything):
@@ -175,7 +226,8 @@ class _Conclusion:
 
     def _with(self, tiers: Sequence[Sequence[int]], harm: Harm) -> str:
         parts = (f"{self._name(tier)}, {harm.describe(self._pooled(tier))}" for tier in tiers)
-        return f"With {'; with '.join(parts)}."
+        lead = f"{self._scope}, with" if self._scope else "With"
+        return f"{lead} {'; with '.join(parts)}."
 
     def _other_harms(self, harms: Sequence[Harm]) -> Iterator[str]:
         """Yield the range of each harm that has not decided anything."""
@@ -186,6 +238,7 @@ class _Conclusion:
         for harm in harms_in(everything, is_compared=True):
             if harm.name in self._told or harm not in harms:
                 continue
+            self._told.add(harm.name)
             least, *more = split(self._samples, places, harm)
             if not more:  # One figure may stand for all only if each combination has that figure.
                 least, *more = harm.quoted_tiers(self._samples, places)
@@ -196,15 +249,13 @@ class _Conclusion:
 
     def _may_be_chance(self, harm: Harm, best: Sequence[int], worst: Sequence[int]) -> bool:
         """Return whether the runs, paired by seed, fail to confirm that two tiers differ."""
-        low, high = (
-            dict(zip(sample.seeds, sample.values(harm.name), strict=True))
-            for sample in (self._samples[best[0]], self._samples[worst[-1]])
-        )
-        seeds = [seed for seed in low if seed in high]
-        return not is_changed([low[seed] for seed in seeds], [high[seed] for seed in seeds])
+        return not self._samples[best[0]].change_to(self._samples[worst[-1]], harm.name)
 
     def _pooled(self, places: Sequence[int]) -> Sample:
         return pooled([self._samples[place] for place in places])
+
+    def _seed_count(self, place: int) -> int:
+        return len(self._samples[place].seeds)
 
     def _runs(self) -> int:
         return sum(len(sample.seeds) for sample in self._samples)

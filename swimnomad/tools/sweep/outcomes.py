@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from array import array
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -295,13 +295,12 @@ class Outcomes:
 
         return Sample((rows + self.seeds[0]).tolist(), values, sorted(self._failed_checks[place]))
 
-    def name(self, place: int) -> str:
-        """Return a combination's display name, which has the settings that vary."""
-        triples = list(
-            zip(self.grid.settings, self.grid.headings, self.combinations[place], strict=True)
-        )
-        varied = [triple for triple in triples if len(triple[0].values) > 1] or triples
-        return " ".join(f"{heading}={value}" for _, heading, value in varied)
+    def name(self, place: int, axes: Container[int] | None = None) -> str:
+        """Return a combination's display name, which has the settings that vary among `axes`."""
+        settings, values = self.grid.settings, self.combinations[place]
+        varied = [axis for axis, setting in enumerate(settings) if len(setting.values) > 1]
+        shown = (axis for axis in varied or range(len(settings)) if axes is None or axis in axes)
+        return " ".join(f"{self.grid.headings[axis]}={values[axis]}" for axis in shown)
 
     def _variants(self, places: Sequence[int]) -> list[Variant]:
         numbers = {
@@ -309,12 +308,14 @@ class Outcomes:
             for axis, setting in enumerate(self.grid.settings)
             if setting.is_condition
         }
+        others = [axis for axis in range(len(self.grid.settings)) if axis not in numbers]
         variants = []
         for place in places:
             values = self.combinations[place]
             conditions = tuple(numbers[axis][values[axis]] for axis in numbers)
-            choices = tuple(value for axis, value in enumerate(values) if axis not in numbers)
-            variants.append(Variant(self.name(place), conditions, choices))
+            choices = tuple(values[axis] for axis in others)
+            parts = self.name(place, numbers), self.name(place, others)
+            variants.append(Variant(self.name(place), conditions, choices, *parts))
         return variants
 
     def _combination(

@@ -115,7 +115,7 @@ def tradeoff_chart(
     if any(point.kind == HARMFUL for point in points):
         caption += " Red rings are worse in something that matters more than either axis."
     if missing := len(table.combinations) - len(points):
-        why = "the event missed nodes" if EVENT_SPREAD in names else "the crash was not detected"
+        why = "an event missed nodes" if EVENT_SPREAD in names else "the crash was not detected"
         caption += f" Not shown, because {why}: {missing:,}."
     x, y = ((MEASURES[name].label, MEASURES[name].quantity) for name in names)
     return scatter_chart(points, x, y, caption)

@@ -1,4 +1,7 @@
-"""Describes how the measures change with a condition, such as the size or the loss rate."""
+"""Describes how the measures change with a condition, such as the size or the loss rate.
+
+A rise, a fall, a peak or a low is stated only if the runs confirm it, paired by seed.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +9,13 @@ from collections.abc import Iterator, Sequence
 
 from swimnomad.tools.batch import measures
 from swimnomad.tools.batch.harm import repeats_detection
-from swimnomad.tools.batch.measures import MEASURES, NEVER, Measure, estimate, show_number
+from swimnomad.tools.batch.measures import MEASURES, NEVER, estimate, show_number
 from swimnomad.tools.batch.sample import Sample
 
 SUBJECTS = {
     measures.FALSE_POSITIVE_RATE: "the rate of false positives per node",
     measures.DETECTION: "the time to detect a crash",
-    measures.EVENT_SPREAD: "the time for the event to reach all nodes",
+    measures.EVENT_SPREAD: "the time for each event to reach all nodes",
     measures.CONVERGENCE: "the time to converge",
     measures.TRAFFIC: "the traffic per node",
 }
@@ -27,25 +30,36 @@ def trends(samples: Sequence[Sample], names: Sequence[str]) -> Iterator[tuple[st
     for name, subject in SUBJECTS.items():
         if name == measures.CONVERGENCE and all(map(repeats_detection, samples)):
             continue
-        measure = MEASURES[name]
-        values = [estimate(sample.values(name), measure.quantity).value for sample in samples]
+        quantity = MEASURES[name].quantity
+        values = [estimate(sample.values(name), quantity).value for sample in samples]
         if 0 < max(values) < NEVER:
-            yield name, f"{lead}{subject.removeprefix('the')} {_change(measure, values, names)}."
+            change = _change(name, samples, values, names)
+            yield name, f"{lead}{subject.removeprefix('the')} {change}."
             lead = "The"
 
 
-def _change(measure: Measure, values: Sequence[float], names: Sequence[str]) -> str:
-    def show(value: float) -> str:
-        return show_number(value, measure.quantity)
+def _change(
+    name: str, samples: Sequence[Sample], values: Sequence[float], names: Sequence[str]
+) -> str:
+    def show(place: int) -> str:
+        return show_number(values[place], MEASURES[name].quantity)
 
-    first, last, lowest, highest = values[0], values[-1], min(values), max(values)
-    if highest <= lowest * TOLERANCE:
+    def exceeds(high: int, low: int) -> bool:
+        is_confirmed = samples[low].change_to(samples[high], name) > 0
+        return is_confirmed and values[high] > values[low] * TOLERANCE
+
+    first, last = 0, len(values) - 1
+    lowest, highest = values.index(min(values)), values.index(max(values))
+    if values[highest] <= values[lowest] * TOLERANCE:
         return f"stayed at about {show(last)}"
     span = f"from {show(first)} to {show(last)}"
-    if highest > max(first, last) * TOLERANCE:
-        return f"went {span}, with a peak of {show(highest)} at {names[values.index(highest)]}"
-    if lowest * TOLERANCE < min(first, last):
-        return f"went {span}, with a low of {show(lowest)} at {names[values.index(lowest)]}"
-    if last < first:
+    if exceeds(highest, first) and exceeds(highest, last):
+        return f"went {span}, with a peak of {show(highest)} at {names[highest]}"
+    if exceeds(first, lowest) and exceeds(last, lowest):
+        return f"went {span}, with a low of {show(lowest)} at {names[lowest]}"
+    if exceeds(first, last):
         return f"fell {span}"
-    return f"grew {span}, by a factor of {last / first:,.1f}" if first else f"grew {span}"
+    if exceeds(last, first):
+        factor = f", by a factor of {values[last] / values[first]:,.1f}" if values[first] else ""
+        return f"grew {span}{factor}"
+    return f"was between {show(lowest)} and {show(highest)}, and the runs confirm no trend"

@@ -88,6 +88,8 @@ FIELDS = [
     "queue_peak",
     "dropped_messages",
     "unknown",
+    "leave_failure_events",
+    "leaves_taken_for_crashes",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}

@@ -2,7 +2,6 @@
 
 import pytest
 
-from swimnomad.scenario.facts.nodes import LeavePending
 from tests.scenario.feed import Feed
 
 
@@ -88,27 +87,6 @@ def test_only_a_notable_pause_of_its_last_observer_ends_a_flap(feed, pause, end)
     feed.lives(6.0 + pause, "a", "running")
     feed.see(9.0, "a", "b", "alive")
     assert [flap.end_s for flap in feed.facts.flaps.episodes] == [end]
-
-
-def test_brief_pause_of_its_last_observer_does_not_end_the_flap_of_a_leaving_node(feed):
-    feed.fault("leave", 4.0, {"b"})
-    feed.lives(4.0, "b", "left")
-    feed.emit(LeavePending(4.0, ["b"], is_pending=True))
-    feed.see(5.0, "a", "b", "failed")
-    feed.lives(6.0, "a", "paused")
-    feed.lives(6.001, "a", "running")
-    feed.see(9.0, "a", "b", "left")
-    assert [flap.end_s for flap in feed.facts.flaps.episodes] == [9.0]
-
-
-@pytest.mark.parametrize("lives", [["paused"], ["killed"], ["killed", "running"]])
-def test_flap_stays_ended_if_its_node_stops_while_its_last_observer_is_paused(feed, lives):
-    feed.see(5.0, "a", "b", "failed")
-    feed.lives(6.0, "a", "paused")
-    for life in lives:
-        feed.lives(6.0, "b", life)
-    feed.lives(6.001, "a", "running")
-    assert [flap.end_s for flap in feed.facts.flaps.episodes] == [6.0]
 
 
 def test_fault_as_long_as_the_probe_timeout_counts_despite_rounding(feed):

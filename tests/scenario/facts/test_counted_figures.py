@@ -61,16 +61,6 @@ def test_partition_excuses_nothing_within_one_side(on):
     assert result.false_positives >= flap.observers == 4
 
 
-@pytest.mark.slow
-def test_failure_event_right_after_a_leave_is_blamed_on_it():
-    runs = (
-        run(converged(40, "serf"), "at: 1s, leave: 'node-[23]?'", seconds=3, seed=seed)
-        for seed in range(1, 50)
-    )
-    early = next(flap for one in runs for flap in one.flap_episodes if flap.start_s < 1.5)
-    assert (early.fault, early.fault_node) == ("leave", early.node)
-
-
 def test_restart_does_not_hide_later_close_calls():
     pause = "at: 120s, pause: {target: node-1, for: 25s}"
     result = run(converged(5, "nomad"), "at: 1s, restart: node-1", pause, seconds=160)

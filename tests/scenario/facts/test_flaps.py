@@ -60,16 +60,21 @@ def test_late_detected_restart_counts_as_a_flap(feed):
     assert (flap.fault, flap.fault_had_ended, flap.observers) == ("kill", True, 2)
 
 
-def test_graceful_leave_seen_as_failure_is_a_flap_but_not_a_false_positive(feed):
+def test_graceful_leave_seen_as_failure_is_neither_a_flap_nor_a_false_positive(feed):
+    feed.lives(1.0, "a", "left")
+    feed.see(1.5, "cd", "a", "left")
+    feed.see(5.0, "b", "a", "failed")
+    feed.see(9.0, "b", "a", "left")
+    assert (feed.facts.flaps.episodes, feed.facts.failures.false_positives) == ([], [])
+    assert (feed.facts.leaves.noticed, feed.facts.leaves.mistaken) == (3, {"a": 1})
+
+
+def test_leave_that_was_taken_for_a_crash_is_no_flap_after_the_restart(feed):
     feed.lives(1.0, "a", "left")
     feed.see(5.0, "b", "a", "failed")
-    assert (
-        [flap.fault for flap in feed.facts.flaps.episodes],
-        feed.facts.failures.false_positives,
-    ) == (
-        ["leave"],
-        [],
-    )
+    feed.lives(5.1, "a", "running")
+    feed.see(5.2, "c", "a", "failed")
+    assert feed.facts.flaps.episodes == []
 
 
 def test_only_cross_partition_failures_are_counted_separately(feed):

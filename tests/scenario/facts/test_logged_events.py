@@ -44,14 +44,14 @@ def test_later_events_do_not_hide_the_delay_of_an_earlier_one(feed):
         send(feed, now)
         arrive(feed, now, "ab")
     arrive(feed, 22.0, "ccc")
-    assert feed.facts.deliveries.by_name["deploy"].longest_delay == 21.0
+    assert max(feed.facts.deliveries.by_name["deploy"].delays) == 21.0
 
 
 def test_delay_starts_again_once_a_node_has_all_events(feed):
     for now in (1.0, 11.0):
         send(feed, now)
         arrive(feed, now + 0.5, "abc")
-    assert feed.facts.deliveries.by_name["deploy"].longest_delay == 0.5
+    assert max(feed.facts.deliveries.by_name["deploy"].delays) == 0.5
 
 
 def test_only_missing_events_count_as_too_old(feed):

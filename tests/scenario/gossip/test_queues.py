@@ -6,6 +6,7 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.facts.queues import QueueDepthSeen
 from swimnomad.scenario.results.result import QueueFigures
+from swimnomad.scenario.spec.units import show_seconds
 from tests.scenario.gossip.runs import burst, converged, run, text_of
 
 ALONE = "product: serf, nodes: 1"
@@ -79,9 +80,22 @@ def test_messages_over_the_limit_are_counted_as_dropped():
     assert lines[-1].endswith("Event queue depth (200) exceeds limit (150), dropping messages!")
 
 
-def test_summary_names_what_a_backlog_delayed():
-    result = run(converged(4), burst(200), seconds=40)
-    assert "to drain, which delayed user events by up to" in text_of(result)
+@pytest.mark.parametrize("on", ["sim", "model"])
+def test_summary_has_the_drain_time_of_the_result(on):
+    # The second step fills the queues again after they have drained.
+    result = run(converged(4), burst(200), "at: 20s, event: other", seconds=40, on=on)
+    drained = show_seconds(result.queues.events.drained_s)
+    assert result.facts["Queues"].endswith(f"the queues drained {drained} after the last step")
+
+
+def test_backlog_of_a_new_node_is_not_said_to_delay_anything():
+    result = run(converged(200, "consul"), "at: 1s, start: 1", seconds=5, on="model")
+    assert result.facts["Queues"] == (
+        "201 broadcasts were queued on node-201, and the queues had not drained when the run ended"
+    )
+
+
+def test_summary_omits_a_short_queue():
     assert "queued" not in text_of(run(converged(4), burst(20), seconds=40))
 
 

@@ -209,23 +209,22 @@ class Figures:
             if observer in crash.observers:
                 crash.seconds.setdefault(observer, self.now - crash.time)
         life = self.state.lives[subject]
-        if life == "killed":
+        if life not in LIVE:
             return
         is_excused = life == "paused" or any(
             fault.silences(subject, accusation.accuser) or fault.silences(subject, observer)
             for fault in self.possible_causes(accusation)
         )
-        if life != "left":
-            self.excused += is_excused
-            self.false_positives += [] if is_excused else [self.now]
+        self.excused += is_excused
+        self.false_positives += [] if is_excused else [self.now]
         self.add_to_episode(observer, subject, self.blame(observer, subject, accusation))
 
     def add_to_episode(self, observer, subject, fault):
         is_across = bool(fault and fault.is_cut and fault.blocks(observer, subject))
         episode = next((e for e in self.open_episodes(subject) if e.is_across == is_across), None)
         if episode is None and fault and fault.stops_process and fault.end <= self.now:
-            old_status = "failed" if fault.word == "killed" else "left"
-            if any(self.before.status(peer, subject) == old_status for peer in self.before.running):
+            statuses = {self.before.status(peer, subject) for peer in self.before.running}
+            if statuses & {"failed", "left"}:
                 return
         if episode and observer in episode.marked:
             episode.end, episode = self.now, None

@@ -20,6 +20,7 @@ from swimnomad.scenario.backends.model.nodes import MaskedNames, NodeNumbers
 from swimnomad.scenario.backends.model.outages import ModelOutages
 from swimnomad.scenario.backends.model.queues import ModelQueues
 from swimnomad.scenario.facts.faults import FaultInjected, FaultKind, FaultRemoved
+from swimnomad.scenario.facts.leaves import LeaveNoticed
 from swimnomad.scenario.facts.lists import ModelAdvancing
 from swimnomad.scenario.facts.messages import MessageArrived
 from swimnomad.scenario.facts.nodes import ModelObserved, ModelStarted, NodesChosen
@@ -150,10 +151,23 @@ class ModelFacts:
         if is_failed.any():
             self.outages.listen(changes.select(is_failed))
         is_involved = is_failed | (changes.before == layout.LISTED_FAILED)
-        if len((live := changes.select(is_involved & ~self.nodes.killed[changes.subjects])).times):
+        is_live = self.nodes.running[changes.subjects] | self.nodes.paused[changes.subjects]
+        if len((live := changes.select(is_involved & is_live)).times):
             self.failures.on_changes(live)
+        if (has_left := ~(is_live | self.nodes.killed[changes.subjects])).any():
+            self._on_leaves(changes.select(has_left))
         for listener in self.listeners:
             listener(changes)
+
+    def _on_leaves(self, changes: StatusChanges) -> None:
+        listed = layout.LISTED_ALIVE, layout.LISTED_LEAVING
+        is_noticed = np.isin(changes.before, listed) & ~np.isin(changes.after, listed)
+        subjects, is_failed = changes.subjects, changes.after == layout.LISTED_FAILED
+        peers = np.bincount(subjects[is_noticed])
+        mistaken = np.bincount(subjects[is_noticed & is_failed], minlength=len(peers))
+        for member in np.flatnonzero(peers).tolist():
+            counts = int(peers[member]), int(mistaken[member])
+            self._stream.emit(LeaveNoticed(self.cluster.now, self.nodes.names[member], *counts))
 
     def _on_deliveries(self, rows: Records) -> None:
         columns = (rows[name].tolist() for name in ("time", "observer", "subject", "value"))

@@ -9,7 +9,7 @@ import numpy as np
 from swimnomad.scenario.backends.model.flaps import ModelFlaps
 from swimnomad.scenario.backends.model.nodes import MaskedNames, NodeNumbers
 from swimnomad.scenario.facts.failures import CloseCall, CloseCalls
-from swimnomad.scenario.facts.faults import LEAVE, Accusation, Blame
+from swimnomad.scenario.facts.faults import Accusation, Blame
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.sim.model.arrays import Mask, Records, where
@@ -73,8 +73,8 @@ class ModelFailures:
                 self._cases.pop((subject, incarnation), None)
 
     def on_changes(self, changes: StatusChanges) -> None:
-        """Take a batch of changes to and from `failed`, about members that were not killed."""
-        is_running, is_paused = self._nodes.running.item, self._nodes.paused.item
+        """Take a batch of changes to and from `failed`, about live members."""
+        is_running = self._nodes.running.item
         is_stale: dict[int, bool] = {}
         rows = zip(*(column.tolist() for column in changes), strict=True)
         for row, (now, observer, subject, _, after, incarnation) in enumerate(rows):
@@ -85,7 +85,7 @@ class ModelFailures:
             if is_running(subject) and not is_during_fault:
                 self.false_positives += 1
                 self._last_false_positive = now, observer, subject
-            elif is_running(subject) or is_paused(subject):
+            else:
                 self.during_faults += 1
             if not self.flaps.is_open(subject, blame):
                 if subject not in is_stale:
@@ -144,10 +144,9 @@ class ModelFailures:
     def _is_stale(self, changes: StatusChanges, row: int, blame: Blame) -> bool:
         """Return whether a failure event is news of a restarted node's crash or leave."""
         fault, subject = blame.fault, int(changes.subjects[row])
-        if fault is None or not fault.kind.ends_process or fault.end > changes.times[row]:
+        if fault is None or not fault.kind.ends_process:
             return False
         statuses = self._cluster.lists.of(subject)
         later = row + where(changes.subjects[row:] == subject)[::-1]
         statuses[changes.observers[later]] = changes.before[later]
-        spreading = LISTED_LEFT if fault.kind == LEAVE else LISTED_FAILED
-        return bool((statuses[self._nodes.running] == spreading).any())
+        return bool(np.isin(statuses[self._nodes.running], (LISTED_FAILED, LISTED_LEFT)).any())

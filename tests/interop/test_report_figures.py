@@ -82,10 +82,14 @@ async def assert_figures(tab: Tab, result: dict) -> None:
     assert (await text_of(tab, "#facts")).startswith(f"{result['nodes']} nodes ")
     assert await text_of(tab, "#summary .headline") == result["headline"]
     if result["checks"]:
-        assert (await text_of(tab, "#outcome")).startswith("PASS" if result["passed"] else "FAIL")
+        status = "PASS" if result["passed"] else "UNKNOWN" if result["unknown"] else "FAIL"
+        assert (await text_of(tab, "#outcome")).startswith(status)
     shown = dict(await tab.evaluate(ROWS % "#figures dl > div"))
     is_deep = result["queue_peak"] >= 16
     assert shown.pop("Deepest queue", None) == (f"{result['queue_peak']:,}" if is_deep else None)
+    fraction = result["leaves_taken_for_crashes"]
+    percentage = None if fraction is None else f"{100 * fraction:.3g}%"
+    assert shown.pop("Leaves taken for crashes", None) == percentage
     assert {label: text.removeprefix("at least ") for label, text in shown.items()} == {
         label: show(result[field])
         for fields, show in ((COUNTS, "{:,}".format), (TIMES, show_seconds))

@@ -63,6 +63,11 @@ INTENDED = (
         RELEASES,
         ("gossip/heal/failed-within", "gossip/kill-most/failed-within", "gossip/move/converged-at"),
     ),
+    Change(
+        "A node that has left is not live, so a peer that marks it failed causes no flap.",
+        ("5531c859", "d3876ef8", "316b9bde", "2a21724c"),
+        ("gossip/leave/flaps",),
+    ),
 )
 RECORDED = read_recorded()
 REPORTED = sorted(Path(__file__).with_name("reported").glob("*.yaml"))

@@ -24,7 +24,7 @@ def test_sweep_repeats_a_simulation_and_returns_the_values_as_given(tmp_path):
     assert found.runs[0]["network.latency"] == {"uniform": ("1ms", "1ms")}
     last = swimnomad.sweep(crash(3, 1), {"cluster.nodes": [4]}, seeds=range(6, 7)).runs[0]
     assert last["detection_p99_s"] == crash(4, 6).result().detection.p99_s
-    assert "From nodes=3 to nodes=4, the time to detect a crash" in found.conclusion[0]
+    assert "a crash was detected after" in found.conclusion[0]
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,8 @@ export function outcomeOf({ passed, unknown }) {
 
 /** Return the checks in the order of `CHECK_OUTCOMES`. */
 export function worstFirst(checks) {
-  return Object.keys(CHECK_OUTCOMES).flatMap((kind) => checks.filter(({ outcome }) => outcome === kind));
+  const kinds = Object.keys(CHECK_OUTCOMES);
+  return kinds.flatMap((kind) => checks.filter(({ outcome }) => outcome === kind));
 }
 
 /** Return the checks that have the worst outcome among them. */

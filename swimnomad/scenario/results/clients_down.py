@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 from enum import IntEnum, auto
 
 from swimnomad.base.prose import some_names
@@ -44,14 +44,6 @@ def heartbeats(run: ObservedRun) -> Clauses:
         kept = "it" if len(clients_in(running)) == 1 else "the running clients"
         down = f"the longest time down was {show_seconds(max(lengths))}"
         yield Topic.CLIENTS, f"{down}, so heartbeat_grace = {grace}s would have kept {kept} ready"
-
-
-def notes(run: ObservedRun) -> Iterator[str]:
-    """Name the setting that replaces the clients' heartbeat timeouts after a change of leader."""
-    if run.facts.clients.lives and run.result.leader_changes:
-        ttl = show_seconds(run.scenario.cluster.agent_values["failover_heartbeat_ttl"])
-        wait = f"failover_heartbeat_ttl ({ttl})"
-        yield f"A new leader waits {wait} for each client's first heartbeat."
 
 
 def _describe_downs(facts: Facts, grace: float) -> str:

@@ -19,7 +19,6 @@ from swimnomad.scenario.expect.servers import LinearizableCheck, NoLostWritesChe
 from swimnomad.scenario.results import (
     application,
     availability,
-    clients_down,
     deliveries,
     membership,
     queues,
@@ -37,7 +36,6 @@ SAFETY_CHECKS = (LinearizableCheck, NoLostWritesCheck, InvariantsCheck)
 """Checks whose failure is worse than any outage."""
 WRITERS = (
     application.tests,
-    clients_down.heartbeats,
     availability.writes,
     availability.leaders,
     availability.causes,
@@ -99,6 +97,10 @@ def _writers(run: ObservedRun) -> Sequence[Callable[[ObservedRun], Clauses]]:
         from swimnomad.scenario.results import costs
 
         return costs.WRITERS
+    if run.facts.clients.lives:
+        from swimnomad.scenario.results import clients_down
+
+        return (clients_down.heartbeats, *WRITERS)
     return WRITERS
 
 
@@ -156,7 +158,10 @@ def _notes(run: ObservedRun) -> Iterator[str]:
     if periods := [period.text for period in run.result.unobserved]:
         yield printable(f"Changes may have been missed: {some(periods, '; ')}.")
     yield from availability.notes(run)
-    yield from clients_down.notes(run)
+    if run.facts.clients.lives and run.result.leader_changes:
+        ttl = show_seconds(run.scenario.cluster.agent_values["failover_heartbeat_ttl"])
+        wait = f"failover_heartbeat_ttl ({ttl})"
+        yield f"A new leader waits {wait} for each client's first heartbeat."
     yield from run.scenario.notes
     if ready := run.facts.faults.origin - run.scenario.settle:
         yield f"The cluster was ready at {show_seconds(ready)}; `at` counts from then."

@@ -19,7 +19,7 @@ from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import show_seconds, write_duration
 from swimnomad.tools.tune.conclusion import conclusion
 from swimnomad.tools.tune.limits import rounded
-from swimnomad.tools.tune.scorecard import CHECKS, Figures, Scorecard
+from swimnomad.tools.tune.scorecard import CHECKS, FLAPS, Figures, Scorecard
 from swimnomad.tools.tune.search import SearchState, SettingsSearch
 from swimnomad.tools.tune.targets import MONTH, PERIODS, UNSEEN_FRACTION_MAX, Targets
 from swimnomad.tools.tune.timings import Timings
@@ -199,6 +199,9 @@ def _unknown_targets(scorecard: Scorecard, search: SettingsSearch) -> dict[str, 
     """Return the targets that good simulated figures do not prove, each with a sentence on why."""
     targets, product = search.targets, search.targets.definition
     reasons = {}
+    if scorecard is search.best and not (scorecard.is_complete or scorecard.missed):
+        for target in (*scorecard.ratios(), *([FLAPS] if targets.scenario else [])):
+            reasons[target] = "Whether the targets are met is unknown, because runs are missing."
     is_unconfirmed = not targets.is_observed_enough or _is_scaled_down(scorecard, search)
     if targets.false_verdicts and is_unconfirmed:
         reasons["false-verdicts"] = "The false positive target is unknown; the notes say why."

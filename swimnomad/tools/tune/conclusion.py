@@ -85,7 +85,7 @@ def conclusion(search: SettingsSearch, unknown: Mapping[str, str]) -> Iterator[s
     if best.unmet:
         yield from _no_solution(search, name)
         return
-    yield from unknown.values()
+    yield from dict.fromkeys(unknown.values())
     met = "the targets as far as they can be checked" if unknown else "all targets"
     if targets.scenario is not None:
         effects = "no flap or election" if targets.has_servers else "no flap"

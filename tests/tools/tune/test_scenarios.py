@@ -185,3 +185,15 @@ def test_unknown_check_of_the_scenario_makes_the_answer_unknown(targets_of):
     advice = advice_of(search)
     assert (advice.outcome, advice.recommended.unknown) == ("unknown", ("checks",))
     assert advice.conclusion[0] == "The check `queues` is unknown: use a later version."
+
+
+def test_search_that_is_stopped_before_the_scenario_has_run_proves_nothing(targets_of):
+    targets = targets_of(CONSUL, "stall: {for: 100ms}")
+    search = SettingsSearch(
+        targets, SerialEngine(), effort=SMALL, used=lambda: 2.0 * search.current.is_usable
+    )
+    search.run()
+    advice = advice_of(search)
+    assert (advice.state, advice.outcome) == ("time is over", "unknown")
+    assert advice.recommended.unknown == ("flaps",)
+    assert "Whether the targets are met is unknown, because runs are missing." in advice.conclusion

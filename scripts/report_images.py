@@ -120,7 +120,12 @@ def main() -> None:
                 "--report",
                 directory,
             ]
-            subprocess.run([*command, *report.options], check=True, stdout=subprocess.DEVNULL)
+            command += report.options
+            done = subprocess.run(command, check=False, stdout=subprocess.DEVNULL)
+            # A sweep that includes bad settings exits with 1, but still writes its report.
+            has_report = (Path(directory) / report.page).exists()
+            if not (report.command == "sweep" and done.returncode == 1 and has_report):
+                done.check_returncode()
             trio.run(_draw, name, report, Path(directory))
 
 

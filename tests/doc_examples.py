@@ -45,7 +45,8 @@ class Example(NamedTuple):
     @property
     def status(self) -> int:
         """Return the exit status implied by the documented output."""
-        return int("FAILED" in self.output or "lowest failing seed" in self.output)
+        signs = ("FAILED", "lowest failing seed", "` failed in ")
+        return int(any(sign in self.output for sign in signs))
 
 
 def examples(page: str) -> list[Example]:

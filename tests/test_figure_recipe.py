@@ -48,7 +48,8 @@ def test_new_figure_reaches_every_output_of_a_sweep(project) -> None:
     options = "--set cluster.profile=local,wan --seeds 1..8 --jobs 1 --keep cache"
     outputs = "--json sweep.json --csv sweep.csv --report sweep"
     command = f"-m swimnomad sweep kill-one {options} {outputs}"
-    assert "slowest check" in " ".join(python(project, *command.split()).split())
+    output = python(project, *command.split(), status=1)  # With `wan`, detection is too slow.
+    assert "slowest check" in " ".join(output.split())
     fast, slow = json.loads((project / "sweep.json").read_text())["combinations"]
     assert fast["measures"][FIELD]["value"] < slow["measures"][FIELD]["value"]
     assert slow["changes"][FIELD] == 1

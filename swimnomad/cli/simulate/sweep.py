@@ -118,8 +118,8 @@ def command(
     Ctrl-C and SIGTERM print the results so far. They are cached, so a sweep that is resumed or
     extended runs only what is missing.
 
-    Exit status: 0 if every run finishes and either passes or fails, 1 if a run is unknown or does
-    not finish, 2 for invalid usage or an invalid file.
+    Exit status: 0 if every run passes, 1 if a run fails, is unknown or does not finish, 2 for
+    invalid usage or an invalid file.
     """
     from swimnomad.cli.simulate.sweep_output import SweepFiles
     from swimnomad.scenario.forecast import speed_hints
@@ -164,7 +164,7 @@ def command(
         words += ["--skip-idle"] if skip_idle else []
         words += programs.arguments
         _report(sweep, report, jobs, words, is_complete=is_complete, open_browser=open_browser)
-    return 0 if is_complete and not sweep.outcomes.has_unknown else OPERATION_FAILED
+    return 0 if is_complete and sweep.outcomes.have_all_passed else OPERATION_FAILED
 
 
 def _report(

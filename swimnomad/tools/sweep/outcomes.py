@@ -231,9 +231,9 @@ class Outcomes:
         return not math.isnan(self._numbers[combination, seed - self.seeds[0], 0])
 
     @property
-    def has_unknown(self) -> bool:
-        """Whether the outcome of any run is unknown."""
-        return bool((self._numbers[:, :, _column(UNKNOWN)] == 1).any())
+    def have_all_passed(self) -> bool:
+        """Whether every combination has run with every seed, and passed."""
+        return bool((self._numbers[:, :, 0] == 1).all())
 
     @property
     def measured(self) -> list[str]:

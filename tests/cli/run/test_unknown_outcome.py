@@ -125,7 +125,11 @@ def test_sweep_counts_unknown_runs_in_every_output_and_in_its_cache(swimnomad):
     assert (first.status, cached.status) == (1, 1)
 
 
-def test_sweep_with_only_passed_and_failed_runs_exits_with_0(swimnomad):
-    outcome = swimnomad("sweep s.yaml --set cluster.nodes=3 --seeds 4..5 --json -")
-    (combination,) = json.loads(outcome.out)["combinations"]
-    assert (outcome.status, combination["passed"]["value"]) == (0, 0.5)
+@pytest.mark.parametrize(
+    ("seeds", "status", "passed"), [("1..1", 0, 1.0), ("4..4", 1, 0.0), ("4..5", 1, 0.5)]
+)
+def test_sweep_exits_with_0_only_if_every_run_has_passed(swimnomad, seeds, status, passed):
+    for _ in ("simulated", "cached"):
+        outcome = swimnomad(f"sweep s.yaml --set cluster.nodes=3 --seeds {seeds} --json -")
+        (combination,) = json.loads(outcome.out)["combinations"]
+        assert (outcome.status, combination["passed"]["value"]) == (status, passed)

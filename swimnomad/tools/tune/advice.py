@@ -19,7 +19,7 @@ from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import show_seconds, write_duration
 from swimnomad.tools.tune.conclusion import conclusion
 from swimnomad.tools.tune.limits import rounded
-from swimnomad.tools.tune.scorecard import CHECKS, FLAPS, Figures, Scorecard
+from swimnomad.tools.tune.scorecard import CHECKS, FLAPS, STEPS, Figures, Scorecard
 from swimnomad.tools.tune.search import SearchState, SettingsSearch
 from swimnomad.tools.tune.targets import MONTH, PERIODS, UNSEEN_FRACTION_MAX, Targets
 from swimnomad.tools.tune.timings import Timings
@@ -210,6 +210,8 @@ def _unknown_targets(scorecard: Scorecard, search: SettingsSearch) -> dict[str, 
             f"The bandwidth target is unknown: {product.title} also gossips {product.app_gossip},"
             " and that is not simulated. Measure the traffic of a real member."
         )
+    if STEPS not in scorecard.missed and any(run.has_failed_step for run in scorecard.runs):
+        reasons[STEPS] = "Whether the targets are met is unknown, because a step failed in a run."
     if checks := scorecard.unknown_checks:
         reasons[CHECKS] = " ".join(
             f"The check `{name}` is unknown: {text}." for name, text in checks.items()

@@ -31,7 +31,7 @@ MISSES = {
     LEADER_CHANGES: "the leader changes",
     CLIENTS_DOWN: "running clients are marked down",
     STEPS: "a step of the scenario fails",
-    CHECKS: "a check fails that passes today",
+    CHECKS: "a check of the scenario fails",
 }
 CAUSES = {"burst": "the loss bursts", "suspicion": "the packet loss or delay"}
 _SERVER_SETTINGS = {"raft_multiplier", "heartbeat_grace"}
@@ -99,10 +99,15 @@ def conclusion(search: SettingsSearch, unknown: Mapping[str, str]) -> Iterator[s
     elif best.is_complete:
         yield f"The {name} meet {met}{'' if unknown else ': keep them'}."
     yield from _margin(best)
-    failed = Counter(check for run in best.runs for check in set(run.failed_checks))
+    yield from _failures(best, "these settings")
+
+
+def _failures(scorecard: Scorecard, name: str) -> Iterator[str]:
+    """Yield a sentence for each step or check of the scenario that has failed in a run."""
+    failed = Counter(check for run in scorecard.runs for check in set(run.failed_checks))
     for check, count in sorted(failed.items()):
-        runs = f"{count} of {len(best.runs)} runs"
-        yield f"With these settings, `{check}` in the scenario fails in {runs}."
+        runs = f"{count} of {plural(len(scorecard.runs), 'run')}"
+        yield f"With {name}, `{check}` in the scenario fails in {runs}."
 
 
 def _no_solution(search: SettingsSearch, name: str) -> Iterator[str]:
@@ -116,6 +121,8 @@ def _no_solution(search: SettingsSearch, name: str) -> Iterator[str]:
     else:
         yield f"No settings{count} have met all targets yet."
     yield f"With the {name}, {listed([MISSES[one] for one in current.unmet])}."
+    if CHECKS in current.unmet:
+        yield from _failures(current, f"the {name}")
     if "false-verdicts" in current.unmet and not current.figures().failed_trials:
         yield "The false positive target may be met, but the trials cannot confirm it."
     if search.state != "complete":

@@ -23,7 +23,7 @@ because the search looks at the bound repeatedly and stops when it is low enough
 FLAPS, LEADER_CHANGES, CLIENTS_DOWN, STEPS = "flaps", "leader-changes", "clients-down", "steps"
 """The names of a scenario's targets. The last is missed if most runs end early at a failed step."""
 CHECKS = "checks"
-"""The target that is missed if a check fails that always passes with the current settings."""
+"""The target that is missed if one of the scenario's checks fails in any run."""
 INSTABILITY = frozenset({"false-verdicts", FLAPS, LEADER_CHANGES, CLIENTS_DOWN})
 """The targets that are missed because the settings tolerate too little."""
 
@@ -97,7 +97,6 @@ class Scorecard:
         survives: The longest outage of each kind that caused no failure event, in seconds.
         survival_trials: Number of trials behind each entry of `survives`.
         is_complete: Whether the detection time and the bound have all their runs.
-        current: The scorecard of the current settings; None for that one itself.
     """
 
     targets: Targets
@@ -112,7 +111,6 @@ class Scorecard:
     survives: dict[OutageKind, float] = field(default_factory=dict)
     survival_trials: int = 0
     is_complete: bool = False
-    current: Scorecard | None = None
 
     @property
     def is_usable(self) -> bool:
@@ -166,7 +164,7 @@ class Scorecard:
         names += [LEADER_CHANGES] * any(one.elections for one in self.runs)
         names += [CLIENTS_DOWN] * any(one.clients_down for one in self.runs)
         names += [STEPS] * (2 * sum(one.has_failed_step for one in self.runs) > len(self.runs))
-        names += [CHECKS] * bool(self.current and self.failed_checks - self.current.failed_checks)
+        names += [CHECKS] * bool(self.failed_checks)
         return tuple(names)
 
     @property

@@ -225,8 +225,7 @@ class SettingsSearch:
     def _scorecard(self, timings: Timings) -> Scorecard:
         if timings not in self.tried:
             missed = self._estimates.missed_refutation(timings)
-            current = self.tried.get(self.targets.current)
-            self.tried[timings] = Scorecard(self.targets, timings, missed, current=current)
+            self.tried[timings] = Scorecard(self.targets, timings, missed)
         return self.tried[timings]
 
     def _search(self) -> None:
@@ -286,6 +285,8 @@ class SettingsSearch:
         limits = [name for name in self.current.ratios() if name not in INSTABILITY]
         unstable = sorted(self.current.missed & INSTABILITY)
         choices = [*([name] for name in limits), limits, *([name] for name in unstable)]
+        if CHECKS in self.current.missed:
+            choices.append([CHECKS])
         for ignored in dict.fromkeys(map(tuple, filter(None, choices))):
             if not self.current.missed <= {*ignored} and (found := self._solve(*ignored)):
                 self.alternatives.append(found)

@@ -11,7 +11,6 @@ from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.tune.advice import advice_of
 from swimnomad.tools.tune.saving import demonstration
-from swimnomad.tools.tune.scorecard import Scorecard
 from swimnomad.tools.tune.search import Effort, SettingsSearch
 from swimnomad.tools.tune.simulation import TrialResult, run_trial
 from swimnomad.tools.tune.targets import read_targets
@@ -148,14 +147,36 @@ def test_raft_multiplier_is_not_offered_for_a_disk(tmp_path, fault):
     assert advised(read_targets(None, {}, scenario=tmp_path / "disk.yaml")).changes == {}
 
 
-def test_settings_that_break_a_passing_check_are_not_recommended(targets_of):
-    targets = targets_of(CONSUL, "pause: {target: node-2, for: 3s}")
-    current = Scorecard(targets, targets.current, 0.0, runs=[TrialResult(flaps=("the pause",))])
-    slower = Scorecard(targets, targets.current, 0.0, current=current)
-    slower.runs = [TrialResult(failed_checks=("detected",))]
-    assert slower.unmet == ("checks",)
-    current.runs += slower.runs  # The current settings are no better.
-    assert slower.unmet == ()
+def targets_with_detection_limit(directory, limit):
+    (directory / "crash.yaml").write_text(f"""
+        cluster: {{{CONSUL}}}
+        steps: [{{kill: node-2}}]
+        expect: [{{detected: true, within: {limit}}}]
+    """)
+    return read_targets(None, {}, scenario=directory / "crash.yaml")
+
+
+def test_check_that_fails_with_the_current_settings_is_a_target(tmp_path):
+    advice = advised(targets_with_detection_limit(tmp_path, "4s"))
+    best, current = advice.options
+    assert (advice.outcome, best.unmet, current.unmet) == ("passed", (), ("checks",))
+    assert best.figures.typical_detection < 4 < current.figures.typical_detection
+
+
+def test_check_that_fails_with_all_settings_fails_the_answer(tmp_path):
+    advice = advised(targets_with_detection_limit(tmp_path, "10ms"), replace(SMALL, candidates=2))
+    assert (advice.outcome, advice.recommended.unmet) == ("failed", ("checks",))
+    assert advice.conclusion[0].startswith("No settings")
+    assert "`detected` in the scenario fails in 4 of 4 runs." in " ".join(advice.conclusion)
+
+
+def test_step_that_fails_in_one_run_makes_the_answer_unknown(targets_of):
+    search = SettingsSearch(targets_of(CONSUL, "stall: {for: 100ms}"), SerialEngine(), effort=SMALL)
+    search.run()
+    search.current.runs.append(TrialResult(failed_checks=("step 1 (stall)",)))
+    advice = advice_of(search)
+    assert (advice.outcome, advice.recommended.unknown) == ("unknown", ("steps",))
+    assert advice.conclusion[-1].endswith("`step 1 (stall)` in the scenario fails in 1 of 5 runs.")
 
 
 def test_saved_scenario_fails_the_settings_that_flap_after_its_original_duration(targets_of):

@@ -253,6 +253,7 @@ CONSUL = Product(
     rejoin_limit=RejoinLimit(setting="server_rejoin_age_max", file="server_metadata.json"),
     earlier=(
         Earlier(before="1.20", agent_defaults={"raft_prevote_disabled": True}),
+        Earlier(before="1.11", force_leaves_wan=False),  # hashicorp/consul#11722
         Earlier(before="1.11", transfers_leadership=False),  # hashicorp/consul#11376
         Earlier(before="1.9", removes_dead_singly=False),
         Earlier(before="1.8.1", leave_note=_LEAVE_STORM),  # hashicorp/consul#8343

@@ -56,6 +56,8 @@ class Earlier(Value, frozen=True, kw_only=True):
     """False if their Autopilot calls a server unhealthy as soon as it does not respond."""
     removes_dead_singly: bool = True
     """False if their Autopilot removes all dead voters or none, as before raft-autopilot."""
+    force_leaves_wan: bool = True
+    """False if these versions cannot force a server of another datacenter to leave the WAN pool."""
 
 
 def version_in(text: str) -> str:
@@ -335,6 +337,15 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         """Return `keeps_raft_stats` for a version."""
         earlier = self.differences(version)
         return self.keeps_raft_stats and all(one.keeps_raft_stats for one in earlier)
+
+    def wan_force_leave_needs(self, version: str) -> str:
+        """Return the first release that can force-leave a server of another datacenter.
+
+        The result is empty if this version can.
+        """
+        return next(
+            (one.before for one in self.differences(version) if not one.force_leaves_wan), ""
+        )
 
     def removes_dead_singly(self, version: str = "") -> bool:
         """Return whether a version's Autopilot removes dead voters one at a time."""

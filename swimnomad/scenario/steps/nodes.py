@@ -8,7 +8,7 @@ from functools import partial
 from typing import ClassVar, Literal, Protocol, runtime_checkable
 
 from swimnomad.base.prose import some_names
-from swimnomad.errors import UsageError
+from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE, FaultInjected, FaultKind
 from swimnomad.scenario.facts.lists import AddressesTracked
 from swimnomad.scenario.facts.nodes import ForcedOut, LeavePending
@@ -21,6 +21,7 @@ from swimnomad.scenario.steps.base.backend import Growth, SerfRequests, ability
 from swimnomad.scenario.steps.base.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.boots import BootStep, RestartStep
+from swimnomad.scenario.steps.wan_pool import force_leave_refusal
 
 JOIN_WAIT, JOIN_POLL = 10.0, 0.01
 """Seconds that `replace` waits at most for a new node to join, and between two checks."""
@@ -95,9 +96,12 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     async def act(self, run: StepContext, name: str, place: str) -> None:
         near = run.facts.nodes.running if self.by else run.facts.nodes.running_with(name)
         others = [one for one in near if one != name]
-        by = run.draw((self.by or "random",), others)[0]
+        able = [one for one in others if not force_leave_refusal(run, one, name)]
+        by = run.draw((self.by or "random",), others if self.by else able or others)[0]
         if by not in others:
             raise UsageError(f"{by} is not running, or is the force-leave target itself")
+        if refusal := force_leave_refusal(run, by, name):
+            raise OperationError(refusal, may_have_happened=False)
         now = run.backend.now
         if run.facts.nodes.is_live(name):
             run.stream.emit(FaultInjected(now, self.fault_kind, (name,), end=now))

@@ -16,6 +16,7 @@ from swimnomad.scenario.steps.base.kinds import FaultLook, NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.nodes import ResumeStep
+from swimnomad.scenario.steps.wan_pool import force_leave_refusal
 
 RaftEvent = Literal["election", "leader", "peers"]
 RECOVERY_POLL = 0.5
@@ -183,5 +184,6 @@ async def _repair_gossip(run: StepContext) -> None:
             if facts.lists.converged_since is None and (first := run.seeds(name)[0]) != name:
                 await run.backend.join([name], [first])
             for gone in facts.nodes.successors:
-                if facts.lists.views[name].get(gone) == "failed":
+                is_failed = facts.lists.views[name].get(gone) == "failed"
+                if is_failed and not force_leave_refusal(run, name, gone):
                     await ability(run.backend, SerfRequests).force_leave(name, gone, prune=False)

@@ -34,6 +34,7 @@ from swimnomad.scenario.files.validate_programs import (
     setting_name_problems,
     unsupported,
 )
+from swimnomad.scenario.files.validate_raft_clusters import RaftClusterRules
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities, refusal, supports
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
 from swimnomad.scenario.spec.targets import (
@@ -108,6 +109,7 @@ class Validator(Survey):
         self._executed = 0
         """The number of steps so far, including repetitions."""
         self._has_replaced = False
+        self._raft_clusters = RaftClusterRules(self)
         self._begins: dict[str, float] = {}
         """The earliest possible start of each step that has an ID."""
         self._earliest = 0.0
@@ -185,6 +187,7 @@ class Validator(Survey):
         """Yield the errors in a step's arguments."""
         yield from _local(self._arguments(args, word, key))
         yield from args.problems(self, key)
+        yield from self._raft_clusters.problems(args, key)
         # A real agent that has stopped still counts towards the limits, since it keeps its address.
         if args.fault_kind.ends_process and not args.length and capabilities(self.on).is_simulated:
             for target in getattr(args, "target", ()):  # A random target may select any node.

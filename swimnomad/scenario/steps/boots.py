@@ -25,6 +25,7 @@ from swimnomad.scenario.spec.validate_names import node_name_problems
 from swimnomad.scenario.steps.base.backend import Growth, ability
 from swimnomad.scenario.steps.base.kinds import NodeStep, Requirement, Survey
 from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.raft_clusters import check_relabel
 
 LEAVE_POLL = 0.01
 """Seconds between two checks whether a leaving node has stopped."""
@@ -199,6 +200,11 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
     program: str = ""
     """A built-in product or a name from `cluster.programs`; empty keeps the current one."""
 
+    @property
+    def keeps_log(self) -> bool:
+        """Whether a server restarts with a Raft log."""
+        return self.data in ("same", "older")
+
     def problems(self, survey: Survey, key: str) -> Problems:
         yield from super().problems(survey, key)
         if any(self.requirements()) and not supports(survey.on, Growth):
@@ -243,6 +249,8 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
             or run.facts.nodes.lives.get(other) not in self.LIVES
         ):
             raise UsageError(f"address-of: {other} must be another node, and stopped")
+        if self.label is not None and self.keeps_log:
+            check_relabel(run, name, self.label)
         if run.facts.nodes.processes[name] not in self.LIVES:
             run.set_life(name, "killed", place)
             await run.backend.kill(name)

@@ -15,12 +15,13 @@ from swimnomad.scenario.facts.nodes import ForcedOut, LeavePending
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
-from swimnomad.scenario.spec.targets import Names
+from swimnomad.scenario.spec.targets import Names, is_random
 from swimnomad.scenario.spec.units import show_short
 from swimnomad.scenario.steps.base.backend import Growth, SerfRequests, ability
 from swimnomad.scenario.steps.base.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.boots import BootStep, RestartStep
+from swimnomad.scenario.steps.raft_clusters import check_join
 from swimnomad.scenario.steps.wan_pool import force_leave_refusal
 
 JOIN_WAIT, JOIN_POLL = 10.0, 0.01
@@ -42,7 +43,11 @@ class JoinStep(StepKind, frozen=True, tag="join"):
         names, facts = run.choose(self.target, "running"), run.facts
         near = facts.nodes.running_with(names[0]) if names and not self.to else facts.nodes.running
         others = [name for name in near if name not in names]
-        await run.backend.join(names, run.draw(self.to or ("random",), others))
+        seeds = run.draw(self.to or ("random",), others)
+        # With a random pick, the scenario does not ask for a separate cluster.
+        if self.to and not any(map(is_random, self.to)):
+            check_join(run, (*names, *seeds))
+        await run.backend.join(names, seeds)
         return names
 
     def text(self, who: str) -> str:

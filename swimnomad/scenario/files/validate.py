@@ -15,6 +15,8 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Collection, Iterable, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -34,7 +36,6 @@ from swimnomad.scenario.files.validate_programs import (
     setting_name_problems,
     unsupported,
 )
-from swimnomad.scenario.files.validate_raft_clusters import RaftClusterRules
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities, refusal, supports
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
 from swimnomad.scenario.spec.targets import (
@@ -71,6 +72,9 @@ from swimnomad.scenario.steps.loops import (
     RollingStep,
     all_steps,
 )
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.files.validate_raft_clusters import RaftClusterRules
 
 STEPS_MAX = 100_000
 """Maximum number of executed steps; a few nested repeats would otherwise never end."""
@@ -109,11 +113,16 @@ class Validator(Survey):
         self._executed = 0
         """The number of steps so far, including repetitions."""
         self._has_replaced = False
-        self._raft_clusters = RaftClusterRules(self)
         self._begins: dict[str, float] = {}
         """The earliest possible start of each step that has an ID."""
         self._earliest = 0.0
         """The earliest time at which all steps so far can be done; conditions count as 0 s."""
+
+    @cached_property
+    def _raft_clusters(self) -> RaftClusterRules:
+        from swimnomad.scenario.files.validate_raft_clusters import RaftClusterRules
+
+        return RaftClusterRules(self)
 
     def _add_programs(self, scenario: Scenario) -> None:
         self._programs = self._programs + [
@@ -187,7 +196,8 @@ class Validator(Survey):
         """Yield the errors in a step's arguments."""
         yield from _local(self._arguments(args, word, key))
         yield from args.problems(self, key)
-        yield from self._raft_clusters.problems(args, key)
+        if self.cluster.raft:
+            yield from self._raft_clusters.problems(args, key)
         # A real agent that has stopped still counts towards the limits, since it keeps its address.
         if args.fault_kind.ends_process and not args.length and capabilities(self.on).is_simulated:
             for target in getattr(args, "target", ()):  # A random target may select any node.

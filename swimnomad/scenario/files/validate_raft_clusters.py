@@ -23,8 +23,6 @@ class RaftClusterRules:
 
     def problems(self, args: StepKind, key: str) -> Problems:
         """Yield the errors of the next step. The survey must know the nodes that it starts."""
-        if not self._survey.cluster.raft:
-            return
         if isinstance(args, StartStep) and not (args.join or args.copy_of):
             self._alone.update(args.target)
             return

@@ -25,7 +25,6 @@ from swimnomad.scenario.spec.validate_names import node_name_problems
 from swimnomad.scenario.steps.base.backend import Growth, ability
 from swimnomad.scenario.steps.base.kinds import NodeStep, Requirement, Survey
 from swimnomad.scenario.steps.base.step_context import StepContext
-from swimnomad.scenario.steps.raft_clusters import check_relabel
 
 LEAVE_POLL = 0.01
 """Seconds between two checks whether a leaving node has stopped."""
@@ -249,7 +248,9 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
             or run.facts.nodes.lives.get(other) not in self.LIVES
         ):
             raise UsageError(f"address-of: {other} must be another node, and stopped")
-        if self.label is not None and self.keeps_log:
+        if run.cluster.raft and self.label is not None and self.keeps_log:
+            from swimnomad.scenario.steps.raft_clusters import check_relabel
+
             check_relabel(run, name, self.label)
         if run.facts.nodes.processes[name] not in self.LIVES:
             run.set_life(name, "killed", place)

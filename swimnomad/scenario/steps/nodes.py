@@ -21,8 +21,6 @@ from swimnomad.scenario.steps.base.backend import Growth, SerfRequests, ability
 from swimnomad.scenario.steps.base.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.boots import BootStep, RestartStep
-from swimnomad.scenario.steps.raft_clusters import check_join
-from swimnomad.scenario.steps.wan_pool import force_leave_refusal
 
 JOIN_WAIT, JOIN_POLL = 10.0, 0.01
 """Seconds that `replace` waits at most for a new node to join, and between two checks."""
@@ -45,7 +43,9 @@ class JoinStep(StepKind, frozen=True, tag="join"):
         others = [name for name in near if name not in names]
         seeds = run.draw(self.to or ("random",), others)
         # With a random pick, the scenario does not ask for a separate cluster.
-        if self.to and not any(map(is_random, self.to)):
+        if run.cluster.raft and self.to and not any(map(is_random, self.to)):
+            from swimnomad.scenario.steps.raft_clusters import check_join
+
             check_join(run, (*names, *seeds))
         await run.backend.join(names, seeds)
         return names
@@ -99,6 +99,8 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     by: str = ""
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
+        from swimnomad.scenario.steps.wan_pool import force_leave_refusal
+
         near = run.facts.nodes.running if self.by else run.facts.nodes.running_with(name)
         others = [one for one in near if one != name]
         able = [one for one in others if not force_leave_refusal(run, one, name)]

@@ -36,7 +36,7 @@ def merge_text(server: str, other: str) -> str:
 def check_join(run: StepContext, names: Sequence[str]) -> None:
     """Raise `UsageError` if a join of these nodes with each other forms a second Raft cluster."""
     facts, cluster = run.facts, run.cluster
-    if not cluster.raft or any(run.settings[name].joins for name in names):
+    if any(run.settings[name].joins for name in names):
         return
     members = {*names, *(one for name in names for one in facts.lists.views.get(name, ()))}
     members &= facts.nodes.lives.keys()

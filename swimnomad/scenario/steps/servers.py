@@ -16,7 +16,6 @@ from swimnomad.scenario.steps.base.kinds import FaultLook, NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.nodes import ResumeStep
-from swimnomad.scenario.steps.wan_pool import force_leave_refusal
 
 RaftEvent = Literal["election", "leader", "peers"]
 RECOVERY_POLL = 0.5
@@ -178,6 +177,8 @@ async def _write_problem(run: StepContext) -> str:
 
 
 async def _repair_gossip(run: StepContext) -> None:
+    from swimnomad.scenario.steps.wan_pool import force_leave_refusal
+
     facts = run.facts
     for name in facts.nodes.running:
         with suppress(OperationError):

@@ -87,6 +87,7 @@ SCENARIOS = {
         network: {loss: 0.1%}
         steps:
           - {at: 200s, kill: leader}
+        duration: 235s
     """,
     "Consul leader dies": """
         cluster: {nodes: 5, servers: 3, product: consul}

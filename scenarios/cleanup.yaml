@@ -37,4 +37,3 @@ expect:
     of: crash
   - false-positives: 0
     always: true
-duration: 60s

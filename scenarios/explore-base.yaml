@@ -16,11 +16,10 @@
 description: Three nodes form a cluster, with no faults.
 adapt:
   max-nodes: 10
-  because: they must all join within its 5 s
+  because: a few nodes keep the schedules short
 cluster:
   nodes: 3
   profile: local
-duration: 5s
 expect:
   - converged:
   - invariants:

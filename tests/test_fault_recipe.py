@@ -19,7 +19,6 @@ GENERATORS = ("scripts/python_api.py", "-m swimnomad.scenario.files.reference")
 """The parts of `make generate` that a new step affects."""
 SCENARIO = """
 cluster: {nodes: 4, profile: lan, start: converged}
-duration: 300s
 steps:
   - {at: 100s, deafen: {target: node-2, for: 20s}}
   - {at: 150s, deafen: node-2, id: second}

@@ -45,6 +45,8 @@ LOSSES_IN_A_ROW_MAX = 5
 MTU_MIN = 68
 """The smallest MTU that every link must support, in bytes (RFC 791)."""
 RATE_MAX = 1e12
+SIGMAS, TAIL = 7.0, 1e-12
+"""The point beyond which an unbounded delay distribution is ignored, in both forms."""
 
 # These bounds only annotate the API schema. `validate` enforces them with clearer messages.
 Share = Annotated[float, msgspec.Meta(extra_json_schema={"minimum": 0, "maximum": 1})]
@@ -106,6 +108,19 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
         if self.kind in ("trace", "quantiles"):
             return not any(self.values)
         return self.a == 0 and (self.b == 0 or self.kind not in ("uniform", "normal"))
+
+    @property
+    def longest(self) -> float:
+        """The delay in seconds that at most a fraction `TAIL` of the samples exceeds."""
+        match self.kind:
+            case "normal":
+                return self.a + SIGMAS * self.b
+            case "lognormal":
+                return self.a * math.exp(SIGMAS * self.b)
+            case "pareto":
+                return self.a * math.pow(TAIL, -1 / self.b)
+            case _:
+                return max(self.a, self.b, *self.values)
 
     def quantile(self, share: float) -> float:
         """Return the delay in seconds at the given quantile. Valid only for `quantiles`.

@@ -206,11 +206,7 @@ _WAN_TAGS = {
     "expect": "3",
 }
 """Source: consul v1.7.3, agent/consul/server_serf.go, setupSerf."""
-_LEAVE_STORM = (
-    "Before 1.7.5, and in 1.8.0, Consul can rebroadcast a leave without end once a node has left "
-    "twice, for example by a force-leave (hashicorp/serf#606). That was not simulated, so real "
-    "traffic and queues can be far higher."
-)
+_LEAVE_STORM = "then rebroadcasts the leave without end (hashicorp/serf#606)"
 
 _LOGS = LogFormat(
     marks=r"agent\.(?:server|client)|Consul agent|[ /]consul(?:\[\d+\]:|\])"
@@ -256,7 +252,8 @@ CONSUL = Product(
         Earlier(before="1.11", force_leaves_wan=False),  # hashicorp/consul#11722
         Earlier(before="1.11", transfers_leadership=False),  # hashicorp/consul#11376
         Earlier(before="1.9", removes_dead_singly=False),
-        Earlier(before="1.8.1", leave_note=_LEAVE_STORM),  # hashicorp/consul#8343
+        Earlier(since="1.8", before="1.8.1", second_leave_bug=_LEAVE_STORM),  # consul#8343
+        Earlier(before="1.7.5", second_leave_bug=_LEAVE_STORM),
         Earlier(before="1.0", agent_defaults={"raft_protocol": 2}),  # hashicorp/consul#3477
     ),
     oldest_version="1.7",

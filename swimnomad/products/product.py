@@ -45,11 +45,13 @@ class Earlier(Value, frozen=True, kw_only=True):
     """The behaviour of the versions `before` a release."""
 
     before: str
+    since: str = "0"
+    """The first of these versions."""
     agent_defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
     fixed: Mapping[str, object] = msgspec.field(default_factory=dict)
     """The agent settings that these versions ignore, each with the value that applies."""
-    leave_note: str = ""
-    """A fault of these versions after a leave, which results mention as not simulated."""
+    second_leave_bug: str = ""
+    """What these versions do once a member has left twice. It is not simulated."""
     transfers_leadership: bool = True
     """False if these versions never transfer leadership on a graceful leave."""
     keeps_raft_stats: bool = True
@@ -353,7 +355,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
 
     def differences(self, version: str) -> list[Earlier]:
         """Return how a version differs from the current release."""
-        return [one for one in self.earlier if is_before(version, one.before)]
+        later = (one for one in self.earlier if not is_before(version, one.since))
+        return [one for one in later if is_before(version, one.before)]
 
     def hints_for(self, versions: Collection[tuple[int, ...]]) -> ProductHints:
         """Return the hints for a cluster in which these versions were seen."""

@@ -110,7 +110,7 @@ class Playback:
             # step would come before a background step of the same time.
             earliest = max(earliest, round(step[0] + MOMENT, PLACES))
         await run.wait_until(earliest)
-        result = await run.checker.result_of(last, run.loop.calm_since)
+        result = await run.checker.result_of(last)
         needs_lists = run.scenario.expect[-1].args.NEEDS_LISTS
         lacks_lists = needs_lists and lacks_member_lists(run.scenario, run.facts)
         return NO_MEMBER_LIST if lacks_lists else result

@@ -136,7 +136,7 @@ class Session:
         kind = expectation.args
         if within is not None and of and (kind.KIND == "state" or kind.FOLLOWS_FAULTS):
             step = self._validator.ids[of]
-            if step.args.period and not getattr(step.args, "times", None):
+            if step.args.recurs_until_the_end:
                 text = f"{step.word} recurs without end, and `within` counts from its end"
                 raise ConfigError(f"within: {text}; pass `times` to the step")
         with self._driver.advancing():

@@ -230,9 +230,13 @@ class Host:
         return self._has_process_fault or has_link_fault
 
     @property
+    def is_skewed(self) -> bool:
+        """Whether the clock is stopped, or runs at another rate than the world's."""
+        return self._clock is not None and self._clock.is_skewed(self._schedule.now)
+
+    @property
     def _has_process_fault(self) -> bool:
-        is_skewed = self._clock is not None and self._clock.is_skewed(self._schedule.now)
-        return self.is_paused or self.is_impaired or is_skewed
+        return self.is_paused or self.is_impaired or self.is_skewed
 
     @property
     def clock_time(self) -> float:

@@ -19,7 +19,6 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from swimnomad.base.faults import Latency
 from swimnomad.protocol.serf.idle import is_quiet, is_settled, next_compaction, next_reap
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.timers import GossipTick
@@ -42,8 +41,6 @@ FIRST_CHECK_DELAY = 0.0123
 comes before or after a step, and a saved `Simulation` might not repeat its run."""
 DRAIN_DELAYS = 8
 """One-way delays within which a probe or push/pull finishes, even with a TCP handshake."""
-SIGMAS, TAIL = 7.0, 1e-12
-"""The point beyond which an unbounded delay distribution is ignored, in both forms."""
 MISSED_MAX = 0.01
 
 RAFT = "the Raft servers were never idle for long enough; only gossip was skipped"
@@ -240,17 +237,4 @@ def link_obstacle(links: Sequence[Link]) -> str:
 
 
 def longest_delay(links: Sequence[Link]) -> float:
-    return max(_longest_delay(link.latency) for link in links)
-
-
-def _longest_delay(latency: Latency) -> float:
-    """Return the delay in seconds that at most a fraction `TAIL` of packets exceeds."""
-    match latency.kind:
-        case "normal":
-            return latency.a + SIGMAS * latency.b
-        case "lognormal":
-            return latency.a * math.exp(SIGMAS * latency.b)
-        case "pareto":
-            return latency.a * math.pow(TAIL, -1 / latency.b)
-        case _:
-            return max(latency.a, latency.b, *latency.values)
+    return max(link.latency.longest for link in links)

@@ -22,7 +22,7 @@ another process uses its name; while a fault rule on either end affects its traf
 caller reports it through `disturb`. A rule disturbs both ends, because a node that cannot hear its
 peers declares *them* dead and is believed. For the same reason, a starved process, a skewed clock
 or a lossy link disturbs all nodes. A paused process does not: it must not blame its peers for the
-messages it missed.
+messages it missed. Nor does loss that is too small to cause a suspicion.
 
 A member that has changed its address stays disturbed while a peer has an entry with the former
 address. That peer rejects the new address. Its accusations affect the running member too, because
@@ -59,9 +59,13 @@ calls an `Inspector` after a step, so all other code sees the same objects with 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+import math
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
+from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.base.timers import TimerFired
 from swimnomad.errors import UsageError
@@ -78,6 +82,8 @@ from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
+from swimnomad.sim.loss_risk import LossRisk
+from swimnomad.sim.network import Link
 from swimnomad.sim.reachability import Reachability, RunningNode
 from swimnomad.sim.world import World
 
@@ -91,6 +97,8 @@ SPLIT_LOOK_INTERVAL = 5.0
 """Seconds between checks for a split, which take quadratic time."""
 VIOLATIONS_MAX = 100
 """Maximum number of violations kept per run; later ones usually follow from the first."""
+SUSPICIONS_MAX = 0.01
+"""The expected number of suspicions within `patience`, below which packet loss is no fault."""
 EXAMPLES_MAX = 3
 
 RAFT_INVARIANTS = (
@@ -106,6 +114,8 @@ RAFT_INVARIANTS = (
     "fresh-reads",
 )
 """The invariants that `servers/invariants.py` checks."""
+NEED_CALM = ("false-death", "agreement")
+"""The invariants that only a cluster without faults can violate."""
 INVARIANTS = (
     "raises",
     "incarnation",
@@ -115,8 +125,7 @@ INVARIANTS = (
     "lamport",
     "side-lists",
     *RAFT_INVARIANTS,
-    "false-death",
-    "agreement",
+    *NEED_CALM,
 )
 """The invariant names used in violations."""
 
@@ -213,6 +222,26 @@ class Invariants:
     def time_to_agreement(self) -> float:
         """The seconds to allow until agreement is checked, if there is no further fault."""
         return self._patience + self._split_limit() + (self._address_change if self._moved else 0.0)
+
+    def times_to_decide(self) -> dict[str, float]:
+        """Return the invariants that have not been evaluated yet, with the seconds to allow each.
+
+        `agreement` is satisfied as soon as the member lists agree. `false-death` needs a member
+        whose grace period ended long enough ago for a suspicion to expire. The times are infinite
+        while a fault is active.
+        """
+        if any(self._faulty_nodes()):
+            return dict.fromkeys(NEED_CALM, math.inf)
+        now, hosts, times = self._world.now, self._world.hosts, {}
+        calm = [now - self._disturbed[name] for name in self._nodes if hosts[name].is_running]
+        config = next((node.serf.config for node in self._nodes.values()), None)
+        if calm and config is not None:
+            suspicion = config.swim.suspicion_mult * config.swim.probe_interval
+            if (rest := self._bound + 2 * suspicion - max(calm)) > 0:
+                times["false-death"] = rest
+        if self._is_agreement_due and any(self.disagreements()):
+            times["agreement"] = self.time_to_agreement + 2 * LOOK_INTERVAL
+        return times
 
     def _inspect(self, host: Host) -> NodeInspector:
         node = self._nodes[host.name] = NodeInspector(serf_node(host.core), self, host.name)
@@ -320,29 +349,40 @@ class Invariants:
             self._host_count = count
             self._bound, self._patience = self._bound_of(count), self._patience_of(count)
             self._address_change = self._address_change_of(count)
-        if self._has_bad_links():
-            self.disturb(hosts)
+        self.disturb(self._faulty_nodes())
         for name, host in hosts.items():
             if name not in self._nodes:
                 continue
-            life = self._life(name, host)
-            if host.is_impaired or self._has_moved_clock(name, host):
+            if self._has_moved_clock(name, host):
                 self.disturb(hosts)
-            if host.is_paused or life != self._lives.get(name):
+            if (life := self._life(name, host)) != self._lives.get(name):
                 self._lives[name] = life
                 self._disturb(name)
-            namesakes = self._hosts_by_member[self._nodes[name].serf.name]
-            if len(namesakes) > 1 and len(self._running(self._nodes[name].serf.name)) > 1:
-                self.disturb(namesakes)
-            if host.faults.has_effect:
-                self._disturb(name)
-                self.disturb(self._touched_by(host))
         self._follow_address_changes()
         self._follow_split()
         if self._is_agreement_due and world.now - self._disturbed_last > self._patience:
             self._is_agreement_due = False
             self._dead_during_faults.clear()
             self._check_agreement()
+
+    def _faulty_nodes(self) -> Iterator[str]:
+        """Yield the nodes that a fault is affecting now, some of them more than once."""
+        hosts, network = self._world.hosts, self._world.network
+        links = [network.default_link, *(way.link for way in network._ways.values())]
+        if any(one.bandwidth or one.mtu for one in links) or self._loses_too_much(links):
+            yield from hosts
+        for name, node in self._nodes.items():
+            host = hosts[name]
+            if host.is_impaired or (host.is_running and host.is_skewed):
+                yield from hosts
+            if host.is_paused:
+                yield name
+            namesakes = self._hosts_by_member[node.serf.name]
+            if len(namesakes) > 1 and len(self._running(node.serf.name)) > 1:
+                yield from namesakes
+            if host.faults.has_effect and host.is_running and self._has_harmful_rules(host):
+                yield name
+                yield from self._touched_by(host)
 
     def _follow_address_changes(self) -> None:
         """Keep each node disturbed whose former address is still in a peer's table."""
@@ -399,11 +439,26 @@ class Invariants:
             if self._world.hosts[name].address.host in remote:
                 yield name
 
-    def _has_bad_links(self) -> bool:
-        """Return whether any link can lose packets, which voids the timing guarantees."""
-        network = self._world.network
-        links = [network.default_link, *(way.link for way in network._ways.values())]
-        return any(one.loss or one.burst or one.bandwidth or one.mtu for one in links)
+    def _has_harmful_rules(self, host: Host) -> bool:
+        """Return whether a host's fault rules do more than lose a negligible number of packets."""
+        faults = host.faults.list_faults().values()
+        if any(
+            one != LinkFault(one.hosts, one.direction, one.transport, loss=one.loss)
+            for one in faults
+        ):
+            return True
+        # The other end of a link may have the same rules.
+        loss = min(2 * sum(one.loss for one in faults), 1.0)
+        return self._loses_too_much([replace(self._world.network.default_link, loss=loss)])
+
+    def _loses_too_much(self, links: Sequence[Link]) -> bool:
+        """Return whether packet loss is likely to cause a suspicion before agreement is due."""
+        if not self._nodes or not any(one.loss or one.burst for one in links):
+            return False
+        is_tcp = self._world.network.send_over_tcp is not None
+        risk = LossRisk(links, max(one.latency.longest for one in links), is_tcp=is_tcp)
+        count, config = len(self._nodes), next(iter(self._nodes.values())).serf.swim.config
+        return count * risk.suspicions(config, count) * self._patience > SUSPICIONS_MAX
 
     def _has_moved_clock(self, name: str, host: Host) -> bool:
         """Return whether a host's clock offset has changed since the last poll."""

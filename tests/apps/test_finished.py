@@ -1,7 +1,6 @@
 """Test programs, and the check that they finish."""
 
 import asyncio
-import re
 import sys
 
 import pytest
@@ -95,9 +94,15 @@ def test_test_program_that_hangs_fails_without_a_check():
 
 
 def test_premature_check_suggests_a_working_fix():
-    check = finished_check(run_with("import time; time.sleep(10)", expect=["finished"]))
-    (duration,) = re.findall(r"too soon; add `duration: (\w+)`", check.measured)
-    assert run_with("import time; time.sleep(10)", expect=["finished"], duration=duration).passed
+    program = "import time; time.sleep(10)"
+    check = finished_check(run_with(program, expect=["finished"], duration="1s"))
+    assert check.measured.endswith("; remove `duration`, or raise it")
+    assert run_with(program, expect=["finished"], duration="0s").passed
+
+
+def test_program_that_hangs_fails_a_file_without_duration():
+    result = run_with(WAITS_FOR_EVER, expect=["finished"], duration="0s")
+    assert finished_check(result).outcome == "failed"
 
 
 def test_killed_test_program_has_not_finished():

@@ -151,7 +151,7 @@ def run_with_size_limit(limit, *words):
 @pytest.mark.slow
 @pytest.mark.parametrize("words", [(), ("--seeds", "1..2", "--jobs", "2")])
 def test_full_disk_during_journal_write_keeps_result_and_report(words):
-    Path("s.yaml").write_text(HOUR.replace("60m", "15s"))
+    Path("s.yaml").write_text(HOUR.replace("60m", "15s").replace("1000}", "1000, at: 15s}"))
     done = run_with_size_limit(800_000, "--json", "out.json", *words)
     assert done.returncode == 1
     assert "pass" in done.stdout.lower()

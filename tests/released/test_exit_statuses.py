@@ -22,8 +22,8 @@ class Change(NamedTuple):
 
 INTENDED = (
     Change(
-        "0.4.0 evaluated checks while the run continued only for its summary.",
-        ("316b9bde",),
+        "These passed because the run ended, or stopped judging, before the fault had its effect.",
+        tuple(release for release in RELEASES if release != "316b9bde"),
         (
             "gossip/kill/alive-always",
             "gossip/kill-most/alive-always",
@@ -32,6 +32,28 @@ INTENDED = (
             "gossip/move/no-errors",
             "gossip/restart/health-always",
         ),
+    ),
+    Change(
+        "These passed for the same reason, also in 0.4.0.",
+        RELEASES,
+        (
+            "gossip/kill/alive-at-end",
+            "gossip/kill-most/alive-at-end",
+            "gossip/pause/alive-always",
+            "gossip/pause/alive-at-end",
+            "gossip/move/health-always",
+            "gossip/heal/alive-always",
+        ),
+    ),
+    Change(
+        "These failed because the run ended before the node had joined or returned.",
+        RELEASES,
+        ("gossip/resume/alive-at-end", "gossip/restart/alive-at-end", "gossip/start/alive-at-end"),
+    ),
+    Change(
+        "While a node is paused, `agreement` is never due, so the check is unknown.",
+        RELEASES,
+        ("gossip/pause/invariants",),
     ),
     Change(
         "0.4.0 refused to restart a product's server that had survived a full disk.",
@@ -69,6 +91,8 @@ INTENDED = (
         ("gossip/leave/flaps",),
     ),
 )
+FALSE_PASSES = ("health-always", "no-errors", "status-always")
+"""The reported files that passed only because their run ended before the fault's effect."""
 RECORDED = read_recorded()
 REPORTED = sorted(Path(__file__).with_name("reported").glob("*.yaml"))
 
@@ -94,5 +118,5 @@ def test_exit_status_changes_only_as_intended(row: Recorded, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("path", REPORTED, ids=lambda path: path.stem)
-def test_reported_file_of_0_3_0_passes(path: Path) -> None:
-    assert main(["run", str(path)]) == 0
+def test_reported_file_of_0_3_0_passes_unless_that_was_wrong(path: Path) -> None:
+    assert main(["run", str(path)]) == (path.stem in FALSE_PASSES)

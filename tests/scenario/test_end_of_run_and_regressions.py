@@ -33,9 +33,11 @@ def test_run_continues_until_peers_have_seen_the_last_restart():
     assert any(one.endswith("after the restart.") for one in result.summary)
 
 
-def test_check_of_the_final_state_is_not_postponed():
-    result = run(ENDS_AT_RESTART + "  - status: {of: node-1, as: failed, seen-by: node-2}")
-    assert result.passed
+def test_final_state_is_unknown_if_duration_ends_the_run_at_a_restart():
+    text = ENDS_AT_RESTART + "  - status: {of: node-1, as: failed, seen-by: node-2}"
+    assert run(text).outcome == "failed"
+    result = run(f"{text}\nduration: 1s")
+    assert result.outcome == "unknown"
     summary = " ".join(result.summary)
     assert "had not converged when the run ended" in result.headline
     assert result.facts["Membership"] == (
@@ -44,10 +46,13 @@ def test_check_of_the_final_state_is_not_postponed():
     assert "removed" not in summary
 
 
-def test_run_does_not_wait_for_convergence_during_a_partition():
+def test_run_ends_once_both_sides_of_a_partition_have_marked_each_other_failed():
     text = "cluster: {start: converged}\nsteps: {partition: node-1}\n"
     result = run(text + "expect: {status: {of: node-1, as: failed, seen-by: node-2}, within: 60s}")
-    assert result.cluster_seconds < result.checks[0].after_s + 2
+    last = max(flap.start_s for flap in result.flap_episodes)
+    assert len(result.flap_episodes) == 5
+    # The isolated node's probe takes 8 s.
+    assert last < result.cluster_seconds < last + 12
 
 
 def test_flaps_under_permanent_loss_survive_json():

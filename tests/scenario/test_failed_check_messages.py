@@ -39,16 +39,11 @@ cluster: {{nodes: 3, {cluster}}}
 steps: [{{{step}}}, {{event: news}}]
 expect: [{TOO_SOON[word]}]
 """
-    (check,) = checks(text)
-    assert not check.passed
-    assert "; the run ended 0 s after its last step, possibly too soon; add `" in check.measured
-    *within, duration = re.findall(r"`((?:within|duration): \w+)`", check.measured)
-    assert bool(within) == (CHECKS[word].KIND == "state")
-    entry = TOO_SOON[word] if ":" in TOO_SOON[word] else f"{TOO_SOON[word]}: "
-    fixes = [text.replace(f"[{TOO_SOON[word]}]", f"[{{{entry}, {one}}}]") for one in within]
-    if word == "converged" or not within:
-        fixes.append(f"{duration}{text}")
-    for fix in fixes:
+    (check,) = checks(f"duration: 1ms{text}")
+    assert check.outcome == "failed"
+    assert re.search("; the run ended (0 s|1 ms) after its last step or fault", check.measured)
+    assert check.measured.endswith("; remove `duration`, or raise it")
+    for fix in (text, f"duration: 5m{text}"):
         (fixed,) = checks(fix)
         assert fixed.passed, fixed
 
@@ -60,11 +55,9 @@ def test_too_soon_cases_cover_every_settling_check() -> None:
 
 
 def test_run_without_steps_is_timed_from_its_start() -> None:
-    (check,) = checks("expect: [converged]")
-    hint = "cluster was started, possibly too soon; add `within: bound` next to converged, or `du"
-    assert hint in check.measured
-    for fix in ("expect: [{converged: , within: bound}]", "duration: 83s\nexpect: [converged]"):
-        assert checks(fix)[0].passed
+    (check,) = checks("duration: 1ms\nexpect: [converged]")
+    assert "after the cluster was started, without waiting for" in check.measured
+    assert checks("expect: [converged]")[0].passed
 
 
 def test_lost_writes_are_checked_after_a_new_leader_is_elected() -> None:
@@ -81,13 +74,13 @@ def test_check_with_enough_time_gets_no_hint() -> None:
     text += "steps: [{after: converged, partition: {side: node-1}}]\nduration: 200s\n"
     (check,) = checks(f"{text}expect: [converged]")
     assert not check.passed
-    assert "too soon" not in check.measured
+    assert "the run ended" not in check.measured
 
 
 def test_elapsed_time_is_measured_from_the_end_of_a_fault() -> None:
     text = "cluster: {nodes: 2}\n"
     text += "steps: [{after: converged, partition: {side: node-1, for: 90s}}]\n"
-    (check,) = checks(f"{text}expect: [converged]")
+    (check,) = checks(f"{text}duration: 1s\nexpect: [converged]")
     assert "the run ended 0 s after its last step" in check.measured
 
 

@@ -232,7 +232,7 @@ expect:
     assert p50("{probe_interval: 200ms, probe_timeout: 100ms}") < p50("{}") / 2
 
 
-def test_vacuous_check_fails() -> None:
+def test_vacuous_check_is_unknown() -> None:
     text = """
 cluster: {nodes: 3, profile: local}
 steps:
@@ -246,8 +246,8 @@ expect:
     of: end
 """
     result = run_scenario(load_text(text))
-    assert [(check.passed, check.measured) for check in result.checks][1:] == [
-        (False, "there was nothing to check")
+    assert [(check.outcome, check.measured) for check in result.checks][1:] == [
+        ("unknown", "there was nothing to check; it needs running nodes, and time to pass")
     ] * 3
 
 

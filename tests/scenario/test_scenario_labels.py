@@ -173,7 +173,8 @@ expect: [agree: , converged: ]
 def test_agree_needs_two_nodes_with_the_same_label() -> None:
     text = "cluster: {nodes: [a, b], labels: {red: a, blue: b}}\nduration: 5s\nexpect: [agree: ]\n"
     (check,) = run(text).checks
-    assert (check.passed, check.measured) == (False, "there was nothing to check")
+    assert check.outcome == "unknown"
+    assert check.measured.startswith("there was nothing to check")
 
 
 MOVE = f"""

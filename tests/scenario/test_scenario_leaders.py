@@ -339,7 +339,7 @@ def test_cloned_server_exiting_during_leave_counts_as_left(
     text = """
 cluster: {nodes: 1, profile: local, raft: true, raft-protocol: '3'}
 steps:
-  - {starve: {target: node-1, delay: 2s}}
+  - {starve: {target: node-1, delay: 2s, for: 1m}}
   - {start: {target: extra-2, copy-of: node-1}}
   - {after: 2s, leave: extra-2}
 expect: [{invariants: , always: true}]

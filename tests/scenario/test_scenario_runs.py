@@ -415,12 +415,9 @@ expect:
         if line.get("name") == "rain.in"
     ]
     assert found == [
-        ("set-fault", 0, "node-3"),
-        ("set-fault", 1, "node-1"),
+        *(("set-fault", 0, f"node-{number}") for number in (1, 2, 3)),
         ("set-fault", 2, "node-2"),
-        ("clear-faults", 3, "node-3"),
-        ("clear-faults", 3, "node-2"),
-        ("clear-faults", 4, "node-1"),
+        *(("clear-faults", 3, f"node-{number}") for number in (1, 3, 2)),
     ]
 
 

@@ -108,7 +108,7 @@ def test_paused_leader_resuming_too_late_does_not_end_the_leaderless_period():
 
 
 def test_summary_reports_a_run_that_ends_too_soon():
-    result = run("steps: [{after: converged, partition: node-5}]\nexpect: converged")
+    result = run("steps: [{after: converged, partition: node-5}]\nduration: 1ms")
     assert "ended 0 s after a fault started" in result.headline
 
 

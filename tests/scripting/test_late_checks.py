@@ -126,6 +126,8 @@ def test_load_with_always_does_not_fail_before_time_has_passed():
     sim = Simulation(4, start="converged")
     assert sim.expect(checks.load(messages_per_second=100), always=True).passed
     sim.run(3)
+    assert sim.result().outcome == "unknown"
+    sim.run(30)
     assert sim.result().passed
 
 

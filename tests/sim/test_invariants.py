@@ -348,7 +348,7 @@ def lose_everywhere(world: World, host: Host) -> None:
 
 
 def lossy_link(world: World, host: Host) -> None:
-    world.network.default_link = Link(loss=0.01)
+    world.network.default_link = Link(loss=0.5)
     world.run_for(0.3)
     world.network.default_link = Link()
 

@@ -110,8 +110,8 @@ def command(
 
     Ctrl-C stops the search and saves the violations found so far.
 
-    Exit status: 0 if no violation was found, 1 after a violation or if the outcome is unknown, 2
-    for invalid usage or an invalid file.
+    Exit status: 0 if every invariant was evaluated and none was violated, 1 after a violation or
+    if the outcome is unknown, 2 for invalid usage or an invalid file.
     """
     import msgspec
 
@@ -187,13 +187,13 @@ def _other_cases(report: SearchReport, scenario: Scenario) -> Iterator[Case]:
     from swimnomad.base.prose import plural
     from swimnomad.tools.explore.verdict import checked_claims, doubts
 
-    violated, reasons = {found.invariant for found in report.found}, doubts(report)
+    violated = {found.invariant for found in report.found}
     for claim in checked_claims(report, scenario):
         if claim in violated:
             continue
         if violated:
             yield Case(claim, "skipped", "unknown, because a run reports only its first violation")
-        elif reasons:
+        elif reasons := doubts(report, claim):
             yield Case(claim, "error", f"outcome unknown: {'; '.join(reasons)}")
         else:
             yield Case(claim, "passed", f"no violation in {plural(report.runs, 'run')}")

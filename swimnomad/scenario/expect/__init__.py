@@ -5,10 +5,10 @@ Start with `views.py`. To add a check, add a class to one of these modules.
 
 from __future__ import annotations
 
-from swimnomad.scenario.expect import failures, messages, nodes, programs, servers, views
+from swimnomad.scenario.expect import failures, load, messages, nodes, programs, servers, views
 from swimnomad.scenario.steps.base.kinds import CheckKind, by_word
 
-CHECKS = by_word(CheckKind, views, failures, messages, nodes, servers, programs)
+CHECKS = by_word(CheckKind, views, failures, messages, load, nodes, servers, programs)
 CONDITIONS = [
     word
     for word, kind in CHECKS.items()

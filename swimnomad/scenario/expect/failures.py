@@ -28,7 +28,7 @@ from swimnomad.scenario.steps.base.check_context import (
 from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
 
 ALREADY_FAILED = "all peers had already marked it failed"
-NO_OBSERVER = "no peer was running to notice it"
+NO_OBSERVER = "no peer was running to notice it; keep one running"
 NO_FALSE_POSITIVES = "no false positives"
 
 
@@ -114,7 +114,8 @@ class DetectedCheck(CheckKind, tag="detected"):
         if unaware := next((pair for pair in observers if not self._knows(*pair)), None):
             return Judgement(False, still_fails=lambda: not self._knows(*unaware))
         ends = [outage.time + seconds for outage, seconds in self._times()]
-        return Judgement(bool(ends or observers), since=max(ends, default=self.scene.start))
+        is_observed, since = bool(ends or observers), max(ends, default=self.scene.start)
+        return Judgement(is_observed, since=since, is_unknown=not is_observed)
 
     def measured(self) -> str:
         """Return the time of the last failure event, or the peers that have not reported one."""
@@ -138,12 +139,11 @@ def detected_text(peers: int, nodes: str, seconds: float) -> str:
 class FlapsCheck(CheckKind, tag="flaps"):
     """At most `max` flaps: episodes in which a node whose process exists is marked failed.
 
-    This includes paused, starved and leaving nodes, but not nodes across a partition.
+    This includes paused and starved nodes, but not nodes that have left or are across a partition.
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "count"
-    COUNTS_EFFECTS: ClassVar[bool] = True
     SHORT: ClassVar[str] = "max"
     NEEDS_TWO: ClassVar[bool] = True
     max: int = 0
@@ -155,7 +155,8 @@ class FlapsCheck(CheckKind, tag="flaps"):
     def judge(self) -> Judgement:
         """Compare the number of flaps with the limit."""
         count = self.scene.facts.flaps.count - self.scene.before.flaps
-        return Judgement(count <= self.max, looked=self.scene.backend.now > self.scene.start)
+        looked = self.scene.backend.now > self.scene.start
+        return Judgement(count <= self.max, looked=looked, count=count)
 
     def measured(self) -> str:
         """Return the number of flaps and, if there are too many, who flapped and why."""
@@ -188,7 +189,7 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
         running = (name for name, life in facts.nodes.lives.items() if life == "running")
         looked = self.scene.backend.now > self.scene.start and len([*islice(running, 2)]) == 2
         count = len(facts.failures.false_positives) - self.scene.before.false_positives
-        return Judgement(count <= self.max, looked=looked)
+        return Judgement(count <= self.max, looked=looked, count=count)
 
     def measured(self) -> str:
         """Return the number of false positives, and the first few."""
@@ -205,7 +206,6 @@ class ClientsDownCheck(CheckKind, tag="clients-down"):
     NEEDS_RAFT: ClassVar[bool] = True
     READS: ClassVar = ("errors",)
     KIND: ClassVar = "count"
-    COUNTS_EFFECTS: ClassVar[bool] = True
     SHORT: ClassVar[str] = "max"
     max: int = 0
 
@@ -226,8 +226,8 @@ class ClientsDownCheck(CheckKind, tag="clients-down"):
 
     def judge(self) -> Judgement:
         """Compare the number of clients with the limit."""
-        looked = self.scene.backend.now > self.scene.start
-        return Judgement(len(self._clients()) <= self.max, looked=looked)
+        count, looked = len(self._clients()), self.scene.backend.now > self.scene.start
+        return Judgement(count <= self.max, looked=looked, count=count)
 
     def measured(self) -> str:
         """Return the number of clients, and the first few."""
@@ -245,6 +245,7 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
     HAS_HISTORY: ClassVar[bool] = True
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "story"
+    IS_FINAL: ClassVar[bool] = True
     NEEDS_TWO: ClassVar[bool] = True
     of: str
     seen: Literal["alive", "failed", "left"]
@@ -289,7 +290,7 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
             peer, node, _ = missing[-1]
             return Judgement(False, still_fails=lambda: peer not in self._times.get(node, ()))
         if not subjects or any(one not in self._times for one in subjects):
-            return Judgement(False)
+            return Judgement(False, is_unknown=True)
         last = max(max(self._times[one].values()) for one in subjects)
         return Judgement(max(map(self._spread, subjects)) <= self.max, since=last)
 

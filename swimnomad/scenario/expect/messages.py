@@ -28,6 +28,7 @@ class ArrivalCheck(CheckKind):
     HAS_HISTORY: ClassVar[bool] = True
     NEEDS_SERF: ClassVar[bool] = True
     KIND: ClassVar = "news"
+    IS_FINAL: ClassVar[bool] = True
     READS: ClassVar = ("news",)
     SHORT: ClassVar[str] = "name"
     SENT_BY: ClassVar[type[EventStep]]
@@ -192,13 +193,13 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
 class QueuesCheck(CheckKind, tag="queues"):
     """No node has had more than this many queued `broadcasts`, `intents` or `events`.
 
-    Real agents are sampled, so a brief peak can be missed. The check fails if a depth was not read.
+    Real agents are sampled, so a brief peak can be missed. It is unknown if a depth was not read.
     """
 
     NEEDS_MEMBER: ClassVar[bool] = True
     KIND: ClassVar = "count"
     READS: ClassVar = ("queues",)
-    COUNTS_EFFECTS: ClassVar[bool] = True
+    NEEDS_TRAFFIC: ClassVar[bool] = True
 
     broadcasts: int | None = None
     intents: int | None = None
@@ -245,7 +246,7 @@ class QueuesCheck(CheckKind, tag="queues"):
     def without_data(self) -> str:
         """Name the queues that the nodes do not report."""
         if unread := self._unread():
-            return f"unknown: the number of queued {listed(unread)} was not read"
+            return f"the nodes do not report their queued {listed(unread)}; run the scenario on sim"
         return super().without_data()
 
     def measured(self) -> str:

@@ -1,97 +1,21 @@
-"""Per-node checks for traffic, errors and health."""
+"""Per-node checks for errors and health."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import math
+from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
-from swimnomad.base.prose import plural
+from swimnomad.base.prose import listed, plural
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.backend import Inspection, Usage, ability
+from swimnomad.scenario.steps.base.backend import Inspection, ability
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, some
 from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
 
-_NOTHING = Usage(0, 0)
-
-
-class LoadCheck(CheckKind, tag="load", rename="kebab"):
-    """No node's average send rate exceeds `messages-per-second` or `bytes-per-second`."""
-
-    NEEDS_MEMBER: ClassVar[bool] = True
-    READS: ClassVar = ()
-    IS_SAMPLED: ClassVar[bool] = True
-    NEEDS_TIME: ClassVar[bool] = True
-    messages_per_second: float | None = None
-    bytes_per_second: float | None = None
-
-    def problems_expected(
-        self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
-    ) -> Problems:
-        if self.messages_per_second is None and self.bytes_per_second is None:
-            allowed = "messages-per-second, bytes-per-second or both"
-            yield Problem(f"{key}.load", f"expected {allowed}")
-
-    def expected(self) -> str:
-        limits = {"messages": self.messages_per_second, "bytes": self.bytes_per_second}
-        wanted = [f"{limit:g} {what}/s" for what, limit in limits.items() if limit is not None]
-        return f"a node sends at most {' and '.join(wanted) or 'anything'}"
-
-    def begin(self, scene: Scene) -> None:
-        super().begin(scene)
-        self._rates: dict[str, tuple[float, float]] = {}
-        """Each node's messages and bytes per second."""
-
-    async def sample(self) -> None:
-        scene = self.scene
-        usage = await scene.backend.usage()
-        if (elapsed := scene.backend.now - scene.start) <= 0:
-            return
-        before = scene.usage or {}
-        self._rates = {
-            name: (
-                _since(one.messages, before.get(name, _NOTHING).messages) / elapsed,
-                _since(one.bytes, before.get(name, _NOTHING).bytes) / elapsed,
-            )
-            for name, one in usage.items()
-        }
-
-    def judge(self) -> Judgement:
-        return Judgement(not self._busy(), looked=bool(self._rates))
-
-    def _busy(self) -> list[str]:
-        """Return the nodes that exceed a limit."""
-        limits = (self.messages_per_second, self.bytes_per_second)
-        return [
-            name
-            for name, rates in self._rates.items()
-            if any(
-                limit is not None and rate > limit
-                for rate, limit in zip(rates, limits, strict=True)
-            )
-        ]
-
-    def measured(self) -> str:
-        """Return the highest rates, or those of the nodes that exceed a limit."""
-        if not self._rates:
-            return "nothing measured"
-        if busy := self._busy():
-            busy.sort(key=lambda name: self._rates[name], reverse=True)
-            return some([f"{name}: {_rates(*self._rates[name])}" for name in busy], "; ")
-        messages, sent = zip(*self._rates.values(), strict=True)
-        return f"no node sent more than {_rates(max(messages), max(sent))}"
-
-
-def _rates(messages: float, sent: float) -> str:
-    counted = f"{messages:.1f} messages/s, " if messages else ""
-    return f"{counted}{sent:.0f} bytes/s"
-
-
-def _since(now: int | None, before: int | None) -> int:
-    """Return the increase of a counter, which restarts at zero with its process."""
-    now, before = now or 0, before or 0
-    return now - before if now >= before else now
+NEVER_DUE = "a fault or a lossy network lasted until the end; give it an end"
+"""Why the invariants about an undisturbed cluster could not be evaluated, with the remedy."""
 
 
 class NoErrorsCheck(CheckKind, tag="no-errors"):
@@ -138,23 +62,43 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
         cluster = survey.cluster
         swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
         worst = swim.awareness_max_multiplier - 1
-        if self.max >= worst:
+        if not worst:
+            text = "cannot fail: with an `awareness_max_multiplier` of 1, the score is always 0"
+            yield Problem(f"{key}.health-score", text)
+        elif self.max >= worst:
             text = f"expected 0 to {worst - 1}, since no score exceeds {worst}; got {self.max}"
             yield Problem(f"{key}.health-score.max", text)
 
-    def judge(self) -> Judgement:
+    def begin(self, scene: Scene) -> None:
+        super().begin(scene)
+        self._scores: Mapping[str, int] = {}
+        self._worst = 0
+        """The highest score in any evaluation."""
+
+    def read_scores(self) -> Mapping[str, int] | None:
+        """Return the scores above 0 of the running nodes; None if no node is running."""
         health, lives = self.scene.facts.lists.health, self.scene.facts.nodes.lives
-        self._scores = {name: health[name] for name in health if lives.get(name) == "running"}
+        if "running" not in lives.values():
+            return None
+        return {name: health[name] for name in health if lives.get(name) == "running"}
+
+    def judge(self) -> Judgement:
+        scores = self.read_scores()
+        self._scores = scores or {}
         worst = max(self._scores.values(), default=0)
-        return Judgement(worst <= self.max, looked="running" in lives.values())
+        self._worst = max(self._worst, worst)
+        return Judgement(worst <= self.max, looked=scores is not None)
 
     def measured(self) -> str:
-        """Return the worst score, or the nodes above the limit."""
+        """Return the highest score, or the nodes above the limit."""
         worst_first = sorted(self._scores.items(), key=lambda item: (-item[1], item[0]))
         over = [f"{score} at {name}" for name, score in worst_first if score > self.max]
         if over:
             return f"local health scores were {some(over)}"
-        return f"the worst local health score was {max(self._scores.values(), default=0)}"
+        return f"the highest local health score was {max(self._scores.values(), default=0)}"
+
+    def measured_throughout(self) -> str:
+        return f"the worst local health score was {self._worst}"
 
 
 class InvariantsCheck(CheckKind, tag="invariants"):
@@ -178,6 +122,23 @@ class InvariantsCheck(CheckKind, tag="invariants"):
         """Evaluate the check against the current count."""
         looked = self.scene.backend.now > self.scene.start
         return Judgement(not self._found(), looked=looked)
+
+    def _undecided(self) -> Mapping[str, float]:
+        return ability(self.scene.backend, Inspection).undecided_invariants()
+
+    def time_to_decide(self) -> float:
+        """Return the time until all invariants are due, unless a fault prevents that."""
+        seconds = 0.0 if self._found() else max(self._undecided().values(), default=0.0)
+        return seconds if seconds < math.inf else 0.0
+
+    def doubt_at_the_end(self, remedy: str) -> str:
+        if not (undecided := self._undecided()):
+            return ""
+        names = listed([f"`{name}`" for name in undecided])
+        never_due = f"{names} {'was' if len(undecided) == 1 else 'were'} never due"
+        if (seconds := max(undecided.values())) == math.inf:
+            return f"{never_due}, because {NEVER_DUE}"
+        return f"{never_due}, which needs up to {math.ceil(seconds)} s more; {remedy}"
 
     def measured(self) -> str:
         """Return the first violation; later ones are usually its consequences."""

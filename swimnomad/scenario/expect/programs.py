@@ -33,6 +33,7 @@ class FinishedCheck(CheckKind, tag="finished"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "news"
+    IS_FINAL: ClassVar[bool] = True
     READS: ClassVar = ()
     SHORT: ClassVar[str] = "of"
     NEEDS_LISTS: ClassVar[bool] = False

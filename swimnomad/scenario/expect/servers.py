@@ -137,7 +137,6 @@ class LeaderChangesCheck(CheckKind, tag="leader-changes"):
     NEEDS: ClassVar = RaftAccess
     KIND: ClassVar = "count"
     READS: ClassVar = ("raft",)
-    COUNTS_EFFECTS: ClassVar[bool] = True
     SHORT: ClassVar[str] = "max"
     NEEDS_RAFT: ClassVar[bool] = True
     max: int = 0
@@ -148,7 +147,12 @@ class LeaderChangesCheck(CheckKind, tag="leader-changes"):
     def judge(self) -> Judgement:
         leadership = self.scene.facts.leadership
         self._count = leadership.changes - self.scene.before.leader_changes
-        return Judgement(self._count <= self.max, looked=bool(leadership.regions))
+        return Judgement(
+            self._count <= self.max, looked=bool(leadership.regions), count=self._count
+        )
+
+    def without_data(self) -> str:
+        return "no leader was ever elected; let a majority of the servers run for longer"
 
     def measured(self) -> str:
         return plural(self._count, "leader change")
@@ -237,6 +241,9 @@ class WritesCheck(CheckKind):
         super().begin(scene)
         self._found = ""
 
+    def without_data(self) -> str:
+        return "no client request succeeded; run the `write` step while there is a leader"
+
     def measured(self) -> str:
         return self._found
 
@@ -244,6 +251,7 @@ class WritesCheck(CheckKind):
 class LinearizableCheck(WritesCheck, tag="linearizable"):
     """The clients' reads and writes of each token are linearizable."""
 
+    IS_FINAL: ClassVar[bool] = True
     EXPECTED: ClassVar[str] = "all client operations are linearizable"
 
     def judge(self) -> Judgement:
@@ -259,8 +267,10 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
             self._found = str(judgement.counterexamples[0])
         else:
             self._found = f"the history of {some(judgement.undecided)} is too complex to check"
+            self._found += "; lower the `rate` or the `clients` of the `write` step"
+            return Judgement(False, is_unknown=True)
         holds = judgement.status is HistoryStatus.LINEARIZABLE
-        return Judgement(holds, looked=count > 0, shows_lost_data=bool(judgement.counterexamples))
+        return Judgement(holds, looked=count > 0, shows_lost_data=not holds)
 
 
 class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
@@ -289,8 +299,8 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
         ]
         looked = any(access.outcome is AccessOutcome.DONE for access in writes)
         if answer.outcome is not AccessOutcome.DONE:
-            self._found = f"cannot read the tokens: {answer.why}"
-            return Judgement(False, looked=looked)
+            self._found = f"cannot read the tokens: {answer.why}; end the faults first"
+            return Judgement(False, looked=looked, is_unknown=True)
         names = [name for name in answer.names if name.startswith(KEPT)]
         census = take_census(writes, names)
         wrong = {"lost": census.lost, "doubled": census.doubled, "refused": census.ghosts}

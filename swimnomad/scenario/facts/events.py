@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
+from msgspec.structs import replace
+
 from swimnomad.base.faults import Transport
 from swimnomad.base.names import Value
 from swimnomad.protocol.cluster_events import RunEvent
@@ -64,6 +66,10 @@ class CheckResult(Value, frozen=True):
     def outcome(self) -> Outcome:
         """Whether the check has passed, has failed, or is unknown."""
         return "passed" if self.passed else "unknown" if self.unknown else "failed"
+
+    def as_unknown(self, measured: str) -> CheckResult:
+        """Return the result as one that the run could not decide, for the reason in `measured`."""
+        return replace(self, passed=False, unknown=True, measured=measured, after_s=None)
 
 
 ObservedState = Literal["members", "raft"]

@@ -118,6 +118,10 @@ class MemberLists:
         """Maps each node that has had multiple addresses to the peers with an incorrect address."""
         self.ever_failed: set[str] = set()
         """The members that a node has marked failed at any time."""
+        self.suspects: dict[str, set[str]] = {}
+        """The members that each node suspects. In `views` they are alive."""
+        self.changed_at = 0.0
+        """When a status last changed, as far as that is known."""
         self.health: dict[str, int] = {}
         """The local health scores that are not 0."""
         self.has_membership = True
@@ -214,7 +218,11 @@ class MemberLists:
     @on(ViewChanged)
     def _on_view(self, event: ViewChanged) -> Change | None:
         observer, subject, seen = event.observer, event.subject, _LISTED[event.seen]
-        views = self.views.setdefault(observer, {})
+        views, self.changed_at = self.views.setdefault(observer, {}), event.time
+        if event.seen == "suspect":
+            self.suspects.setdefault(observer, set()).add(subject)
+        elif observer in self.suspects:
+            self.suspects[observer].discard(subject)
         before = views.get(subject, "none")
         if before == seen or observer == subject:
             return None
@@ -229,6 +237,7 @@ class MemberLists:
             self._timeline.put(self.views, change.node, {})
             self._timeline.put(self.leaving, change.node, None)
             self._timeline.put(self.health, change.node, None)
+            self.suspects.pop(change.node, None)
         elif change.is_exit:
             for observers in self.wrong_addresses.values():
                 self._timeline.put(observers, change.node, None)
@@ -267,6 +276,7 @@ class MemberLists:
     @on(ModelObserved)
     def _on_model(self, event: ModelObserved) -> None:
         self.converged_since = event.converged_since
+        self.changed_at = event.converged_since or self.changed_at
 
     @on(LeavingChanged, "views")
     def _on_leaving(self, event: LeavingChanged) -> Change | None:
@@ -293,6 +303,7 @@ class MemberLists:
     def _on_member_replaced(self, event: MemberReplaced) -> None:
         self._timeline.put(self.strangers, event.node, None)
         self._timeline.put(self.health, event.node, None)
+        self.suspects.pop(event.node, None)
 
     @on(HealthScoreChanged, "health")
     def _on_health(self, event: HealthScoreChanged) -> None:

@@ -5,6 +5,7 @@ Nodes with different labels are in different clusters.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterable, Mapping
 from itertools import count, islice
 from typing import NamedTuple, Protocol
@@ -72,6 +73,9 @@ class ForcedOut(RunEvent, frozen=True):
 
     time: float
     node: str
+    is_pruned: bool = False
+    has_left: bool = False
+    """Whether a peer already lists it as left."""
 
 
 class NameVoteLost(RunEvent, frozen=True):
@@ -203,6 +207,10 @@ class NodeTable:
         """The nodes that each step with an ID acted on most recently."""
         self.forced_out: set[str] = set()
         """The targets of `force-leave` and `prune` steps."""
+        self.pruned_at = -math.inf
+        """The time of the latest `prune` step."""
+        self.second_leave: ForcedOut | None = None
+        """The first time that a node was forced to leave although it had left."""
         self.name_votes: dict[str, NameVoteLost] = {}
         """The latest lost vote on each name."""
         self.peak_count = 0
@@ -367,6 +375,10 @@ class NodeTable:
     @on(ForcedOut)
     def _on_forced_out(self, event: ForcedOut) -> None:
         self.forced_out.add(event.node)
+        if event.is_pruned:
+            self.pruned_at = event.time
+        elif event.has_left and self.second_leave is None:
+            self.second_leave = event
 
     @on(NameVoteLost)
     def _on_vote_lost(self, event: NameVoteLost) -> None:

@@ -23,7 +23,6 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.kinds import Requirement, Scenario, StepKind
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.loops import all_steps, map_steps
-from swimnomad.scenario.steps.nodes import ForceLeaveStep, GracefulLeaveStep
 
 
 def programs_of(scenario: Scenario) -> list[Program]:
@@ -197,13 +196,9 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
 
 
 def _version_notes(scenario: Scenario) -> Iterator[str]:
-    """Yield the settings that an earlier version ignores, and its faults that are not simulated."""
+    """Yield the settings that an earlier version ignores."""
     cluster, product = scenario.cluster, scenario.cluster.definition
-    steps = (step.args for step in all_steps(scenario.steps))
-    has_leaves = any(isinstance(step, GracefulLeaveStep | ForceLeaveStep) for step in steps)
     for earlier in product.differences(cluster.version):
-        if earlier.leave_note and has_leaves:
-            yield earlier.leave_note
         for name, value in earlier.fixed.items():
             if cluster.overrides.get(name, value) != value:
                 yield f"{product.title} before {earlier.before} ignores `{name}`."

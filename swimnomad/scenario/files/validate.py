@@ -353,24 +353,11 @@ class Validator(Survey):
             yield Problem(f"{key}.at", text)
         if args.NEEDS_TWO and len(self.names) < 2:
             yield Problem(f"{key}.{word}", "needs at least two nodes")
-        if (args.NEEDS_TIME or args.KIND == "count") and not self._takes_time():
-            text = "no time passes in this run, so there is nothing to count; set `duration`"
-            yield Problem(f"{key}.{word}", text)
         if args.KIND == "count" and within is not None:
             text = "not supported for counts; use always or at, or omit it to check at the end"
             yield Problem(f"{key}.within", text)
         last = None if within is None else self._last
         yield from args.problems_expected(expectation, self.ids.get(of, last), self, key)
-
-    def _takes_time(self) -> bool:
-        """Return whether the scenario is known to take a nonzero amount of time."""
-        scenario = self.scenario
-        return (
-            scenario.duration > 0
-            or scenario.waits_for_effects
-            or any(map(_step_takes_time, self.steps.values()))
-            or any(one.within is not None or (one.at or 0.0) > 0 for one in scenario.expect)
-        )
 
     # --- targets ----------------------------------------------------------------------------------
 
@@ -506,13 +493,3 @@ def _recurrence(args: StepKind, key: str) -> Problems:
 def can_overlap(step: TimedStep) -> bool:
     """Return whether a step takes time, and so can run in the background."""
     return step.args.TAKES_TIME or step.args.RUNS_STEPS
-
-
-def _step_takes_time(step: TimedStep) -> bool:
-    if isinstance(step.after, float | int):
-        return step.after > 0
-    if step.after is not None or (step.at or 0.0) > 0 or step.args.TAKES_TIME:
-        return True
-    if isinstance(step.args, RollingStep):
-        return bool(step.args.wait)
-    return step.args.every > 0 if isinstance(step.args, RepeatStep) else step.args.length > 0

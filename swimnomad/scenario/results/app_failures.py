@@ -19,6 +19,7 @@ NO_MEMBER_LIST = CheckResult(
     False,
     "a member list for the scenario's checks",
     "no node's member list could be read; say in `members` how to read it",
+    unknown=True,
 )
 
 

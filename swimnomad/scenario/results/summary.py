@@ -134,10 +134,7 @@ def _errors(run: ObservedRun) -> Clauses:
         yield Topic.ERROR, f"a step failed{ending}"
     if any(check.name == SHORTENED_FAULT for check in run.result.checks):
         yield Topic.ERROR, "a fault started too late to last as long as the file says"
-    lost_quorum = any(cause.lost_quorum for cause in run.leaderless_causes.values())
     for kind in SAFETY_CHECKS:
-        if kind is NoLostWritesCheck and lost_quorum:
-            continue  # It could not read the writes, which does not show that any is lost.
         if any(check.outcome == "failed" for check in run.checks(kind)):
             yield Topic.ERROR, f"the safety check `{word_of(kind)}` failed"
 

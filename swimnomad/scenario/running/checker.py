@@ -17,11 +17,13 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swimnomad.errors import OperationError
-from swimnomad.scenario.expect.nodes import LoadCheck
+from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
 from swimnomad.scenario.facts.stream import CheckInputs, EventStream
 from swimnomad.scenario.facts.topic import Aspect, Change
 from swimnomad.scenario.results.result import NOT_REACHED, NOT_SET_UP
+from swimnomad.scenario.running.effects import Effects
+from swimnomad.scenario.running.ending import at_the_end
 from swimnomad.scenario.running.pending import (
     Disturbance,
     Followers,
@@ -31,7 +33,6 @@ from swimnomad.scenario.running.pending import (
     Phase,
     StepPhase,
 )
-from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 from swimnomad.scenario.steps.base.check_context import Counts, Scene
@@ -87,6 +88,16 @@ class Checker(CheckInputs):
     def undecided(self) -> list[str]:
         """Return the names of the running checks that must finish before the run ends."""
         return [pending.expectation.word for pending in self._watching if pending.is_open]
+
+    def time_to_decide(self) -> float:
+        """Return how much longer a run without `duration` must last for its untimed checks."""
+        checks = (one.check for one in self._unfinished if one.check and one.result is None)
+        return max((check.time_to_decide() for check in checks), default=0.0)
+
+    def note_trends(self) -> None:
+        """Let each undecided check note whether it has become worse since the last call."""
+        for pending in self._unfinished:
+            pending.note_trend(self._backend.now)
 
     @property
     def last(self) -> Pending:
@@ -284,35 +295,35 @@ class Checker(CheckInputs):
 
     # --- results ----------------------------------------------------------------------------------
 
-    async def finish(self, calm_since: float, *, is_set_up: bool = True) -> None:
-        """Finalize the remaining checks. `calm_since` is the time of the run's last step."""
+    async def finish(self, effects: Effects, remedy: str, *, is_set_up: bool = True) -> None:
+        """Finalize the remaining checks. See `at_the_end` for the arguments."""
         for pending in self._pending:
-            result = await self.result_of(pending, calm_since)
+            result = await self._result_at_the_end(pending, effects, remedy)
             if not (is_set_up or result.passed):  # It would repeat the step's failure.
-                result = replace(result, measured=NOT_SET_UP)
+                result = result.as_unknown(NOT_SET_UP)
             self._finalize(pending, result)
 
-    async def finish_passing(self, calm_since: float) -> None:
-        """Like `finish`, but leave open the checks that would fail, which may only need time."""
-        for pending in self._pending:
-            if (result := await self.result_of(pending, calm_since)).passed:
-                self._finalize(pending, result)
-
-    async def preview(self, calm_since: float) -> list[CheckResult]:
+    async def preview(self, effects: Effects, remedy: str) -> list[CheckResult]:
         """Return every check's result as if the run ended now, without finalizing any."""
-        return [await self.result_of(pending, calm_since) for pending in self._pending]
+        return [await self._result_at_the_end(one, effects, remedy) for one in self._pending]
 
-    async def result_of(self, pending: Pending, calm_since: float) -> CheckResult:
-        """Return one check's result as if the run ended now."""
+    async def _result_at_the_end(
+        self, pending: Pending, effects: Effects, remedy: str
+    ) -> CheckResult:
+        result = await self.result_of(pending)
+        return result if pending.result else at_the_end(result, pending, effects, remedy)
+
+    async def result_of(self, pending: Pending) -> CheckResult:
+        """Return what one check has found so far."""
         if pending.result is None:
             await pending.sample()
         self._advance(self._backend.now)
         if pending.result is not None:
             return pending.result
         if pending.check is None:
-            return CheckResult(pending.expectation.word, False, "the check runs", NOT_REACHED)
-        hint = self._why_too_soon(pending.expectation, calm_since)
-        return copy(pending).final_result(self._backend.now, hint)
+            word = pending.expectation.word
+            return CheckResult(word, False, "the check runs", NOT_REACHED, unknown=True)
+        return copy(pending).final_result(self._backend.now)
 
     def _finalize(self, pending: Pending, result: CheckResult) -> None:
         if pending.result is None:
@@ -320,22 +331,6 @@ class Checker(CheckInputs):
             self._stream.emit(CheckDecided(self._backend.now, result))
         pending.stop()
         self._update_watching()
-
-    def _why_too_soon(self, expectation: Expectation, calm_since: float) -> str:
-        """Return advice for a check that failed only because the run ended too soon."""
-        word, steps, now = expectation.word, self._scenario.steps, self._backend.now
-        needed = expectation.args.time_needed(self._scenario.cluster, self._facts.nodes.count)
-        kind, passed = expectation.args.KIND, now - calm_since
-        if kind not in ("state", "news", "story") or passed >= needed:
-            return ""
-        since = "its last step" if steps else "the cluster was started"
-        duration = f"`duration: {math.ceil(now - self._origin + needed)}s` at the top"
-        ways = duration
-        # `within` counts from the last step, so it cannot help a check of earlier events.
-        if kind == "state" and (not steps or expectation.of in ("", steps[-1].id)):
-            within = "bound" if expectation.args.HAS_BOUND else f"{math.ceil(needed)}s"
-            ways = f"`within: {within}` next to {word}, or {duration}"
-        return f"the run ended {show_seconds(passed)} after {since}, possibly too soon; add {ways}"
 
 
 def _follows_faults(expectation: Expectation) -> bool:

@@ -11,7 +11,7 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.scenario.expect.nodes import LoadCheck
+from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.running.checker import Checker
 from swimnomad.scenario.running.pending import SAMPLE_INTERVAL, Moment, Pending, Phase, StepPhase

@@ -18,6 +18,7 @@ from swimnomad.scenario.facts.faults import CRASH, LEAVE, NETWORK_STALL, Fault
 from swimnomad.scenario.facts.history import DataLossFound
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.facts.topic import Aspect, Change
+from swimnomad.scenario.running.unsimulated import unsimulated_traffic
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, since_text
@@ -100,6 +101,9 @@ class Pending:
         """Whether the checked state has changed since the check started."""
         self._is_unconfirmed = False
         """Whether the check is passing, but possibly only until its step takes effect."""
+        self.worsened_at: float | None = None
+        """When `note_trend` last found that the check had stopped passing, or counted more."""
+        self._trend: Judgement | None = None
 
     @property
     def is_open(self) -> bool:
@@ -120,7 +124,7 @@ class Pending:
         """Take over a check that has been started. Its limit counts from `start`, or from then."""
         self.check, expectation, scene = check, self.expectation, check.scene
         self.start = self._acted = scene.start if start is None else start
-        self.is_watching = self.is_open or expectation.always
+        self.is_watching = self.is_open or expectation.always or check.KEEPS_SAMPLES
         if expectation.within == "bound":
             self.deadline = self.start + check.time_needed(scene.cluster, self._nodes.count)
         elif expectation.within is not None:
@@ -203,10 +207,20 @@ class Pending:
             self._decide(moment.time, self._result(judgement.holds, when))
         elif expectation.within is not None:
             self._evaluate_limit(moment)
+        elif not expectation.always:
+            pass  # It is decided at the end.
         elif self._is_in_step and not self.has_looked:
             pass  # On real agents, a step may need time to choose the nodes of its check.
         elif not judgement.holds or judgement.broken is not None:
-            self._decide(moment.time, self._result_of_always(moment.time))
+            self._decide(moment.time, self._result_of_period(moment.time))
+
+    def note_trend(self, now: float) -> None:
+        """Compare an undecided check with its state at the previous call."""
+        if self.check is None or self.result is not None or self.check.IS_SAMPLED:
+            return
+        before, self._trend = self._trend, self.check.judge()
+        if before and (before.holds > self._trend.holds or before.count < self._trend.count):
+            self.worsened_at = now
 
     def _is_affected(self, aspects: tuple[Aspect, ...]) -> bool:
         if "nodes" in aspects:
@@ -321,33 +335,37 @@ class Pending:
         self._report(now, result)
         self.stop()
 
-    def final_result(self, now: float, hint: str) -> CheckResult:
-        """Return the result if the run ends now. `hint` is shown if the final state is wrong."""
+    def final_result(self, now: float) -> CheckResult:
+        """Return the result for the state at this time, or for the time until then."""
         holds = self._judge(now).holds
-        if self.expectation.always:
-            return self._result_of_always(now)
-        assert self.check is not None
-        return self._result(holds, "at the end", hint if self.check.may_need_time() else "")
+        if self.expectation.always or self.expectation.args.KIND == "count":
+            return self._result_of_period(now)
+        return self._result(holds, "at the end")
 
     def _report(self, now: float, result: CheckResult) -> None:
         self.result = result
         self._stream.emit(CheckDecided(now, result))
 
     def _result(self, passed: bool, when: str, hint: str = "") -> CheckResult:
-        """Describe the latest evaluation. A check that never had any data to evaluate fails."""
+        """Describe the latest evaluation, which is unknown if the check had no data for it."""
         assert self.check is not None
         measured = self._measured() if self.has_looked else self.check.without_data()
         if hint and self.has_looked and not passed:
             measured = f"{measured}; {hint}"
-        return CheckResult(
+        result = CheckResult(
             name=self.expectation.word,
-            passed=passed and self.has_looked,
+            passed=passed,
             expected=printable(f"{self.check.expected()}, {when}"),
             measured=measured,
             limit_s=None if self.deadline == math.inf else round(self.deadline - self.start, 6),
             step=self.expectation.of or None,
             limit_from=None if self.deadline == math.inf else self.limit_from,
         )
+        if not self.has_looked or self._latest.is_unknown:
+            return result.as_unknown(measured)
+        if passed and self.check.NEEDS_TRAFFIC and (gap := unsimulated_traffic(self.check.scene)):
+            return result.as_unknown(f"{measured}, but {gap}")
+        return result
 
     def _measured(self) -> str:
         check, since = self.check, self._since
@@ -358,13 +376,17 @@ class Pending:
             return f"{text} {since_text(since, check.scene)}"
         return text
 
-    def _result_of_always(self, now: float) -> CheckResult:
+    def _result_of_period(self, now: float) -> CheckResult:
+        """Return the result of a check that covers all the time since its start."""
         assert self.check is not None
-        judgement = self._latest
-        result = self._result(judgement.holds and judgement.broken is None, "always")
+        judgement, is_always = self._latest, self.expectation.always
+        holds = judgement.holds and judgement.broken is None
+        result = self._result(holds, "always" if is_always else "at the end")
         if result.passed and (gap := self.check.first_gap()):
-            return replace(result, passed=False, measured=printable(f"unknown: {gap.text}"))
-        if result.passed or not self.has_looked:
+            return result.as_unknown(printable(f"{gap.text}; repeat the run"))
+        if result.passed and is_always and not self._has_changed:
+            return replace(result, measured=printable(self.check.measured_throughout()))
+        if result.outcome != "failed" or not is_always:
             return result
         time = show_seconds(now if judgement.broken is None else judgement.broken)
         if judgement.holds:  # The current state would read as a pass.

@@ -8,18 +8,14 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from swimnomad.scenario.facts.events import CheckDecided
-from swimnomad.scenario.results.app_failures import APP_PASSED, app_checks, lacks_member_lists
+from swimnomad.scenario.results.app_failures import APP_PASSED, app_checks
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.reporting import final_result
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.step_log import StepFailed
-from swimnomad.scenario.spec.bounds import heartbeat_bounds
-from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
+from swimnomad.scenario.steps.base.agenda import POLL
 from swimnomad.scenario.steps.base.backend import Backend
-
-CLIENTS_POLL = 1.0
-"""Seconds between two evaluations of the clients' statuses."""
 
 
 class Player:
@@ -61,7 +57,7 @@ class Player:
             if not self._must_stop():
                 is_set_up = bool(run.log.executed or not self._is_strict or not run.log.failures)
                 await self._backend.take_samples()
-                await self._checker.finish(loop.calm_since, is_set_up=is_set_up)
+                await self._checker.finish(run.effects(), run.remedy, is_set_up=is_set_up)
             result = await final_result(run)
             # A run that stops there has had no time to recover.
             return replace(result, recovered=None) if self._has_lost_quorum() else result
@@ -97,7 +93,7 @@ class Player:
     async def wait_for_timed_faults(self) -> None:
         """After the last step, wait until the faults with `for` have ended."""
         loop, checker = self._loop, self._checker
-        if not self._scenario.exact_timing:
+        if not (self._scenario.exact_timing and self._scenario.duration):
             await loop.wait_until(math.inf, lambda: not (loop.has_actions or checker.awaits_faults))
         checker.after_faults(loop.calm_since)
         loop.wake()
@@ -115,58 +111,41 @@ class Player:
         if scenario.attached:  # There a lasting status is printed, so it must be current.
             self._stream.on_progress("waiting for the scenario's duration and timed steps to end")
         await run.wait_until(end)
+        if not scenario.duration:
+            await self._loop.wait_until(math.inf, lambda: not run.unfinished_actions())
         await self.wait_for_timed_faults()
-        if scenario.waits_for_effects:
-            if scenario.attached:
-                self._stream.on_progress("waiting for peers to react to the last step")
-            await self._wait_for_effects()
         if not run.log.failures:
             await run.wait_for_recovery()
         await self._wait_for_checks()
-        if scenario.waits_for_convergence:
-            await self._wait_for_summary()
+        if not scenario.duration:
+            await self._wait_for_effects()
         run.lateness.finish(self._backend.now, end)
 
     async def _wait_for_effects(self) -> None:
-        """Give peers time to react to the last step, then wait for convergence."""
-        bound = self._scenario.cluster.bound(self._facts.nodes.count)
-        await self._loop.wait_until(self._loop.calm_since + bound.detection)
-        await self._wait_for_convergence()
-        if self._facts.clients.lives:
-            await self._wait_for_clients()
+        """Wait until the steps and faults have had their effect, and the checks can be decided."""
+        effects, awaited = self._run.effects(), ""
+        interval = max(effects.config.swim.probe_interval, POLL)
+        fault = effects.lasting_fault
+        # From then on, a check that becomes worse does so because of that fault alone.
+        trend_from = effects.calm_since + effects.bound.detection
+        while True:
+            now = effects.now = self._backend.now
+            if fault and fault.blocks_links and now >= trend_from:
+                self._checker.note_trends()
+            if effect := effects.pending():
+                if effect.text != awaited:
+                    self._stream.on_progress(f"waiting for {(awaited := effect.text)}")
+                await self._loop.wait_until(min(now + interval, effect.until))
+            elif self._checker.time_to_decide():
+                await self._loop.wait_until(now + interval)
+            else:
+                return
 
     async def _wait_for_checks(self) -> None:
         """Wait until all timed checks are decided."""
         if undecided := self._checker.undecided():
             self._stream.on_progress(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
         await self._loop.wait_until(math.inf, lambda: not self._checker.undecided())
-
-    async def _wait_for_summary(self) -> None:
-        """Let a cluster without active faults converge, so that the summary can say when it did."""
-        if "paused" in self._facts.nodes.lives.values() or self._run.lasting.steps_in_force():
-            return
-        # The run continues only for its summary, which must not fail a check.
-        if not self._facts.apps.errors:
-            await self._checker.finish_passing(self._loop.calm_since)
-        await self._wait_for_convergence()
-
-    async def _wait_for_clients(self) -> None:
-        """Wait until a missed heartbeat has had its effect, and all statuses are right again."""
-        clients = self._facts.clients
-        usual, longest = heartbeat_bounds(self._scenario.cluster.agent_values, len(clients.lives))
-        await self._loop.wait_until(self._loop.calm_since + usual)
-        while self._backend.now < self._loop.calm_since + longest - EPSILON:
-            # A new leader may still be waiting for a client that is cut off.
-            if clients.are_settled and not self._run.lasting.steps_in_force():
-                return
-            await self._loop.wait_until(self._backend.now + CLIENTS_POLL)
-
-    async def _wait_for_convergence(self) -> None:
-        facts = self._facts
-        if lacks_member_lists(self._scenario, facts):
-            return
-        limit = self._loop.calm_since + self._scenario.cluster.bound(facts.nodes.count).total
-        await self._loop.wait_until(limit, lambda: facts.lists.converged_since is not None)
 
 
 async def wait_for_crashed_tasks(run: Run[Backend]) -> None:

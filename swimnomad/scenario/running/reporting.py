@@ -27,7 +27,7 @@ def result_so_far(run: Run[Backend]) -> Result:
 
 async def preview(run: Run[Backend]) -> Result:
     """Return the result as if the run ended now. The run can continue afterwards."""
-    checks = await run.checker.preview(run.loop.calm_since)
+    checks = await run.checker.preview(run.effects(), run.remedy)
     crashed = crashed_task_checks(run.facts, run.seed)
     return await _complete(run, checks, crashed, is_over=False)
 

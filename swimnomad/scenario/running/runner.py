@@ -24,6 +24,7 @@ from swimnomad.scenario.results.result import Load, Result
 from swimnomad.scenario.results.skipping import promised_seconds
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.checker import Checker
+from swimnomad.scenario.running.effects import Effects
 from swimnomad.scenario.running.lateness import Lateness
 from swimnomad.scenario.running.loop_driver import RecurringFaults, run_batches, run_rounds
 from swimnomad.scenario.running.opening import start_cluster
@@ -147,6 +148,10 @@ class Run(Generic[B_co]):
         """List an action, which is about to start or has failed to."""
         self.actions.append(action)
         self.on_action(action)
+
+    def unfinished_actions(self) -> list[Action]:
+        """Return the actions that have started, but not ended."""
+        return [action for action in self.actions if action.ended == math.inf]
 
     async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
         """Wait until a step inside a loop is due, execute it, and return the nodes it acted on.
@@ -306,6 +311,22 @@ class Run(Generic[B_co]):
         """In a drill, wait until the cluster has recovered from the latest fault."""
 
     # --- results ----------------------------------------------------------------------------------
+
+    def effects(self) -> Effects:
+        """Return the effects of the steps so far."""
+        steps, unfinished = self.log.executed, self.unfinished_actions()
+        calm_since, now = self.loop.calm_since, self.backend.now
+        return Effects(self.scenario, self.facts, steps, unfinished, calm_since, now)
+
+    @property
+    def remedy(self) -> str:
+        """How to make the run last until those effects are over."""
+        scenario = self.scenario
+        if self.log.failures and not scenario.exact_timing:
+            return "fix the failed step"
+        if scenario.exact_timing or not scenario.duration:  # A script or the lab controls the time.
+            return "let the run continue"
+        return "remove `duration`, or raise it"
 
     async def load(self) -> Load | None:
         """Return the traffic since the cluster has settled; None if it was not measured."""

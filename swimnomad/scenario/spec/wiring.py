@@ -98,6 +98,15 @@ def default_link(network: NetworkSpec) -> Link:
     return make_link(given_of(network))
 
 
+def is_reliable(network: NetworkSpec, timeout: float) -> bool:
+    """Return whether each packet arrives once and in order, and its reply within `timeout`."""
+    links = (network, *network.links)
+    rates = (rate for one in links for rate in (one.loss, one.duplicate, one.reorder, one.corrupt))
+    if network.stalls or any(rates) or any(one.mtu or one.bandwidth for one in links):
+        return False
+    return all(2 * one.latency.longest < timeout for one in links if one.latency)
+
+
 def make_link(fields: Mapping[str, object]) -> Link:
     """Return a link with these fields. The defaults model an idle LAN."""
     usual = Link()

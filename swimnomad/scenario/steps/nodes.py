@@ -112,10 +112,9 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
         now = run.backend.now
         if run.facts.nodes.is_live(name):
             run.stream.emit(FaultInjected(now, self.fault_kind, (name,), end=now))
-        run.stream.emit(ForcedOut(now, name))
-        await ability(run.backend, SerfRequests).force_leave(
-            by, name, prune=isinstance(self, PruneStep)
-        )
+        prunes, has_left = isinstance(self, PruneStep), "left" in run.facts.lists.peer_views(name)
+        run.stream.emit(ForcedOut(now, name, prunes, has_left))
+        await ability(run.backend, SerfRequests).force_leave(by, name, prune=prunes)
 
 
 class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):

@@ -67,7 +67,8 @@ class CheckBuilder:
     def flaps(self, max: int = 0) -> CheckSpec:
         """At most `max` flaps: episodes in which a node whose process exists is marked failed.
 
-        This includes paused, starved and leaving nodes, but not nodes across a partition.
+        This includes paused and starved nodes, but not nodes that have left or are across a
+        partition.
         """
         return CheckSpec("flaps", {"max": max})
 
@@ -111,7 +112,7 @@ class CheckBuilder:
     ) -> CheckSpec:
         """No node has had more than this many queued `broadcasts`, `intents` or `events`.
 
-        Real agents are sampled, so a brief peak can be missed. The check fails if a depth was not
+        Real agents are sampled, so a brief peak can be missed. It is unknown if a depth was not
         read.
         """
         return CheckSpec("queues", {"broadcasts": broadcasts, "intents": intents, "events": events})
@@ -119,7 +120,11 @@ class CheckBuilder:
     def load(
         self, *, messages_per_second: float | None = None, bytes_per_second: float | None = None
     ) -> CheckSpec:
-        """No node's average send rate exceeds `messages_per_second` or `bytes_per_second`."""
+        """No node's average send rate exceeds `messages_per_second` or `bytes_per_second`.
+
+        Without a time limit, it is unknown if the rate towards the end of the run is higher than
+        that.
+        """
         return CheckSpec("load", {
             "messages-per-second": messages_per_second, "bytes-per-second": bytes_per_second
         })

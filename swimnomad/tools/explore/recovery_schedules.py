@@ -62,7 +62,9 @@ def random_recovery_scenario(
         schedule.add_fault(rng.choice(kinds))
     schedule.add_writes(1.0, after=rng.choice(WAITS[2:]))
     steps = (*first, *schedule.steps, replace(recover, after=1.0, at=None))
-    return replace(base, description="", cluster=cluster, steps=steps, exact_timing=True)
+    # `recover` has waited for all that matters, so any `duration` saves the time after it.
+    schedule_only = replace(base, description="", cluster=cluster, steps=steps, exact_timing=True)
+    return replace(schedule_only, duration=base.duration or 1.0)
 
 
 class _Schedule:

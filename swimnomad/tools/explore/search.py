@@ -38,7 +38,7 @@ from swimnomad.tools.explore.repertoire import (
     repertoire_of,
     requires_recovery,
 )
-from swimnomad.tools.explore.schedules import length_of, random_scenario
+from swimnomad.tools.explore.schedules import INVARIANTS_HOLD, length_of, random_scenario
 from swimnomad.tools.explore.service_schedules import random_service_scenario
 from swimnomad.tools.explore.shrink import PLAIN_SEED, Shrinker, Shrunk, without_step
 from swimnomad.tools.explore.trial import BrokenInvariant, TrialOutcome, run_traced, run_trial
@@ -88,6 +88,7 @@ class SearchReport:
         dropped_steps: The generated steps that were left out because they could not be applied.
         excessive: The runs whose faults exceeded what the servers promise to survive.
         excessive_failures: Those of them that then failed, which is not reported as a violation.
+        undecided: The runs that ended before their member lists were required to converge.
         difference: Where two runs with one seed first differed; empty if they did not.
         log_difference: The first log line that differed, if nothing else did.
     """
@@ -104,6 +105,7 @@ class SearchReport:
     dropped_steps: int = 0
     excessive: int = 0
     excessive_failures: int = 0
+    undecided: int = 0
     logged_errors: int = 0
     difference: str = ""
     log_difference: str = ""
@@ -242,6 +244,10 @@ def _run_schedule(base: Scenario, seed: int, repertoire: Repertoire, number: int
     """Run a schedule. If a generated step cannot be applied, run it again without that step."""
     scenario, dropped = schedule_of(base, seed, number, repertoire), 0
     run_seed = PLAIN_SEED if _is_aimed(number, repertoire) else number
+    if number == 1 and not base.cluster.runs_own_code:
+        # Most schedules end before `false-death` is due. This one lasts until it is.
+        missing = (one for one in INVARIANTS_HOLD if one not in scenario.expect)
+        scenario = replace(scenario, duration=0.0, expect=(*scenario.expect, *missing))
     while True:
         outcome = run_trial(scenario, run_seed)
         steps_done = len(outcome.step_ends)
@@ -260,6 +266,7 @@ def _count(report: SearchReport, trial: Trial, own_steps: int) -> None:
     report.dropped_steps += trial.dropped + outcome.step_ends.count(math.inf)
     report.excessive += outcome.is_excessive
     report.excessive_failures += outcome.is_excessive_failure
+    report.undecided += outcome.is_undecided
     report.logged_errors += outcome.logged_errors
     done = zip(trial.scenario.steps[own_steps:], outcome.step_ends[own_steps:], strict=False)
     for step, time in done:

@@ -113,6 +113,10 @@ class Shrinker:
                 self._descend(candidates)
             if self._best == before:
                 break
+        if not self._best.cluster.runs_own_code:
+            # Once the bug is fixed, a file that ends too early would be unknown instead of passing.
+            self._runs_max = self._runs + 2
+            self._attempt(replace(self._best, duration=0.0))
         if self._attempt(self._best, PLAIN_SEED):
             self._seed = PLAIN_SEED
         return self.shrunk
@@ -139,14 +143,13 @@ class Shrinker:
         if self._on_run:
             self._on_run(self._runs)
         try:
-            outcome = run_trial(candidate, seed or self._seed)
+            # The saved file would not be extended either.
+            outcome = run_trial(candidate, seed or self._seed, may_extend=False)
         except SwimnomadError:  # The reduced scenario is invalid.
             return False
         failure = outcome.failure
         if failure is None or failure.invariant != self._failure.invariant or outcome.cut_short:
             return False
-        if failure.invariant == DIVERGED and outcome.cluster_seconds > candidate.duration + 1:
-            return False  # The trial was extended, but the saved file would not be.
         self._best, self._failure = candidate, failure
         return True
 

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable, Iterator
 from functools import partial
 
-import msgspec
+from msgspec.structs import replace
 
 from swimnomad.base.names import Value
 from swimnomad.errors import ConfigError, OperationError
@@ -14,7 +14,6 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.expect.linearizability import judge_registers
 from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
-from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.history import KeyAccess
 from swimnomad.scenario.files.validate import minimum_length
@@ -41,6 +40,8 @@ UNRECOVERED = "recovery"
 LOST_WRITES = word_of(NoLostWritesCheck)
 BUG = "stopped by a bug"
 """Failure name for an unhandled exception outside the protocol cores."""
+EXTENSIONS_MAX = 3
+"""How often a run is extended. A split pool can become slower to heal while it waits."""
 
 
 class BrokenInvariant(Value, frozen=True):
@@ -72,6 +73,8 @@ class TrialOutcome(Value, frozen=True):
     """Whether the faults exceeded what the servers promise to survive."""
     is_excessive_failure: bool = False
     """Whether the run has failed for that reason."""
+    is_undecided: bool = False
+    """Whether the run has ended before its member lists were required to converge."""
 
 
 def run_traced(scenario: Scenario, seed: int) -> tuple[TrialOutcome, Trace]:
@@ -84,23 +87,24 @@ def run_traced(scenario: Scenario, seed: int) -> tuple[TrialOutcome, Trace]:
     return isolated(scenario.cluster, run)
 
 
-def run_trial(scenario: Scenario, seed: int) -> TrialOutcome:
+def run_trial(scenario: Scenario, seed: int, *, may_extend: bool = True) -> TrialOutcome:
     """Run a schedule with invariant checking enabled.
 
-    The run ends as soon as membership converges. If it does not converge in time, the run continues
-    until the `agreement` invariant can be evaluated, because it accounts for nodes that cannot
-    reconnect.
+    If the member lists differ at its end and it `may_extend`, it is run again for long enough to
+    evaluate the `agreement` invariant, which accounts for nodes that cannot reconnect.
     """
     run = partial(isolated, scenario.cluster, preloads=True)
     outcome, rest = run(partial(_run, scenario, seed))
-    if outcome.failure is None and not outcome.cut_short and rest:
-        duration = round(outcome.cluster_seconds + rest, 1)
-        outcome, _ = run(partial(_run, msgspec.structs.replace(scenario, duration=duration), seed))
-    return outcome
+    for _ in range(EXTENSIONS_MAX if may_extend else 0):
+        if outcome.failure or outcome.cut_short or rest in (0.0, math.inf):
+            break
+        duration = float(math.ceil(outcome.cluster_seconds + rest))
+        outcome, rest = run(partial(_run, replace(scenario, duration=duration), seed))
+    return replace(outcome, is_undecided=bool(rest) and not (outcome.failure or outcome.cut_short))
 
 
 def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[TrialOutcome, float]:
-    """Return the outcome, and the run duration needed to evaluate the `agreement` invariant."""
+    """Return the outcome, and how much longer the run must be to decide whether lists converge."""
     is_own_code = scenario.cluster.runs_own_code
     options = RunOptions(has_journal=False, has_invariants=not is_own_code, trace=trace)
     run = simulated_run(scenario, seed, options)
@@ -122,10 +126,7 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
     else:
         promised = next((one for one, is_promised in violations if is_promised), None)
         failure = promised or (None if cut_short else _unfinished(result))
-    converged = word_of(ConvergedCheck)
-    has_agreed = all(check.passed for check in result.checks if check.name == converged)
-    invariants = backend.invariants
-    rest = 0.0 if has_agreed or invariants is None else invariants.time_to_agreement
+    rest = 0.0 if violations else backend.undecided_invariants().get("agreement", 0.0)
     has_diverged = scenario.cluster.declares_members and result.convergence_s is None
     if has_diverged and not (failure or cut_short):
         rest = scenario.cluster.bound(result.nodes).total

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from swimnomad.base.prose import listed, plural
+from swimnomad.scenario.expect.nodes import NEVER_DUE
 from swimnomad.scenario.results.executed import describe_timings
 from swimnomad.scenario.running.isolation import CAN_ISOLATE
 from swimnomad.scenario.running.repeatability import USUAL_CAUSES
@@ -13,21 +14,26 @@ from swimnomad.scenario.spec.settings import profile_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scenario.steps.servers import RecoverStep
-from swimnomad.sim.invariants import INVARIANTS, RAFT_INVARIANTS
+from swimnomad.sim.invariants import INVARIANTS, NEED_CALM, RAFT_INVARIANTS
 from swimnomad.tools.explore.repertoire import Repertoire
 from swimnomad.tools.explore.search import SearchReport
+from swimnomad.tools.explore.trial import UNRECOVERED
 
-CUT_SHORT_MAX = 0.1
-"""The fraction of runs that may end early before the outcome is unknown."""
+CONVERGES = "member lists converge"
 
 
-def doubts(report: SearchReport) -> list[str]:
-    """Return the reasons why finding no violation would prove nothing."""
+def doubts(report: SearchReport, claim: str = "") -> list[str]:
+    """Return the reasons why finding no violation of a claim, or of any, would prove nothing."""
+    runs = plural(report.runs, "run")
     reasons = ["the search was interrupted"] if report.was_interrupted else []
-    if report.cut_short > CUT_SHORT_MAX * report.runs:
-        reasons.append(f"{report.cut_short} of {plural(report.runs, 'run')} ended early")
+    if report.cut_short:
+        reasons.append(f"{report.cut_short} of {runs} ended early")
     elif report.repertoire and not any(map(report.injected.get, report.repertoire.faults)):
         reasons.append("no fault was injected")
+    if report.undecided and claim in ("", *NEED_CALM, CONVERGES):
+        reasons.append(f"in {report.undecided} of {runs}, convergence was never due")
+    if report.excessive_failures and claim in ("", *RAFT_INVARIANTS, UNRECOVERED):
+        reasons.append(f"{report.excessive_failures} of {runs} lost data or did not recover")
     if report.unconfirmed:
         reasons.append("a violation did not happen again in a replay")
     if report.difference:
@@ -47,6 +53,8 @@ def closing_lines(report: SearchReport, cluster: ScenarioCluster) -> Iterator[st
         yield f"warning: only the text of a log line is not repeatable: {report.log_difference}"
     if report.cut_short:
         yield f"ended early, first at {report.first_cut_short}"
+    if report.undecided:
+        yield f"not evaluated: convergence, because {NEVER_DUE}"
     yield from describe_timings([(cluster.product, None if cluster.app else profile_of(cluster))])
     if report.repertoire and report.runs:
         if cluster.runs_own_code and not report.found:
@@ -64,7 +72,7 @@ def checked_claims(report: SearchReport, scenario: Scenario) -> list[str]:
         return _claims_about_code(report.repertoire, cluster)
     names = [name for name in INVARIANTS if cluster.raft or name not in RAFT_INVARIANTS]
     has_recovery = any(isinstance(step.args, RecoverStep) for step in scenario.steps)
-    return [*names, "recovery"] if has_recovery else names
+    return [*names, UNRECOVERED] if has_recovery else names
 
 
 def _claims_about_code(repertoire: Repertoire | None, cluster: ScenarioCluster) -> list[str]:
@@ -73,7 +81,7 @@ def _claims_about_code(repertoire: Repertoire | None, cluster: ScenarioCluster) 
         assert isinstance(test.within, float)
         checked.append(f"the tests finish within {show_seconds(test.within)} of the last fault")
     if cluster.declares_members:
-        checked.append("member lists converge")
+        checked.append(CONVERGES)
     return list(dict.fromkeys(checked))
 
 
@@ -100,7 +108,7 @@ def _faults(report: SearchReport, repertoire: Repertoire) -> Iterator[str]:
             "more faults than the servers are designed to survive:"
             f" {plural(report.excessive, 'run')}, of which"
             f" {report.excessive_failures} then lost data or did not recover;"
-            " those do not count as violations"
+            " those are no violations, and --exclude leaves out the faults that destroy data"
         )
     if report.dropped_steps:
         yield f"left out: {plural(report.dropped_steps, 'step')} that could not be applied"

@@ -16,7 +16,7 @@ from swimnomad.scenario.expect.failures import (
     FalsePositivesCheck,
     FlapsCheck,
 )
-from swimnomad.scenario.expect.nodes import LoadCheck
+from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.expect.servers import LeaderChangesCheck
 from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario

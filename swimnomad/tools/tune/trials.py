@@ -16,7 +16,7 @@ from swimnomad.errors import UsageError
 from swimnomad.products.agent_settings import RAFT_TYPES
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.scenario.expect.failures import DetectedCheck
-from swimnomad.scenario.expect.nodes import InvariantsCheck, LoadCheck
+from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.model_vocabulary import model_network_problems
@@ -146,7 +146,6 @@ class Trials:
         scenario = msgspec.structs.replace(
             given,
             cluster=targets.cluster(self._timings, targets.members),
-            expect=tuple(one for one in given.expect if not isinstance(one.args, InvariantsCheck)),
             skip_idle=self._on == "sim" and not given.network.highest_loss,
         )
         if targets.has_servers:

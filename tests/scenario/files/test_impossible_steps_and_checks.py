@@ -231,9 +231,6 @@ def test_step_with_a_small_effect_is_accepted(step: str) -> None:
 @pytest.mark.parametrize(
     ("text", "line", "message"),
     [
-        ("expect:\n  - false-positives: 0\n", 2, "no time passes in this run"),
-        ("expect:\n  - no-errors:\n    at: end\n", 2, "no time passes in this run"),
-        ("steps:\n  - kill: node-1\nexpect:\n  - no-errors:\n", 4, "no time passes"),
         (
             "steps:\n  - {after: 1s, kill: node-1}\nexpect:\n  - false-positives: 0\n"
             "    within: 5s\n",

@@ -9,7 +9,7 @@ from swimnomad.protocol.serf.plain import PlainNode
 from swimnomad.protocol.serf.queues import queue_depth_max
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
-from tests.scenario.gossip.runs import converged, run, scenario_text, text_of
+from tests.scenario.gossip.runs import converged, run, scenario_text
 
 
 def first_core(product):
@@ -88,12 +88,3 @@ def test_nomad_before_1_5_ignores_rejoin_after_leave(version, rejoins):
     )
     assert result.passed == rejoins
     assert ("Nomad before 1.5 ignores `rejoin_after_leave`." in result.notes) == rejoins
-
-
-@pytest.mark.parametrize(
-    ("version", "step", "is_noted"),
-    [("1.7.3", "leave", True), ("1.7.3", "kill", False), ("1.9", "leave", False)],
-)
-def test_leave_storm_of_old_consul_is_named_as_not_simulated(version, step, is_noted):
-    result = run(converged(4, "consul", f"version: '{version}'"), f"{step}: node-4", seconds=10)
-    assert ("rebroadcast a leave without end" in text_of(result)) == is_noted

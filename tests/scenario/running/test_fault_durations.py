@@ -55,7 +55,7 @@ def test_link_fault_expires_after_its_duration(word: str, tmp_path: Path) -> Non
 
 
 def test_run_continues_until_the_fault_ends() -> None:
-    result = run("steps: [{loss: {share: 1%, for: 7s}}]\nexpect: [agree]")
+    result = run("steps: [{loss: {share: 1%, for: 7s}}]\nduration: 1s")
     assert result.cluster_seconds == pytest.approx(7.0, abs=0.1)
 
 

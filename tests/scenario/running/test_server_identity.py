@@ -190,7 +190,7 @@ def test_node_can_return_to_its_first_address():
 
 def test_address_of_a_running_node_cannot_be_taken():
     failed, _ = simulate(THREE, "after: 1s, restart: {target: node-2, address-of: node-3}")
-    assert failed == {"step 1 (restart)": "address-of: node-3 must be another node, and stopped"}
+    assert failed["step 1 (restart)"] == "address-of: node-3 must be another node, and stopped"
 
 
 @pytest.mark.parametrize(

@@ -37,8 +37,8 @@ def test_check_tolerates_a_late_reply_but_not_a_silent_server(check, silence, pa
 def test_always_is_unknown_if_a_member_list_was_not_observed(check):
     result = run_with_silence(f"{check}: , always: true", "members", 5)
     gap = "the member list of node-2 could not be observed from 5 s to 10 s"
-    assert not result.passed
-    assert result.checks[0].measured == f"unknown: {gap}"
+    assert result.outcome == "unknown"
+    assert result.checks[0].measured == f"{gap}; repeat the run"
     assert f"Changes may have been missed: {gap}." in result.notes
 
 

@@ -94,6 +94,10 @@ def compare_with_oracle(document, seed, path, counts):
     for written, check in zip(document["expect"], result.checks, strict=True):
         opinion = Oracle(history, document, written, bounds, figures).opinion()
         counts[opinion.passed] += 1
+        if check.unknown:  # `test_longer_runs.py` judges whether `duration` was long enough.
+            assert opinion.passed is not False, (written, check)
+            counts["unknown"] += 1
+            continue
         assert opinion.passed in (check.passed, None), (written, check)
         if opinion.times:
             time = check.after_s if check.passed else history.decided_at[check.measured]
@@ -120,6 +124,7 @@ def test_verdicts_times_and_fault_lengths_match_the_oracle(tmp_path):
     print(f"{counts[True]} passed, {counts[False]} failed, {counts[None]} undecidable")
     print({name: count for name, count in counts.items() if isinstance(name, str)})
     assert counts[None] < 0.05 * (counts[True] + counts[False])
+    assert counts["unknown"] < 0.25 * counts[True]
 
 
 def play_script(document, seed, end, stride):
@@ -158,7 +163,10 @@ def play_script(document, seed, end, stride):
 
 
 def outcomes(checks):
-    return [(one.name, one.passed, pytest.approx(one.after_s, abs=2e-6)) for one in checks]
+    """A script judges a final state `at` its time, and so passes where a file may be unknown."""
+    return [
+        (one.name, one.outcome == "failed", pytest.approx(one.after_s, abs=2e-6)) for one in checks
+    ]
 
 
 def compare_callers(document, seed, stride):
@@ -176,7 +184,8 @@ def compare_callers(document, seed, stride):
     sim, added = play_script(document, seed, end, stride)
     scripted = sim.result()
     expected = outcomes(result.checks[number] for number in added)
-    assert [(one.name, one.passed, one.after_s) for one in scripted.checks] == expected
+    found = [(one.name, one.outcome == "failed", one.after_s) for one in scripted.checks]
+    assert found == expected
     assert scripted.leaderless_s == pytest.approx(result.leaderless_s, abs=2e-6)
     assert run_scenario(load_text(sim.scenario()), seed, NO_JOURNAL).checks == scripted.checks
 

@@ -10,7 +10,6 @@ from swimnomad.scenario.run import run_scenario
 
 MOVED = """
 cluster: {nodes: 3, compat: %s}
-duration: 20s
 steps:
   - after: converged
     leave: node-3
@@ -40,15 +39,9 @@ def test_invariants_are_checked_only_on_request() -> None:
     assert run_scenario(load_text(text, on="sim"), 1).passed
 
 
-@pytest.mark.parametrize(
-    ("text", "message"),
-    [
-        ("expect: [invariants: ]", "no time passes in this run"),
-        ("duration: 5s\nsteps: [kill: node-1]\nexpect: [{invariants: , within: 5s}]", "within"),
-    ],
-)
-def test_vacuous_invariants_check_is_rejected(text: str, message: str) -> None:
-    with pytest.raises(ConfigError, match=message):
+def test_invariants_check_with_a_time_limit_is_rejected() -> None:
+    text = "duration: 5s\nsteps: [kill: node-1]\nexpect: [{invariants: , within: 5s}]"
+    with pytest.raises(ConfigError, match="within"):
         load_text(text, on="sim")
 
 

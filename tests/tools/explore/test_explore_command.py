@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
 
@@ -84,3 +85,45 @@ def test_missing_scenario_file_exits_with_2(
 ) -> None:
     assert main(["explore", str(tmp_path / "missing.yaml")]) == 2
     assert "missing.yaml" in capsys.readouterr().err
+
+
+def explore_outcomes(tmp_path, capsys, text, *options):
+    """Return the exit status, the last line, and the claims that are errors in JUnit."""
+    (tmp_path / "base.yaml").write_text(text)
+    junit, out = tmp_path / "junit.xml", tmp_path / "found.yaml"
+    arguments = [str(tmp_path / "base.yaml"), "--junit", str(junit), "--out", str(out)]
+    status = main(["explore", *arguments, "--jobs", "1", *options])
+    cases = ElementTree.parse(junit).iter("testcase")
+    errors = {case.get("name") for case in cases if case.find("error") is not None}
+    return status, capsys.readouterr().out.splitlines()[-1], errors
+
+
+def test_search_on_a_lossy_network_cannot_prove_agreement(tmp_path, capsys):
+    text = "{cluster: {nodes: 3, start: converged}, network: {loss: 30%}}"
+    status, verdict, errors = explore_outcomes(tmp_path, capsys, text, "--runs", "2")
+    assert (status, errors) == (1, {"false-death", "agreement"})
+    assert verdict == "outcome unknown: in 2 of 2 runs, convergence was never due"
+
+
+@pytest.mark.slow
+def test_negligible_loss_hides_no_violation(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr("swimnomad.tools.explore.shrink.RUNS_MAX", 1)
+    text = """
+        cluster: {nodes: 5, product: serf, start: converged}
+        network: {loss: 0.001%}
+        steps: [{at: 1s, prune: {target: node-4, by: node-1}}]
+    """
+    assert explore_outcomes(tmp_path, capsys, text, "--runs", "4")[0] == 1
+    assert "# Violates the invariant `agreement`" in (tmp_path / "found.yaml").read_text()
+
+
+def test_run_that_lost_data_after_too_many_faults_makes_the_outcome_unknown(
+    tmp_path, capsys, monkeypatch
+):
+    report = SearchReport(40, excessive=3, excessive_failures=1)
+    monkeypatch.setattr("swimnomad.tools.explore.search.search", lambda *_, **__: report)
+    text = "{cluster: {nodes: 3, raft: true}, steps: [recover: ]}"
+    status, verdict, errors = explore_outcomes(tmp_path, capsys, text)
+    assert (status, verdict) == (1, "outcome unknown: 1 of 40 runs lost data or did not recover")
+    assert "recovery" in errors
+    assert "lamport" not in errors

@@ -64,7 +64,8 @@ def test_servers_keep_their_promise(seed):
     with open_engine(1) as engine:
         report = search(BASE, RUNS, seed, engine)
     assert not [to_yaml(one.shrunk.scenario, f"seed {one.shrunk.seed}") for one in report.found]
-    assert not doubts(report)
+    assert not doubts(report, "agreement")
+    assert bool(doubts(report)) == bool(report.excessive_failures)
     assert report.excessive_failures < RUNS / 2
 
 

@@ -29,6 +29,7 @@ EVENT = """\
 cluster: {nodes: 30, profile: lan, start: converged}
 steps: [{after: 1s, event: {name: x, target: node-1}}]
 expect: [{event-delivered: x, within: 5s}]
+duration: 3s
 """
 
 
@@ -48,11 +49,10 @@ def test_spread_that_misses_a_node_has_no_time_for_all():
 
 
 def test_faster_and_cheaper_settings_are_a_trade_off(swimnomad):
-    setting = "--set cluster.overrides.gossip_interval=50ms,1s"
+    setting = "--set cluster.scale=0.05,1"
     text = swimnomad(f"sweep event.yaml {setting} --seeds 1..3 --csv out.csv --report out")
     assert text.startswith(
-        "The choice is a trade-off: gossip_interval=50ms for faster events; gossip_interval=1s for"
-        " less traffic."
+        "The choice is a trade-off: scale=0.05 for faster events; scale=1 for less traffic."
     )
     assert not re.search("best|rank", text)
     fast, slow = csv.DictReader(Path("out.csv").read_text().splitlines())

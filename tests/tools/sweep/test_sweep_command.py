@@ -49,8 +49,8 @@ def test_table_is_independent_of_process_count(swimnomad: CommandLine) -> None:
         "detection_p50_s": 1,
         "detection_p99_s": 1,
         "messages_per_node_second": -1,
-        "bytes_per_node_second": -1,
         "convergence_s": 1,
+        "broadcasts_drained_s": 1,
     }
     assert (
         first["measures"]["detection_p50_s"]["low"] < first["measures"]["detection_p50_s"]["high"]

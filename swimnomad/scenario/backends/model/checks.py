@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import ClassVar
 
@@ -237,18 +237,11 @@ class _FalsePositives(failures.FalsePositivesCheck, tag="false-positives"):
 
 
 class _HealthScore(HealthScoreCheck, tag="health-score"):
-    def _health(self) -> Ints:
-        health: Ints = _facts(self.scene).cluster.members["health"] * _running(self.scene)
-        return health
-
-    def judge(self) -> Judgement:
-        looked = bool(_running(self.scene).any())
-        return Judgement(int(self._health().max()) <= self.max, looked=looked)
-
-    def measured(self) -> str:
-        health = self._health()
-        over = _facts(self.scene).nodes.some(where(health > self.max))
-        return f"the worst local health score was {health.max()}" + (f", at {over}" if over else "")
+    def read_scores(self) -> Mapping[str, int] | None:
+        facts, running = _facts(self.scene), _running(self.scene)
+        health: Ints = facts.cluster.members["health"] * running
+        scores = {facts.nodes.names[one]: int(health[one]) for one in where(health > 0).tolist()}
+        return scores if running.any() else None
 
 
 _KINDS = _Converged, _Status, _Agree, _Detected, _Dissemination, _FalsePositives, _HealthScore

@@ -573,6 +573,9 @@ class SimBackend(Backend):
         """Return the invariant violations found so far."""
         return [str(one) for one in self.invariants.violations] if self.invariants else ()
 
+    def undecided_invariants(self) -> Mapping[str, float]:
+        return self.invariants.times_to_decide() if self.invariants else {}
+
     def excesses(self) -> Sequence[Excess]:
         return self.cluster.servers.excesses if self.cluster.servers else ()
 

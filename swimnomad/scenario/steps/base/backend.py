@@ -10,7 +10,7 @@ that only one step uses is defined next to that step.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast, runtime_checkable
 
 from swimnomad.base.faults import LinkFault
@@ -239,6 +239,10 @@ class Inspection(Protocol):
 
     def violations(self) -> Sequence[str]:
         """Return one line for each invariant violation so far; empty if none are checked."""
+        ...
+
+    def undecided_invariants(self) -> Mapping[str, float]:
+        """Return the invariants that were not due yet; see `Invariants.times_to_decide`."""
         ...
 
     def excesses(self) -> Sequence[Excess]:

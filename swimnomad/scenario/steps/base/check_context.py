@@ -19,12 +19,16 @@ EXAMPLES_SHOWN_MAX = 3
 class Judgement(Value, frozen=True):
     """The result of evaluating a check once.
 
-    `since`: when it started to pass, if that is known exactly. `broken`: when it first failed since
-    it started, for `always`. `looked`: whether there was anything to check; a check that never had
-    anything fails regardless of `holds`. `breach`: what happened at `broken`, if that is known.
-    `still_fails`: a quick test that one cause of the failure remains, given the same nodes. It
-    spares a large cluster a whole evaluation after each change. `shows_lost_data`: whether it has
-    found a lost or duplicated write, or a stale read.
+    Attributes:
+        since: When it started to pass, if that is known exactly.
+        broken: When it first failed since it started, for `always`.
+        looked: Whether there was anything to check. A check that never had anything is unknown.
+        breach: What happened at `broken`, if that is known.
+        still_fails: A quick test that one cause of the failure remains, given the same nodes. It
+            spares a large cluster a whole evaluation after each change.
+        shows_lost_data: Whether it has found a lost or duplicated write, or a stale read.
+        count: The number that the check limits, if it is a count.
+        is_unknown: Whether the check could not find the answer.
     """
 
     holds: bool
@@ -34,6 +38,8 @@ class Judgement(Value, frozen=True):
     breach: str = ""
     still_fails: Callable[[], bool] | None = None
     shows_lost_data: bool = False
+    count: int = 0
+    is_unknown: bool = False
 
 
 class Counts(Value, frozen=True):

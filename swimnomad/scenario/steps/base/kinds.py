@@ -144,6 +144,11 @@ class StepKind(Value, frozen=True, rename=_key):
         """Seconds from one injection of a recurring fault to the next; 0 if it does not recur."""
         return (getattr(self, "every", None) or 0.0) if self.RECURS else 0.0
 
+    @property
+    def recurs_until_the_end(self) -> bool:
+        """Whether the fault recurs for as long as the scenario's `duration`, if it has one."""
+        return bool(self.period) and not getattr(self, "times", None)
+
     def injections(self, remaining: float) -> int:
         """Return how many times the step runs, with `remaining` seconds of `duration` left."""
         if not self.period:
@@ -227,6 +232,8 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """The facts after whose changes the check is evaluated, besides `nodes`."""
     IS_SAMPLED: ClassVar[bool] = False
     """Whether the check is evaluated at intervals instead, after a call of `sample`."""
+    KEEPS_SAMPLES: ClassVar[bool] = False
+    """Whether a sampled check needs the samples of the whole run, even without `always`."""
     HAS_HISTORY: ClassVar[bool] = False
     """Whether the check reads only what `timeline.py` keeps, so it can start in the past."""
     STEADY_TIME: ClassVar[float] = 0.0
@@ -235,8 +242,6 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """Seconds between two evaluations as a step's condition. The runs of seeds depend on it."""
     NEEDS_TWO: ClassVar[bool] = False
     """Whether the check needs one node's view of another."""
-    NEEDS_TIME: ClassVar[bool] = False
-    """Whether the check needs time to pass. This is implied for the kind `count`."""
     NEEDS_RAFT: ClassVar[bool] = False
     NEEDS_MEMBER: ClassVar[bool] = False
     """Whether it has no meaning for an application with its own gossip protocol."""
@@ -249,8 +254,10 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """Whether the check supports `within: bound`."""
     RECOVERS: ClassVar[bool] = False
     """Whether the check passes until a fault is detected, and again after recovery."""
-    COUNTS_EFFECTS: ClassVar[bool] = False
-    """Whether the check counts the delayed effects of faults, which the run must wait for."""
+    IS_FINAL: ClassVar[bool] = False
+    """Whether no later effect of a fault can undo a pass."""
+    NEEDS_TRAFFIC: ClassVar[bool] = False
+    """Whether its answer depends on how much else the nodes have to send."""
     EXPECTED: ClassVar[str] = ""
     """A description of the expected outcome. Arguments are `{check.name}`."""
 
@@ -291,7 +298,18 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
 
     def without_data(self) -> str:
         """Describe a running check that has never had anything to evaluate."""
-        return "there was nothing to check"
+        return "there was nothing to check; it needs running nodes, and time to pass"
+
+    def doubt_at_the_end(self, remedy: str) -> str:
+        """Return why a pass at the end of the run is not proved; empty if it is.
+
+        `remedy` says how to get a longer run.
+        """
+        return ""
+
+    def time_to_decide(self) -> float:
+        """Return for how many more seconds a run without `duration` must last for this check."""
+        return 0.0
 
     def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
         """Return the seconds that a fault may take to affect this check, with `count` nodes."""
@@ -336,6 +354,10 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     def measured(self) -> str:
         """Describe the last evaluation. This is separate from `judge` because it costs more."""
         raise NotImplementedError
+
+    def measured_throughout(self) -> str:
+        """Describe all evaluations of a check with `always`, which has passed each of them."""
+        return self.measured()
 
 
 Kind = TypeVar("Kind", bound=msgspec.Struct)
@@ -432,14 +454,14 @@ class Scenario(Setup, frozen=True):
     steps: tuple[TimedStep, ...]
     expect: tuple[Expectation, ...]
     duration: float = 0.0
-    """Minimum length of the run, in seconds."""
+    """Minimum length of the run in seconds. With 0, it lasts until its effects are over."""
     settle: float = 0.0
     """Seconds before the scenario's time starts and its traffic is measured; 0 disables both."""
     skip_idle: bool = False
     """Whether the simulator skips the time in which nothing can change."""
     exact_timing: bool = False
     """Whether the run is like a script's: its time starts with the first node, it continues after
-    a failed step, and it ends without waiting for faults to expire."""
+    a failed step, and its `duration` does not wait for faults to expire."""
     attached: AttachedCluster | None = None
     """The running cluster that it was loaded for. Scenario files cannot set this."""
     notes: tuple[str, ...] = ()
@@ -453,23 +475,6 @@ class Scenario(Setup, frozen=True):
     def lists_unfinished_steps(self) -> bool:
         """Whether the record has the background steps that the end of the run has interrupted."""
         return not self.exact_timing
-
-    @property
-    def waits_for_effects(self) -> bool:
-        """Whether the run continues until its last step has taken effect.
-
-        Otherwise a scenario with no checks, or one that counts flaps, would end too early.
-        """
-        counts_effects = any(one.args.COUNTS_EFFECTS for one in self.expect)
-        return not (self.duration or self.exact_timing) and (counts_effects or not self.expect)
-
-    @property
-    def waits_for_convergence(self) -> bool:
-        """Whether the run may continue after its checks, because none is about the final state."""
-        return not (self.duration or self.exact_timing) and all(
-            one.always or one.args.KIND == "count" or (one.at, one.within) != (None, None)
-            for one in self.expect
-        )
 
 
 class Survey:

@@ -186,6 +186,32 @@ def test_pass_survives_a_longer_run(seed):
     check_longer_run(seed, Counter())
 
 
+@pytest.mark.parametrize(
+    ("cluster", "steps", "more", "check", "seed"),
+    [
+        (  # The partition keeps the writers busy, and probes within each side fail for minutes.
+            "nodes: 5, product: loki",
+            "{after: 1s, partition: [node-4, node-2]},"
+            " {after: 1s, partition: {side: node-1, for: 20s}}",
+            "",
+            "flaps: 0",
+            10794,
+        ),
+        (  # node-2 is slow to mark the paused node failed, since most of its probes fail.
+            "nodes: 7, product: memberlist",
+            "{after: 4s, pause: node-4}, {after: 200ms, replace: {target: node-6, how: kill}},"
+            " {after: 200ms, partition: [node-2, node-4]}",
+            "duration: 40s",
+            "flaps: 0",
+            20676,
+        ),
+    ],
+)
+def test_late_failure_that_the_search_has_found_is_no_pass(cluster, steps, more, check, seed):
+    text = f"cluster: {{{cluster}, start: ready}}\nsteps: [{steps}]\nexpect: [{check}]\n{more}"
+    assert not run_scenario(load_text(text), seed, NO_JOURNAL).passed
+
+
 if __name__ == "__main__":
     first, count = map(int, sys.argv[1:])
     outcomes = Counter()

@@ -55,8 +55,8 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
         self._rates: Rates = {}
         self._highest = 0.0, 0.0
         """The highest average of each rate in any sample."""
-        self._calm_since: float | None = None
-        """The last change before the run waited for this check. Random stalls continue."""
+        self._settled_at: float | None = None
+        """When a run without `duration` had only its checks left to wait for."""
 
     async def sample(self) -> None:
         backend = self.scene.backend
@@ -119,17 +119,19 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
         return max((self.scene.start, *times))
 
     def time_to_decide(self) -> float:
-        """Return the time until a push/pull interval has passed since the last step's faults."""
-        if self._calm_since is None:
-            self._calm_since = self._last_change()
-        end = self._calm_since + self._push_pull_interval
+        """Return the time until the settled cluster has been sampled for a push/pull interval."""
+        if self._settled_at is None:
+            self._settled_at = self.scene.backend.now
+        end = self._settled_at + self._push_pull_interval
         return max(end - self.scene.backend.now - EPSILON, 0.0)
 
     def doubt_at_the_end(self, remedy: str) -> str:
         now, interval = self.scene.backend.now, self._push_pull_interval
         if (missing := self.scene.start + interval - now) > EPSILON:
             return f"the average needs {math.ceil(missing)} s more to cover a push/pull; {remedy}"
-        period = max(interval, (now - self._last_change()) / 2)
+        period = interval
+        if self._settled_at is None:  # A longer period varies less.
+            period = max(interval, (now - self._last_change()) / 2)
         first = next(one for one in reversed(self._samples) if one.time <= now - period + EPSILON)
         if busy := self._too_busy(self._rates_since(first)):
             recent = f"in the last {show_seconds(now - first.time)}, the rate was higher ({busy})"

@@ -36,6 +36,11 @@ from swimnomad.scenario.steps.loops import all_steps
 
 REAP_TIME_MAX = 600.0
 """The longest `reconnect_timeout` or `tombstone_timeout` that a run waits for, in seconds."""
+UNREST_BOUNDS = 3
+"""The multiple of the convergence bound for which probes of reachable peers may keep failing.
+
+The bound assumes a local health score of 0. After a partition, probes can take eight times as long.
+"""
 
 
 class Sign(IntEnum):
@@ -46,7 +51,7 @@ class Sign(IntEnum):
     STATUS = auto()
     """A list of members or of Raft peers will still change."""
     UNREST = auto()
-    """A running node is misjudged, or the servers have not settled on a leader."""
+    """A live node is misjudged, or the servers have not settled on a leader."""
 
 
 class Effect(NamedTuple):
@@ -168,10 +173,11 @@ class Effects:
         usual, longest = self._after(bound.total), self._after(slowest)
         is_late = self.now >= usual - EPSILON
         until, text = longest if is_late else usual, "the member lists to settle"
-        yield Effect(text, until, final.misjudges_running_nodes, Sign.UNREST)
+        yield Effect(text, until, final.misjudges_live_nodes, Sign.UNREST)
         is_wrong = final.may_repair_lists if is_late else final.has_wrong_lists
         yield Effect(text, until, is_wrong, Sign.STATUS)
-        yield Effect("suspicions to end", usual, final.has_suspicions, Sign.UNREST)
+        unrest = self._after(UNREST_BOUNDS * bound.total)
+        yield Effect("suspicions to end", unrest, final.has_suspicions, Sign.UNREST)
         yield Effect("leaves to reach all peers", usual, final.has_disputed_leaves, Sign.STATUS)
         timeouts = {"failed": config.reconnect_timeout, "left": config.tombstone_timeout}
         for status, timeout in timeouts.items():
@@ -180,7 +186,7 @@ class Effects:
                 is_listed = partial(final.lists, status)
                 yield Effect(f"{status} members to be reaped", until, is_listed, Sign.STATUS)
         yield Effect("the gossip queues to drain", usual, final.has_backlog)
-        yield Effect("local health scores to recover", usual, final.has_unhealthy_nodes)
+        yield Effect("local health scores to recover", unrest, final.has_unhealthy_nodes)
         yield Effect("user events and tags to spread", usual, final.lacks_deliveries)
 
     def _servers(self) -> Iterator[Effect]:

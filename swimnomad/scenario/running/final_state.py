@@ -49,22 +49,26 @@ class FinalState:
         if any("alive" in listed.values() for listed in lists.strangers.values()):
             return True
         if not (self._cuts and self.sides):
-            is_listed = ("alive" in lists.peers_by_status(name) for name in self._paused)
-            return lists.converged_since is None or any(is_listed)
+            return lists.converged_since is None or self._lists_paused_nodes()
         for name in chain(self._last_wrong, self._nodes.lives):
             if len(lists.peers_by_status(name).get("alive", ())) != self._count_peers(name):
                 self._last_wrong = [name]
                 return True
         return False
 
-    def misjudges_running_nodes(self) -> bool:
-        """Return whether a running node is listed as failed or elsewhere, without a partition."""
+    def misjudges_live_nodes(self) -> bool:
+        """Return whether an entry about a live node is wrong, other than across a partition."""
         lists = self._lists
+        if self._lists_paused_nodes():  # It is about to flap.
+            return True
         if self._cuts or lists.converged_since is not None:
             return False
         moved = (name for name, peers in lists.wrong_addresses.items() if peers)
         failed = () if self._nodes.labels else lists.failed_members()
         return any(self._nodes.lives[name] == "running" for name in (*moved, *failed))
+
+    def _lists_paused_nodes(self) -> bool:
+        return any("alive" in self._lists.peers_by_status(name) for name in self._paused)
 
     def may_repair_lists(self) -> bool:
         """Return whether lists are wrong, and a node has a failed member to reconnect to."""

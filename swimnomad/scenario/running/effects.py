@@ -25,6 +25,7 @@ from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import CRASH, LEAVE, NETWORK_LOSS, NETWORK_STALL, PAUSE, Fault
+from swimnomad.scenario.facts.queues import QUEUE_NAMES
 from swimnomad.scenario.results.executed import ExecutedStep
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.final_state import FinalState
@@ -139,6 +140,10 @@ class Effects:
             seconds = min(seconds, self.bound.total)
         return self.calm_since + seconds
 
+    @property
+    def _last_activity(self) -> float:
+        return max(self.calm_since, self._facts.lists.changed_at)
+
     def _timers(self) -> Iterator[Effect]:
         """Yield the effects that cannot be observed, and so take a fixed time."""
         facts, bound, swim = self._facts, self.bound, self.config.swim
@@ -160,8 +165,7 @@ class Effects:
             yield Effect("Raft's timeouts", self._after(2 * timeout))
         # A probe takes longer on a node whose local health score is above 0.
         probe = (max(facts.lists.health.values(), default=0) + 1) * swim.probe_interval
-        changed = max(self.calm_since, facts.lists.changed_at)
-        until = changed + probe + swim.probe_timeout + bound.spread
+        until = self._last_activity + probe + swim.probe_timeout + bound.spread
         yield Effect("the probes in progress to finish", min(until, self._after(bound.patience)))
 
     def _gossip(self) -> Iterator[Effect]:
@@ -185,7 +189,11 @@ class Effects:
                 until = longest + timeout + config.reap_interval
                 is_listed = partial(final.lists, status)
                 yield Effect(f"{status} members to be reaped", until, is_listed, Sign.STATUS)
-        yield Effect("the gossip queues to drain", usual, final.has_backlog)
+        # A new member of a large pool broadcasts the whole member list, which is no news.
+        no_news = min(usual, self._last_activity + bound.detection)
+        for queue in QUEUE_NAMES:
+            until = no_news if queue == "broadcasts" else usual
+            yield Effect(f"the queued {queue} to be sent", until, partial(final.has_backlog, queue))
         yield Effect("local health scores to recover", unrest, final.has_unhealthy_nodes)
         yield Effect("user events and tags to spread", usual, final.lacks_deliveries)
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import chain
 
+from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import Fault
@@ -100,9 +101,10 @@ class FinalState:
         gone = (*self._facts.faults.of_process.keys() & self._nodes.lives, *self._nodes.forced_out)
         return any(status in self._lists.peers_by_status(name) for name in gone)
 
-    def has_backlog(self) -> bool:
+    def has_backlog(self, name: QueueName) -> bool:
         """Return whether messages are queued, unless some node has no peer to send them to."""
-        if all(queue.empty_since is not None for queue in self._facts.queues.read.values()):
+        queue = self._facts.queues.read.get(name)
+        if queue is None or queue.empty_since is not None:
             return False
         return not self._paused and all(len(side) > 1 for side in self.sides or ())
 

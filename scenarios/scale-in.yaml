@@ -20,4 +20,4 @@ steps:
 duration: 1m
 expect:
   - {converged: true, within: 5m}
-  - false-positives: 0
+  - {false-positives: 0, at: 1m}

@@ -188,8 +188,9 @@ class Faults:
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         """Add a fault to a node's links. If the node is stopped, it applies after its restart."""
-        # In a run, the runner installs it then, unless it has ended.
-        if not (self._is_in_run and self._nodes[name].condition == "stopped"):
+        is_stopped = name != OUTSIDE and self._nodes[name].condition == "stopped"
+        # In a run, the runner installs it after the restart, unless it has ended by then.
+        if not (self._is_in_run and is_stopped):
             await self._set_faults(fault_name, {name: fault})
 
     async def _set_faults(self, fault_name: str, by_node: Mapping[str, LinkFault]) -> None:

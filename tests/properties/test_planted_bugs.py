@@ -74,11 +74,11 @@ def obeys_a_force_leave(monkeypatch):
 @pytest.mark.parametrize(
     ("plant", "symptom"),
     [
-        (never_reconnects, "no convergence: .* as failed"),
-        (truncates_push_pull, "no convergence"),
+        (never_reconnects, "agreement at .* as failed"),
+        (truncates_push_pull, "agreement at"),
         (accepts_a_stale_alive, "worsening"),
         (keeps_tags_on_rejoin, "outdated tags"),
-        (obeys_a_force_leave, "no convergence"),
+        (obeys_a_force_leave, "agreement at .* as leaving"),
     ],
 )
 def test_deep_profile_finds_a_planted_bug(plant, symptom, monkeypatch):

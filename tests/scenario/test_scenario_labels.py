@@ -302,4 +302,6 @@ expect:{APART}
     failed, *others = result.checks
     assert (failed.name, failed.passed) == ("step 4 (join)", False)
     assert "a-1 could not join" in failed.measured
-    assert all(check.passed for check in others), others
+    # The failed step has ended the run, so a check without a time limit may be unknown.
+    assert not [check for check in others if check.outcome == "failed"]
+    assert "detected" in {check.name for check in others if check.passed}

@@ -93,7 +93,7 @@ def test_event_that_a_partition_has_kept_from_a_node_is_lost(on, program):
 def test_running_node_that_is_listed_as_leaving_is_not_converged(on, program):
     cluster = f"nodes: 2, program: {program}" if program else "nodes: 2, profile: wan"
     steps = "partition: node-2", "force-leave: {target: node-2, by: node-1}"
-    (check,) = run(cluster, *steps, expect=["converged: "], on=on).checks
+    (check,) = run(cluster, *steps, seconds=0.001, expect=["converged: "], on=on).checks
     assert not check.passed
     assert "node-1 lists node-2 as leaving" in check.measured
 

@@ -292,7 +292,6 @@ def test_real_nomad_keeps_a_leader_whose_disk_is_frozen():
     # With Consul's timings, a busy machine causes no election either.
     result = run("""
         cluster: {program: nomad, nodes: 3, raft: true, overrides: {raft_multiplier: 5}}
-        duration: 1s
         steps:
           - {after: leader, write: {rate: 5, for: 30s}}
           - {after: 3s, disk: {target: leader, frozen: true, for: 20s}}

@@ -60,7 +60,7 @@ steps:
     event: {name: news, target: node-2}
 expect:
   - {event-delivered: {name: news, to: [node-1, extra-1]}, within: 30s}
-  - {status: {of: extra-1, as: none, seen-by: node-3}}
+  - {status: {of: extra-1, as: none, seen-by: node-3}, at: 6s}
 duration: 6s
 """)
     assert result.passed, result.checks

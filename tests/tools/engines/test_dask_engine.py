@@ -43,7 +43,7 @@ from tests.tools.engines.engine_jobs import (
 from tests.tools.engines.fatal_run import run_or_die_once
 from tests.tools.engines.test_local_engine import interrupt_when_started
 
-SCENARIO = "cluster: {nodes: 3}\nduration: 5s\nexpect: [{invariants: , always: true}]\n"
+SCENARIO = "cluster: {nodes: 3}\nexpect: [{invariants: , always: true}]\n"
 
 
 def without_times(results: list[Result]) -> list[Result]:

@@ -55,9 +55,13 @@ def test_unconfirmed_candidate_is_named_but_not_saved(tmp_path):
 @pytest.mark.long
 def test_largest_price_comes_first_and_unchanged_figures_are_omitted(tmp_path):
     advice = advice_of(searched(read_targets(INPUTS / "hidden-price.yaml", {}), None))
-    assert advice.conclusion[1].startswith("The longest stall that the cluster tolerates falls")
+    unknown, _, first_price, *_ = advice.conclusion
+    assert unknown.startswith("The bandwidth target is unknown")
+    assert first_price.startswith("The longest stall that the cluster tolerates falls")
     assert "Detecting a crash" not in " ".join(advice.conclusion)
-    assert outcomes_of_saved(advice, tmp_path) == {"defaults": False, "recommended": True}
+    save_scenarios(advice, tmp_path)
+    outcomes = {file.stem: run_file(file).outcome for file in tmp_path.glob("*.yaml")}
+    assert outcomes == {"defaults": "failed", "recommended": "unknown"}
 
 
 @pytest.mark.slow

@@ -147,7 +147,7 @@ def test_graceful_leave_needs_no_serf_intent(product, seed):
 def scenario(product, step, on="sim"):
     cluster = f"{{nodes: 5, product: {product}, start: converged}}"
     check = "[{status: {of: node-3, as: alive}, always: true}]"
-    return load_text(f"duration: 1m\nsteps: [{step}]\nexpect: {check}\ncluster: {cluster}", on)
+    return load_text(f"steps: [{step}]\nexpect: {check}\ncluster: {cluster}", on)
 
 
 @pytest.mark.parametrize(

@@ -79,7 +79,8 @@ def scenario_of_actions(
                 step = replace(step, at=to_nanoseconds(max(action.at - origin, 0.0)))
         steps.append(step)
         released = action.at if step.background else action.ended
-    return replace(setup, steps=tuple(steps), duration=to_nanoseconds(max(now - origin, 0.0)))
+    # With a `duration` of 0, the run would continue until its effects are over.
+    return replace(setup, steps=tuple(steps), duration=to_nanoseconds(max(now - origin, EPSILON)))
 
 
 def _limited(action: Action, now: float, planned_end: float) -> TimedStep:

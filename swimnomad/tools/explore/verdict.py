@@ -108,7 +108,7 @@ def _faults(report: SearchReport, repertoire: Repertoire) -> Iterator[str]:
             "more faults than the servers are designed to survive:"
             f" {plural(report.excessive, 'run')}, of which"
             f" {report.excessive_failures} then lost data or did not recover;"
-            " those are no violations, and --exclude leaves out the faults that destroy data"
+            " those are no violations, but a search that has any proves nothing about recovery"
         )
     if report.dropped_steps:
         yield f"left out: {plural(report.dropped_steps, 'step')} that could not be applied"

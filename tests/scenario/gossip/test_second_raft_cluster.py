@@ -57,7 +57,7 @@ def test_servers_that_start_alone_can_join_the_cluster(joins):
 def test_clients_can_form_a_second_pool():
     steps = "start: {target: [b-1, b-2, b-3], join: false}", JOIN_EACH_OTHER
     expect = ["status: {of: b-*, as: alive, seen-by: b-1}"]
-    assert run(ONE, *steps, seconds=10, expect=expect).passed
+    assert run(ONE, *steps, expect=expect).passed
 
 
 def test_labels_give_two_raft_clusters():

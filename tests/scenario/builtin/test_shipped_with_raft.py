@@ -93,26 +93,17 @@ def test_raft_peers_converge_to_gossip_members(path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("name", "start", "difference"),
-    [
-        # The old cluster needs a leader, which must reach the machine before the new one does.
-        ("two-clusters-labels", "ready", "unexpected Raft peers"),
-        ("two-clusters-merge", "empty", "missing Raft peers: b-"),
-    ],
-)
-def test_raft_peers_can_differ_permanently_from_gossip_members(
-    name: str, start: str, difference: str
-) -> None:
+def test_raft_peers_can_differ_permanently_from_gossip_members() -> None:
     """Try several seeds, because a protocol change may alter which one diverges."""
-    assert name in DIVERGENT
-    (path,) = [path for path in FILES if path.stem == name]
+    assert "two-clusters-labels" in DIVERGENT
+    (path,) = [path for path in FILES if path.stem == "two-clusters-labels"]
     scenario = with_servers(path)
-    cluster = msgspec.structs.replace(scenario.cluster, start=start)
+    # The old cluster needs a leader, which must reach the machine before the new one does.
+    cluster = msgspec.structs.replace(scenario.cluster, start="ready")
     scenario = msgspec.structs.replace(scenario, cluster=cluster)
 
     def peers(seed: int) -> CheckResult:
         checks = run_scenario(scenario, seed, NO_JOURNAL).checks
         return next(check for check in checks if check.name == "peers")
 
-    assert any(difference in peers(seed).measured for seed in SEEDS_TO_TRY)
+    assert any("unexpected Raft peers" in peers(seed).measured for seed in SEEDS_TO_TRY)

@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import random
-
 from swimnomad.base.names import Value
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.raft.log import LogEntry, MemoryLog, Snapshot
 from swimnomad.protocol.raft.messages import Mark
-from swimnomad.protocol.raft.node import RaftNode
-from swimnomad.protocol.raft.stored import Stored
+from swimnomad.protocol.raft.stored import Standing, Stored
 
 
 class RaftRecipe(Value, frozen=True):
@@ -26,6 +23,12 @@ class RaftRecipe(Value, frozen=True):
     entries: tuple[LogEntry, ...]
     snapshot: Snapshot | None
     marks: tuple[Mark, ...] = ()
+    standing: Standing | None = None
+
+    def stored(self) -> Stored:
+        """Return the stored state, with a log of its own."""
+        log = MemoryLog(self.entries, self.base)
+        return Stored(self.term, self.voted_for, log, self.snapshot, self.marks, self.standing)
 
 
 def raft_recipe_of(config: RaftConfig, seed: str, stored: Stored) -> RaftRecipe:
@@ -42,15 +45,5 @@ def raft_recipe_of(config: RaftConfig, seed: str, stored: Stored) -> RaftRecipe:
         entries,
         stored.snapshot,
         stored.marks,
+        stored.standing,
     )
-
-
-def make_raft_node(recipe: RaftRecipe, *, recalls: bool = True) -> RaftNode:
-    """Rebuild a Raft core from its recipe; `recalls` is passed to `RaftNode`.
-
-    Raises:
-        UsageError: The stored state is inconsistent.
-    """
-    log = MemoryLog(recipe.entries, recipe.base)
-    stored = Stored(recipe.term, recipe.voted_for, log, recipe.snapshot, recipe.marks)
-    return RaftNode(recipe.config, random.Random(recipe.seed), stored, recalls=recalls)

@@ -17,6 +17,14 @@ from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import MEMBERS_CACHED, Address, Stream
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.protocol.raft.config import RaftConfig
+from swimnomad.protocol.raft.messages import (
+    AppendEntries,
+    AppendEntriesReply,
+    InstallSnapshot,
+    PreVote,
+    RequestVote,
+    RequestVoteReply,
+)
 from swimnomad.protocol.serf.events import MessageDropped
 from swimnomad.protocol.swim.effects import SendDatagram
 from swimnomad.protocol.swim.events import InputDropped
@@ -155,6 +163,8 @@ _RENDERERS: Final[dict[type, Callable[[Any], str]]] = {
     Latency: _render_sparse,
     LinkFault: _render_sparse,
     RaftConfig: _render_sparse,
+    **dict.fromkeys((AppendEntries, AppendEntriesReply, InstallSnapshot), _render_sparse),
+    **dict.fromkeys((PreVote, RequestVote, RequestVoteReply), _render_sparse),
     Stream: lambda value: f'"{"in" if value.inbound else "out"}-{value.number}"',
     tuple: _render_sequence,
     list: _render_sequence,

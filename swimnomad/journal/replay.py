@@ -22,14 +22,14 @@ from swimnomad.base.version import __version__
 from swimnomad.errors import UsageError
 from swimnomad.journal.ending import JournalEnding
 from swimnomad.journal.lines import errors_at, parse_line, read_fields, time_of
-from swimnomad.journal.raft_recipe import RaftRecipe, make_raft_node
+from swimnomad.journal.raft_recipe import RaftRecipe
 from swimnomad.journal.recipe import Recipe, make_core
 from swimnomad.journal.types import INPUTS, RAFT_INPUTS, read, read_struct
 from swimnomad.journal.versions import (
     BEFORE_MARKS,
     is_before_marks,
     line_before_marks,
-    restore_raft_rules,
+    make_raft_node,
     restore_rules,
     writer_of,
 )
@@ -163,8 +163,7 @@ class _Node:
 
     def _boot_raft(self, fields: Mapping[str, Any]) -> None:
         recipe, is_early = read_struct(RaftRecipe, fields), is_before_marks(fields)
-        self.raft.core = make_raft_node(recipe, recalls=not is_early)
-        restore_raft_rules(self.raft.core, self.format)
+        self.raft.core = make_raft_node(recipe, self.format, recalls=not is_early)
         if is_early:
             self.written_by = BEFORE_MARKS
             self.raft.line_of = line_before_marks

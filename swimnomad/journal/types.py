@@ -99,6 +99,11 @@ def _required_fields(kind: type) -> tuple[str, ...]:
     return tuple(field.name for field in msgspec.structs.fields(kind) if field.required)
 
 
+def _is_optional(kind: type, field: str) -> bool:
+    """Return whether a field is left out of a line while it is unset."""
+    return msgspec.UnsetType in typing.get_args(hints(kind)[field])
+
+
 def read(value: Any, hint: Any) -> Any:  # noqa: ANN401 - whatever the annotation says
     """Convert a JSON value to the type given by an annotation.
 
@@ -227,7 +232,10 @@ def definitions() -> Json:
             "type": "object",
             "description": summary_of(kind),
             "properties": {"type": {"const": kind.__name__}, **fields_schema(kind)},
-            "required": ["type", *fields_schema(kind)],
+            "required": [
+                "type",
+                *(name for name in fields_schema(kind) if not _is_optional(kind, name)),
+            ],
         }
         for name, kind in sorted(found.items())
         if issubclass(kind, Timer) or kind not in lines

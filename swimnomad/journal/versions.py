@@ -13,14 +13,18 @@ format 7                   a packet's messages are handled in memberlist's order
                            that is leaving can change its tags; in a first election, an empty
                            server's vote counts only if the server is older than the bootstrap;
                            a lost packet has its checksum
+format 8                   a Raft log has an ID, and no vote is conditional (`old_votes`)
 """
 
 from __future__ import annotations
 
+import random
 from collections.abc import Mapping
 from typing import Any
 
 from swimnomad.errors import UsageError
+from swimnomad.journal.old_votes import OldRaftNode
+from swimnomad.journal.raft_recipe import RaftRecipe
 from swimnomad.journal.writer import FORMAT, line_of_raft_effect
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.raft.effects import Emit
@@ -35,6 +39,7 @@ LAST_WITH_FIXED_RECONNECTS = 3
 LAST_WITH_LATE_JOIN_INTENTS = 4
 LAST_WITH_SENDER_ORDER = 6
 LAST_WITH_ANY_FIRST_ELECTION = 6
+LAST_WITH_CONDITIONAL_VOTES = 7
 BEFORE_MARKS = "0.1.0 at commit 08ce260"
 _FORMAT_2 = "0.1.0 at commit c984ef2 or earlier"
 _VERSION_CHARACTERS_MAX = 100
@@ -76,10 +81,17 @@ def restore_rules(core: Core, journal_format: int) -> None:
         core.membership.reports_metadata_ties = False
 
 
-def restore_raft_rules(node: RaftNode, journal_format: int) -> None:
-    """Make a new Raft core follow the rules of the version that wrote this format."""
-    if journal_format <= LAST_WITH_ANY_FIRST_ELECTION:
-        node.trust_any_first_election()
+def make_raft_node(recipe: RaftRecipe, journal_format: int, *, recalls: bool) -> RaftNode:
+    """Rebuild a Raft core with the rules of the version that wrote this format.
+
+    Raises:
+        UsageError: If the stored state is inconsistent.
+    """
+    config, rng, stored = recipe.config, random.Random(recipe.seed), recipe.stored()
+    if journal_format > LAST_WITH_CONDITIONAL_VOTES:
+        return RaftNode(config, rng, stored)
+    is_guarded = journal_format > LAST_WITH_ANY_FIRST_ELECTION
+    return OldRaftNode(config, rng, stored, recalls=recalls, guards_first_election=is_guarded)
 
 
 def is_before_marks(raft_recipe: Mapping[str, Any]) -> bool:

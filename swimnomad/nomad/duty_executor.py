@@ -31,7 +31,7 @@ from swimnomad.protocol.raft.events import (
     LostLeadership,
     RequestRefused,
 )
-from swimnomad.protocol.raft.inputs import Introduce, PrepareBootstrap, StandAside, TakePart
+from swimnomad.protocol.raft.inputs import Introduce, StandAside, TakePart
 from swimnomad.protocol.serf.events import MemberEvent
 
 
@@ -101,9 +101,8 @@ class ServerDuties:
             duty.ForceLeave: lambda effect: surroundings.force_leave(effect.name),
             StandAside: raft.give,
             TakePart: raft.give,
-            PrepareBootstrap: raft.give,
             duty.BootstrapRaft: lambda effect: raft.bootstrap(
-                effect.peers, duty.BOOTSTRAP_TIME, self._on_bootstrapped
+                effect.peers, effect.founders, duty.BOOTSTRAP_TIME, self._on_bootstrapped
             ),
             duty.ConfirmLead: lambda effect: raft.read(READ_TIME, self._finish(effect)),
             duty.Propose: lambda effect: raft.propose(

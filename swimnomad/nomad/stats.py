@@ -100,6 +100,7 @@ def _raft(consensus: ConsensusView, own: Address) -> dict[str, str]:
         "latest_configuration": f"[{shown}]",
         "num_peers": str(len(voters) - 1 if own in voters else 0),
         "last_contact": contact_text(status),
+        **({"newcomer": "true"} if status.is_newcomer else {}),
     }
 
 

@@ -66,7 +66,7 @@ class AgentDefaults(Value, frozen=True, kw_only=True):
 
     raft_multiplier: int = 1
     """Multiplier for Raft's heartbeat timeout, election timeout and leader lease."""
-    raft_protocol: int = 2
+    raft_protocol: int = 3
     """Whether Raft identifies servers by address (2) or by ID (3)."""
     raft_prevote_disabled: bool = False
     cleanup_dead_servers: bool = False

@@ -101,6 +101,8 @@ SUSPICIONS_MAX = 0.01
 """The expected number of suspicions within `patience`, below which packet loss is no fault."""
 EXAMPLES_MAX = 3
 
+KEPT_WRITES = "kept-writes"
+"""The invariant that no fault excuses on swimnomad's own servers."""
 RAFT_INVARIANTS = (
     "election-safety",
     "one-vote",
@@ -110,6 +112,7 @@ RAFT_INVARIANTS = (
     "state-machine-safety",
     "commit-index",
     "acknowledged-write",
+    KEPT_WRITES,
     "certainly-not",
     "fresh-reads",
 )

@@ -225,7 +225,7 @@ async def local_cluster(
     clients: int = 0,
     fake_jobs: bool = False,
     acl: Mapping[str, str] | None = None,
-    raft_protocol: int = 2,
+    raft_protocol: int = 3,
     on: Literal["live", "sim"] = "live",
 ) -> AsyncIterator[InProcessCluster | InProcessSimulation]:
     """Start a cluster, wait for it to converge, and keep it running in an `async with` block.

@@ -141,7 +141,7 @@ async def simulated_cluster(
         profile=cast(Profile, spec.profile),
         scale=scale,
         raft=spec.awaits_leader,
-        raft_protocol="3" if spec.awaits_leader and spec.raft_protocol == 3 else None,
+        raft_protocol="2" if spec.awaits_leader and spec.raft_protocol == 2 else None,
     )
     check_description(scenario := bare_scenario(with_short_names(nodes)), "sim")
     served = ServedCluster(scenario, PortOptions(spec.base, has_rpc=False), configure=configure)

@@ -128,7 +128,7 @@ def running_cluster(
     clients: int = 0,
     fake_jobs: bool = False,
     acl: Mapping[str, str] | None = None,
-    raft_protocol: int = 2,
+    raft_protocol: int = 3,
     on: Literal["live", "sim"] = "live",
 ) -> Iterator[RunningCluster]:
     """Run a cluster in a background thread during a `with` block; see `local_cluster`."""

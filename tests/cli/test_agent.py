@@ -47,6 +47,12 @@ def test_client_only_agent_discovers_servers_instead_of_joining() -> None:
     assert (both.server.joining.start_join, both.client.servers) == (("c",), ("a",))
 
 
+def test_server_needs_a_data_directory_or_dev_mode(swimnomad: CommandLine) -> None:
+    outcome = swimnomad("agent", "--server", "--bootstrap-expect", "1")
+    assert outcome.status == 2
+    assert "a server needs --data-dir, or --dev" in outcome.err
+
+
 def test_every_flag_is_applied_to_config() -> None:
     config = config_of(
         *("--server", "--node", "n1", "--region", "eu", "--dc", "dc7", "--bind", "127.0.0.9"),

@@ -99,7 +99,8 @@ def test_raft_line_keys_match_schema(lines: list[str]) -> None:
         for value in line.values():
             if isinstance(value, dict):
                 inner = schema["$defs"][f"raft.{value['type']}"]
-                assert list(inner["properties"]) == list(value)
+                assert [key for key in inner["properties"] if key in value] == list(value)
+                assert set(inner["required"]) <= set(value)
     assert {"RequestReceived", "TakeSnapshot", "PersistEntries", "StorageFailed"} <= seen
 
 

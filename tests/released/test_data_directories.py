@@ -20,7 +20,7 @@ from swimnomad.live.storage.identity import client_ids
 from swimnomad.nomad.config.load import load_config
 from swimnomad.testing import local_cluster
 from tests.live.live_support import until
-from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, THIRD
+from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, TENTH, THIRD
 
 LIMIT = 60.0
 
@@ -95,6 +95,7 @@ async def test_first_release_server_data_is_preserved(tmp_path: Path) -> None:
                 await assert_holds(http, agent, "acl/tokens", expected["tokens"])
                 await assert_holds(http, agent, "acl/policies", expected["policies"])
                 await assert_holds(http, agent, "nodes", expected["nodes"])
+                assert agent.config.server.raft_protocol == 2
 
 
 @pytest.mark.live
@@ -142,14 +143,15 @@ async def assert_holds_jobs_and_tokens(
         (SEVENTH, "127.0.102"),
         (EIGHTH, "127.0.103"),
         (NINTH, "127.0.104"),
+        (TENTH, "127.0.105"),
     ],
-    ids=list("3456789"),
+    ids=[*"3456789", "10"],
 )
 async def test_later_release_server_data_is_preserved(
     release: Path, network: str, tmp_path: Path
 ) -> None:
     expected = unpack(release, tmp_path)
-    settings = {"server.fake_jobs": True, "server.raft_protocol": 3}
+    settings = {"server.fake_jobs": True}
     with trio.fail_after(LIMIT):
         async with (
             client_with(expected["management_token"]) as http,
@@ -161,7 +163,7 @@ async def test_later_release_server_data_is_preserved(
 
 @pytest.mark.live
 @pytest.mark.parametrize(
-    "release", [THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH], ids=list("3456789")
+    "release", [THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=[*"3456789", "10"]
 )
 async def test_later_release_backup_can_be_restored(release: Path, tmp_path: Path) -> None:
     expected, backup = unpack(release, tmp_path), (release / "backup.snap").read_bytes()

@@ -14,7 +14,7 @@ import pytest
 from swimnomad.journal.replay import replay
 from swimnomad.tools.report.reader import read_record
 from tests.cli.cli_support import CommandLine
-from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, THIRD
+from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, TENTH, THIRD
 from tests.tools.tune.formula_engine import FormulaEngine
 
 
@@ -94,14 +94,17 @@ def test_released_journal_with_a_join_intent_during_a_leave_replays() -> None:
     assert replay(as_current.splitlines(keepends=True), "node-3").difference is not None
 
 
-def test_first_release_raft_scenarios_replay() -> None:
-    with tarfile.open(FIRST / "raft-scenarios.tar.xz") as archive:
+@pytest.mark.parametrize(
+    ("path", "count"), [(FIRST / "raft-scenarios.tar.xz", 9), (TENTH / "old-votes.tar.xz", 4)]
+)
+def test_released_raft_scenarios_replay(path: Path, count: int) -> None:
+    with tarfile.open(path) as archive:
         for member in archive:
             lines = archive.extractfile(member).read().decode().splitlines(keepends=True)
             outcome = replay(lines, member.name.split(".")[1])
             assert outcome.difference is None, member.name
             assert outcome.raft_effects == sum('"raft_effect":' in line for line in lines) > 0
-        assert len(archive.getmembers()) == 9
+        assert len(archive.getmembers()) == count
 
 
 @pytest.mark.parametrize(("release", "commit"), [(FIRST, "08ce260"), (SECOND, "c984ef2")])

@@ -13,6 +13,7 @@ import click
 from swimnomad.base.inputs import check_outputs
 from swimnomad.cli.agents.nomad_flags import NOMAD_KEYS, nomad_flags
 from swimnomad.cli.common.options import Decorator, option, option_reader, positive_seconds
+from swimnomad.errors import ConfigError
 
 KEYS = dict(NOMAD_KEYS)
 """The configuration key that each option sets."""
@@ -118,7 +119,8 @@ _count = partial(_setting, type=click.IntRange(min=0), metavar="N")
 @_setting(
     "--raft-protocol",
     "server.raft_protocol",
-    "Raft protocol version: 2 identifies servers by address, 3 by ID. [default: 2]",
+    "Raft protocol version: 2 identifies servers by address, 3 by ID."
+    " [default: that of the stored data, or else 3]",
     type=click.IntRange(2, 3),
     metavar="N",
 )
@@ -174,6 +176,11 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
     require_unix("the agent")
     flags = flag_settings(given)
     loaded = load_config(files, flags, dev=dev)
+    if loaded.config.server.enabled and not (loaded.config.dev_mode or loaded.config.data_dir):
+        raise ConfigError(
+            "Must specify data directory: a server needs --data-dir, or --dev if it may lose its"
+            " data when it stops"
+        )
     if journal := loaded.config.gossip.journal:
         named = [Path(file) for file in files]
         in_directories = [

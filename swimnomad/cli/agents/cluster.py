@@ -144,7 +144,7 @@ def _check_profile(name: str) -> str:
 @option(
     "--raft-protocol",
     type=click.IntRange(2, 3),
-    default=2,
+    default=3,
     show_default=True,
     metavar="N",
     help="Raft protocol version, 2 or 3. `operator autopilot health` needs 3.",

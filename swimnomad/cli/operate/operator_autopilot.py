@@ -106,9 +106,8 @@ def _value(value: str | int) -> str | bool | int:
 def health(*, agent: AgentClient, as_json: bool) -> None:
     """Show the health of each server, as reported by the leader.
 
-    Exit status: 0 if all servers are healthy, 1 otherwise. Every server must use Raft protocol 3:
-    pass `--raft-protocol 3` to `agent` or `cluster up`, or set `raft_protocol` in the `server`
-    block.
+    Exit status: 0 if all servers are healthy, 1 otherwise. Every server must use Raft protocol 3,
+    which is the default for new data.
     """
     from swimnomad.nomad.api.operators import RegionHealth
 

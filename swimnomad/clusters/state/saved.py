@@ -16,8 +16,9 @@ from swimnomad.products.catalog import BY_NAME
 from swimnomad.products.state.views import Reading
 
 FILE_NAME = "cluster-state.json"
-FORMAT = 5
-"""Format 4 lacks `leaderless_pools`, `container_hosts` and `is_read_only`.
+FORMAT = 6
+"""Format 5 lacks `is_newcomer`.
+Format 4 also lacks `leaderless_pools`, `container_hosts` and `is_read_only`.
 Format 3 also lacks the fields for the invariant `service`, such as zones.
 Format 2 also lacks those for the other invariants, such as `history`, and the ingesters' volumes.
 Format 1 also lacks `kubernetes` and the nodes' settings."""

@@ -45,7 +45,7 @@ from swimnomad.live.storage.identity import (
     node_id,
     snapshot_path,
 )
-from swimnomad.live.storage.raft_ids import migrate_raft_ids
+from swimnomad.live.storage.raft_ids import migrate_raft_ids, with_stored_protocol
 from swimnomad.live.storage.serf_snapshot import SnapshotFile
 from swimnomad.live.tls.contexts import AgentTls
 from swimnomad.nomad.agent import Agent
@@ -107,7 +107,7 @@ class LiveAgent:
         config = msgspec.structs.replace(config, tls=self._shown_tls(config))
         self.raft: RaftServer | None = None
         if config.server.enabled:
-            config = _with_port(config, rpc=self._rpc.port)
+            config = _with_port(with_stored_protocol(config), rpc=self._rpc.port)
             sockets = bind_pair(config.bind("serf"))
             resources.callback(sockets.close)
             config = _with_port(config, serf=sockets.address.port)

@@ -1,6 +1,6 @@
 """Assembles Raft and the replicated state for a server agent.
 
-Without a data directory all state is in memory, and a restarted server starts empty.
+In dev mode all state is in memory, and a restarted server starts empty.
 
 Source: Nomad v1.0.4, nomad/server.go: setupRaft.
 """
@@ -11,7 +11,7 @@ import random
 import time
 import uuid
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 import trio
@@ -56,7 +56,6 @@ from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.raft.config import RaftConfig, timings
 from swimnomad.protocol.serf.inputs import SerfInput, SetTags
 
-PROTOCOL_DEFAULT: Final = 2
 Execute = Callable[[Callable[[Operation], SerfInput]], Awaitable[object]]
 
 
@@ -133,7 +132,7 @@ class RaftServer:
         log: AgentLog,
         on_failure: Callable[[str], None],
     ) -> LiveConsensus:
-        protocol = config.server.raft_protocol or PROTOCOL_DEFAULT
+        protocol = config.server.raft_protocol or UUID_PROTOCOL
         settings = raft_config(config, node_id)
         if config.durable_dir:
             recover_peers(raft_directory(config.durable_dir), settings, protocol, log.write)
@@ -284,7 +283,7 @@ def raft_config(config: AgentConfig, node_id: str) -> RaftConfig:
         UsageError: If the multiplier is out of range.
     """
     address = str(config.raft_address)
-    protocol = config.server.raft_protocol or PROTOCOL_DEFAULT
+    protocol = config.server.raft_protocol or UUID_PROTOCOL
     basis = RaftConfig(
         address if protocol < UUID_PROTOCOL else node_id, address, guards_identity=True
     )

@@ -18,6 +18,13 @@ NOMAD = "nomad"
 REMINDER: Final = 300.0
 """Seconds before the reason for a failing election is logged again."""
 CAUSES_MAX: Final = 256
+ELECTIONS_BEFORE_ADVICE: Final = 6
+"""Number of elections in a row without a leader, after which the log says how to recover."""
+NO_QUORUM: Final = (
+    "no quorum of servers with their data can be reached: start the missing servers with their data"
+    " directories. A server that has lost its data does not count. If too few still have it, follow"
+    " server/raft/peers.info in the data directory"
+)
 
 
 class RaftEventLog:
@@ -29,6 +36,7 @@ class RaftEventLog:
         self._now = now
         self._hostile = HostileLog()
         self._causes: dict[tuple[str, object], float] = {}
+        self._elections = 0
         self._writers: dict[type[Event], Callable[[Any], None]] = {
             raft.ElectionStarted: self._election,
             raft.ElectionAborted: lambda event: self._log_cause(
@@ -62,9 +70,8 @@ class RaftEventLog:
             ),
             raft.EntriesLost: lambda event: self._log_line(
                 Level.WARN,
-                "this server has lost entries that it acknowledged: until a leader restores them,"
-                " it will not start an election, and it votes only for a server that has them and"
-                " that all other servers vote for",
+                "this server has lost entries that it acknowledged: it will not vote until"
+                " a leader has restored them",
                 acknowledged=event.acknowledged_index,
                 last_index=event.last_index,
             ),
@@ -104,6 +111,9 @@ class RaftEventLog:
             self._log_line(Level.DEBUG, "starting pre-vote", term=event.term)
         else:
             self._log_line(Level.INFO, "entering candidate state", term=event.term)
+        self._elections += 1
+        if self._elections > ELECTIONS_BEFORE_ADVICE:
+            self._log_cause(Level.ERROR, NO_QUORUM)
 
     def _became_leader(self, event: raft.BecameLeader) -> None:
         self._log_line(Level.INFO, "election won", term=event.term)
@@ -118,6 +128,7 @@ class RaftEventLog:
             self._log_line(Level.WARN, "no known leader", term=event.term)
         else:
             self._causes.clear()
+            self._elections = 0
             self._log_line(Level.INFO, "following a leader", leader=event.leader, term=event.term)
 
     def _vote_denied(self, event: raft.VoteDenied) -> None:

@@ -80,7 +80,8 @@ class DiskStore:
         log = self._database.load()
         head = self._database.head
         marks = read_marks(self._directory)
-        stored = Stored(head.term, head.voted_for or None, log, self._newest, marks)
+        standing = self._database.standing()
+        stored = Stored(head.term, head.voted_for or None, log, self._newest, marks, standing)
         try:
             stored.check()
         except UsageError as error:

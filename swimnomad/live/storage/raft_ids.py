@@ -1,4 +1,4 @@
-"""Migrates a data directory from Raft protocol 2 to 3, without a leader.
+"""Finds the Raft protocol of a data directory, and migrates it from 2 to 3 without a leader.
 
 Protocol 2 identifies a server by its address, so servers that all restart at new addresses cannot
 elect a leader. Here each such ID becomes a UUID that is derived from it, and the server adopts the
@@ -15,10 +15,13 @@ from collections.abc import Iterator
 from contextlib import closing
 from functools import partial
 
+from msgspec.structs import replace
+
 from swimnomad.errors import UsageError, error_text
 from swimnomad.live.logs.log import Level, LogWriter
 from swimnomad.live.storage.identity import node_id, replace_node_id, snapshot_path
 from swimnomad.live.storage.raft_directory import DiskStore, raft_directory
+from swimnomad.live.storage.sqlite_log import FILE
 from swimnomad.live.storage.stored_configurations import configurations_in, rewrite_configurations
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.server_core.identity import (
@@ -26,9 +29,29 @@ from swimnomad.nomad.server_core.identity import (
     migrated_marks,
     migrated_own_id,
     migrated_peers,
+    migrated_standing,
 )
+from swimnomad.protocol.raft.effects import PersistStanding
 from swimnomad.protocol.raft.servers import ServerAddress
 from swimnomad.protocol.serf.snapshot import address_history
+
+
+def with_stored_protocol(config: AgentConfig) -> AgentConfig:
+    """Select Raft protocol 2 for a server that sets no protocol, if its data has that one.
+
+    With protocol 3, such a server would not find itself among its peers.
+
+    Raises:
+        UsageError: If the data directory is unusable.
+    """
+    directory = raft_directory(config.durable_dir)
+    if config.server.raft_protocol or not config.durable_dir or not (directory / FILE).exists():
+        return config
+    with closing(DiskStore(directory)) as store:
+        peers = store.load().configuration
+    if peers.by_id(node_id(config)) or all(one.id != one.address for one in peers.servers):
+        return config
+    return replace(config, server=replace(config.server, raft_protocol=2))
 
 
 def migrate_raft_ids(config: AgentConfig, write_log: LogWriter) -> None:
@@ -62,6 +85,8 @@ def _migrate(store: DiskStore, config: AgentConfig, write_log: LogWriter) -> Non
         write_log(Level.WARN, "nomad", text)
     else:
         replace_node_id(config, own_id)
+    if stored.standing is not None:
+        store.write([PersistStanding(migrated_standing(config.region, stored.standing, own_id))])
     store.remember(migrated_marks(config.region, stored.configuration, stored.marks))
     rewrite_configurations(store, stored, with_uuids)
     write_log(Level.INFO, "nomad", "migrated the Raft log to protocol 3", node_id=node_id(config))

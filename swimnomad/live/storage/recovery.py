@@ -33,7 +33,15 @@ from swimnomad.live.storage.sqlite_log import sync_directory
 from swimnomad.live.storage.stored_configurations import configurations_in, rewrite_configurations
 from swimnomad.nomad.server_core.identity import UUID_PROTOCOL
 from swimnomad.protocol.raft.config import RaftConfig
-from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage, problem_of
+from swimnomad.protocol.raft.effects import PersistStanding
+from swimnomad.protocol.raft.servers import (
+    Configuration,
+    Server,
+    ServerAddress,
+    Suffrage,
+    problem_of,
+)
+from swimnomad.protocol.raft.stored import Standing
 
 PEERS: Final = "peers.json"
 INFO: Final = "peers.info"
@@ -49,20 +57,20 @@ INFO_TEXT: Final = f"""\
 Recovering a region that has permanently lost a majority of its servers
 
 Normally there is no peers.json file in this directory. Use one only if no leader can be elected
-because too many servers will never come back:
+because too many servers have lost their data or will never come back:
 
 1. Stop all remaining servers in the region.
-2. Put the same peers.json in this directory on each of them. It must list exactly the remaining
-   servers, with their RPC addresses.
+2. Put the same peers.json in this directory on each of them that still has its data. It must list
+   exactly those servers, with their RPC addresses.
 3. Restart them. Each server adopts the list as its Raft configuration and deletes the file. They
    then elect a leader, and new servers can join.
 
-With raft_protocol 2 or less, which is the default, peers.json is an array of addresses:
+With raft_protocol 2 or less, peers.json is an array of addresses:
 
 {ADDRESSES}
 
-With raft_protocol 3 it is an array of objects. The id is in the file server/node-id in the data
-directory; non_voter is optional:
+With raft_protocol 3, the default for new data, it is an array of objects. The id is in the file
+server/node-id in the data directory; non_voter is optional:
 
 {RECORDS}
 
@@ -102,7 +110,7 @@ def recover_peers(directory: Path, config: RaftConfig, protocol: int, write_log:
     write_log(Level.INFO, _MODULE, f"found {PEERS} file, recovering Raft configuration...")
     try:
         configuration = read_peers(peers, protocol, config.servers_max)
-        _replace_configurations(directory, configuration)
+        _rewrite_store(directory, configuration, config.address)
         # Entries lost with the other servers are written off; stale marks would block elections.
         forget_marks(directory)
         peers.unlink()
@@ -168,8 +176,8 @@ def _records(data: bytes) -> list[Server]:
     ]
 
 
-def _replace_configurations(directory: Path, configuration: Configuration) -> None:
-    """Replace every configuration in the log and the snapshot with `configuration`."""
+def _rewrite_store(directory: Path, configuration: Configuration, address: ServerAddress) -> None:
+    """Replace every stored configuration, and let the server vote with the log that it has."""
     store = DiskStore(directory)
     try:
         stored = store.load()
@@ -180,5 +188,8 @@ def _replace_configurations(directory: Path, configuration: Configuration) -> No
                 " server join the others"
             )
         rewrite_configurations(store, stored, lambda _: configuration)
+        standing = stored.standing or Standing()
+        admitted = Standing(standing.log_id, address, standing.founders, is_admitted=True)
+        store.write([PersistStanding(admitted)])
     finally:
         store.close()

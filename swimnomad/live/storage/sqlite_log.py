@@ -1,4 +1,4 @@
-"""A server's Raft log, term and vote in a checksummed SQLite file.
+"""A server's Raft log, term, vote and standing in a checksummed SQLite file.
 
 Durability. `write` applies its changes in one transaction and returns once they are on disk: SQLite
 appends them to its write-ahead log (WAL) and syncs it (`synchronous=FULL`). After a crash or power
@@ -27,26 +27,28 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple, NoReturn
 
+import msgspec
+
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.live.rpc.raft.entries import entry_data, entry_from_data_untrusted
 from swimnomad.protocol.raft.effects import (
     Change,
     PersistCompaction,
     PersistEntries,
+    PersistStanding,
     PersistTerm,
     PersistTruncation,
 )
-from swimnomad.protocol.raft.log import EntryKind, LogEntry, MemoryLog
+from swimnomad.protocol.raft.log import LogEntry, MemoryLog
 from swimnomad.protocol.raft.servers import ServerAddress
-from swimnomad.protocol.raft.stored import check_sequence
+from swimnomad.protocol.raft.stored import Standing, check_sequence
 
 FILE: Final = "raft.db"
 MARK: Final = "raft.mark"
 APPLICATION_ID: Final = 0x53774E52
-FORMAT: Final = 1
-"""The format version of a newly created file."""
-FORMAT_WITH_RESTORES: Final = 2
-"""The format version once the log has a restore entry, which older versions cannot read."""
+FORMAT: Final = 3
+"""The format version. Format 1 has no restore entries, and format 2 no standing. An earlier version
+would vote without reading the standing, so storing one changes the file's format."""
 CHECKPOINT_BYTES: Final = 4 * 1024 * 1024
 COMPACTION_BYTES: Final = 1024 * 1024
 """Bytes of compacted entries deleted per write, on top of the number of bytes written. Heartbeats
@@ -62,9 +64,15 @@ _WRITE_ERRORS: Final = (
     sqlite3.SQLITE_FULL,
     sqlite3.SQLITE_CANTOPEN,
 )
+_STANDING_TABLE: Final = """
+    CREATE TABLE standing (
+        id INTEGER PRIMARY KEY CHECK (id = 1), data BLOB NOT NULL, checksum INTEGER NOT NULL
+    )
+"""
 _SCHEMA: Final = f"""
     PRAGMA application_id = {APPLICATION_ID};
     PRAGMA user_version = {FORMAT};
+    {_STANDING_TABLE};
     CREATE TABLE state (
         id INTEGER PRIMARY KEY CHECK (id = 1),
         sequence INTEGER NOT NULL, term INTEGER NOT NULL, voted_for TEXT NOT NULL,
@@ -182,6 +190,25 @@ class RaftDatabase:
             self.checkpoint()
         return MemoryLog(entries, base=head.first - 1)
 
+    def standing(self) -> Standing | None:
+        """Return the stored standing, if there is one.
+
+        Raises:
+            UsageError: If the file is corrupt.
+        """
+        if self._format < FORMAT:
+            return None
+        try:
+            row = self._connected.execute("SELECT data, checksum FROM standing").fetchone()
+        except sqlite3.Error as error:
+            self._refuse(str(error))
+        if row is None:
+            return None
+        data, checksum = row
+        if not isinstance(data, bytes) or checksum != zlib.crc32(data):
+            self._refuse("the checksum of its standing does not match")
+        return msgspec.json.decode(data, type=Standing)
+
     def write(self, changes: Sequence[Change]) -> None:
         """Apply changes atomically, in order, and make them durable.
 
@@ -280,11 +307,10 @@ class RaftDatabase:
                     f"{self._path} belongs to another program: give the server another data_dir"
                 )
             (self._format,) = connection.execute("PRAGMA user_version").fetchone()
-            if self._format not in (FORMAT, FORMAT_WITH_RESTORES):
+            if not 1 <= self._format <= FORMAT:
                 raise UsageError(
-                    f"{self._path} has format {self._format}, expected {FORMAT} or"
-                    f" {FORMAT_WITH_RESTORES}: use the program that wrote it, or give the server"
-                    " another data_dir"
+                    f"{self._path} has format {self._format}, expected 1 to {FORMAT}: use the"
+                    " program that wrote it, or give the server another data_dir"
                 )
             for setting in (
                 "journal_mode = WAL",
@@ -349,6 +375,15 @@ class RaftDatabase:
         match change:
             case PersistTerm(term, voted_for):
                 return head._replace(term=term, voted_for=voted_for or "")
+            case PersistStanding(standing):
+                if self._format < FORMAT:
+                    connection.execute(_STANDING_TABLE)
+                    connection.execute(f"PRAGMA user_version = {FORMAT}")
+                    self._format = FORMAT
+                data = msgspec.json.encode(standing)
+                row = (data, zlib.crc32(data))
+                connection.execute("INSERT OR REPLACE INTO standing VALUES (1, ?, ?)", row)
+                return head
             case PersistTruncation(first):
                 connection.execute("DELETE FROM log WHERE number >= ?", (first,))
                 return head._replace(last=max(min(head.last, first - 1), head.first - 1))
@@ -362,9 +397,6 @@ class RaftDatabase:
                 if not entries:
                     return head
                 assert entries[0].index == head.last + 1, f"{entries[0].index} after {head.last}"
-                if self._format == FORMAT and any(e.kind is EntryKind.RESTORE for e in entries):
-                    connection.execute(f"PRAGMA user_version = {FORMAT_WITH_RESTORES}")
-                    self._format = FORMAT_WITH_RESTORES
                 connection.executemany(
                     "INSERT INTO log VALUES (?, ?, ?, ?, ?)", map(self._row, entries)
                 )

@@ -152,7 +152,8 @@ class ServerIdentity(ApiRecord, frozen=True):
     a known cloned disk omits `node_id`, which belongs to the original.
 
     `voters` is the number of Raft voters if this server is one of them at its current address, or
-    else 0. `started` is the process start time in Unix milliseconds.
+    else 0. `started` is the process start time in Unix milliseconds. `log_id` identifies the
+    server's Raft log, and changes if that is lost.
     """
 
     program: str
@@ -164,6 +165,7 @@ class ServerIdentity(ApiRecord, frozen=True):
     instance: str = ""
     voters: int = 0
     started: int = 0
+    log_id: int = 0
 
 
 @operation("Swimnomad.Identity", None)

@@ -168,7 +168,7 @@ class AgentConfig(Redacted, frozen=True):
             "vsn": "1",
             "mvn": "1",
             "build": NOMAD_VERSION,
-            "raft_vsn": str(server.raft_protocol or 2),
+            "raft_vsn": str(server.raft_protocol or 3),
             "id": node_id,
             "rpc_addr": rpc.host,
             "port": str(rpc.port),

@@ -51,8 +51,8 @@ class ServerConfig(Redacted, frozen=True):
     """The `server` block.
 
     `encrypt` is a base64 gossip key of 16, 24 or 32 bytes, or empty. A `raft_protocol` of 0 selects
-    version 2. `authoritative_region` is the source of ACL policies and global tokens, and defaults
-    to the server's own region.
+    version 3, or 2 if the stored data has that version. `authoritative_region` is the source of ACL
+    policies and global tokens, and defaults to the server's own region.
     """
 
     enabled: bool = False

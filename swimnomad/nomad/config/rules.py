@@ -151,6 +151,3 @@ def warnings_of(config: AgentConfig, settings: Settings) -> Iterator[str]:
         )
     if any(settings.get(f"server.{name}") for name in _OLD_JOIN):
         yield "using deprecated retry_join fields. Upgrade configuration to use server_join"
-    if config.server.enabled and not config.dev_mode and not config.data_dir:
-        # Nomad refuses to start here, but an in-memory server is useful in tests.
-        yield "no data_dir: node id, gossip keys and known members are lost when the agent stops"

@@ -33,6 +33,7 @@ from swimnomad.nomad.duties.messages import (
 from swimnomad.nomad.duties.view import Moment
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.nomad.server_core.identity import are_copies, entry_at, former_entry
+from swimnomad.protocol.raft.messages import LogId
 from swimnomad.protocol.serf.events import Status
 
 FRESH_TIME: Final = 5.0
@@ -96,6 +97,11 @@ class Admission:
         """Return whether this server was rejected recently and is still alive."""
         refusal = self._refusals.get(server.name)
         return refusal is not None and now < refusal.again_at and server.status is Status.ALIVE
+
+    def log_id(self, server: Server) -> LogId:
+        """Return the log ID of a server that `admits` has just accepted, or 0 if it has none."""
+        identity = self._answers[server.address].identity
+        return identity.log_id if identity else 0
 
     def former_address(self, server: Server) -> Address | None:
         """Return the server's previous address as a peer, or None if it has not moved."""

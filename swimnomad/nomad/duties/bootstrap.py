@@ -5,9 +5,10 @@ discovered `bootstrap_expect` servers and asks them all for their Raft peers. If
 writes a configuration with those servers. With more servers than expected, these configurations can
 differ. The first leader then replaces them all with its own.
 
-Only servers that passed the identity check count (see `admission`). Pending checks get a short
-grace period, so that all servers reach the same configuration but a server that exists only in
-gossip cannot block bootstrapping.
+Only servers that passed the identity check count (see `admission`). That check also reports their
+log IDs, which let them vote before any leader has admitted them (see `raft.eligibility`). Pending
+checks get a short grace period, so that all servers reach the same configuration but a server that
+exists only in gossip cannot block bootstrapping.
 
 Source: Nomad v1.0.4, nomad/serf.go, maybeBootstrap, which counts every server in the member list.
 """
@@ -31,7 +32,7 @@ from swimnomad.nomad.duties.messages import (
 from swimnomad.nomad.duties.view import Moment, peer_of, uses_uuids
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.nomad.server_core.identity import are_copies
-from swimnomad.protocol.raft.inputs import PrepareBootstrap
+from swimnomad.protocol.raft.messages import LogId
 from swimnomad.protocol.serf.events import Status
 
 PAUSE = 1.0
@@ -58,6 +59,8 @@ class Bootstrapping:
         """Number of servers to wait for, or 0 if bootstrapping is disabled or finished."""
         self._number = 0
         self._asking: dict[str, Server] = {}
+        self._log_ids: list[LogId] = []
+        """The log IDs of the other servers that are being asked."""
         self._tries = 0
         self._enough_since: float | None = None
         self._last_error = ""
@@ -93,6 +96,8 @@ class Bootstrapping:
         if now < until and any(map(self._admission.is_waited_for, self._view.servers.values())):
             return [SetTimer(DutyTimer.ASK_AGAIN, until)]
         self._asking = servers
+        own = self._view.own_name
+        self._log_ids = [self._admission.log_id(servers[one]) for one in servers if one != own]
         return self._ask()
 
     def _heard(self, now: float) -> dict[str, Server]:
@@ -151,9 +156,7 @@ class Bootstrapping:
     def _ask(self) -> list[DutyEffect]:
         self._number = self._next_number()
         self._tries = min(self._tries + 1, 10)
-        servers = tuple(self._asking.values())
-        addresses = frozenset(str(server.address) for server in servers)
-        return [PrepareBootstrap(addresses), AskPeers(self._number, servers)]
+        return [AskPeers(self._number, tuple(self._asking.values()))]
 
     def _bootstrap(self, servers: Mapping[str, Server]) -> list[DutyEffect]:
         by_uuid = uses_uuids(servers.values())
@@ -165,9 +168,10 @@ class Bootstrapping:
         if self._has_raft_state():
             return []
         addresses = ",".join(str(peer.address) for peer in peers)
+        log_ids = sorted((self._view.raft.log_id, *self._log_ids))
         return [
             Log("info", f"found expected number of peers, attempting to bootstrap: {addresses}"),
-            BootstrapRaft(peers),
+            BootstrapRaft(peers, tuple(log_ids) if all(log_ids) else ()),
         ]
 
     def _has_raft_state(self) -> bool:

@@ -19,7 +19,8 @@ from swimnomad.nomad.api.status import RaftStats, ServerIdentity
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.nomad.state.commands import Command, Refused
-from swimnomad.protocol.raft.inputs import PrepareBootstrap, StandAside, TakePart
+from swimnomad.protocol.raft.inputs import StandAside, TakePart
+from swimnomad.protocol.raft.messages import Founders
 from swimnomad.protocol.serf.events import MemberEvent
 
 IDENTITY_TIME: Final = 2.0
@@ -193,6 +194,7 @@ class BootstrapRaft(Value, frozen=True):
     """Write the first Raft configuration. No input follows; the driver logs any failure."""
 
     peers: tuple[RaftPeer, ...]
+    founders: Founders = ()
 
 
 class AskStats(Value, frozen=True):
@@ -259,7 +261,6 @@ DutyEffect = (
     | StandAside
     | TakePart
     | AskPeers
-    | PrepareBootstrap
     | BootstrapRaft
     | AskStats
     | AskRegion

@@ -51,6 +51,8 @@ class RaftStatus(Value, frozen=True, kw_only=True):
         lagging: On the leader, the IDs of the servers that are not known to be up to date.
         owns_id: False if this server's log is a copy of another server's.
         settled_index: An index that covers all entries committed before startup; 0 until known.
+        log_id: The ID of this server's log, which changes if the log is lost.
+        is_newcomer: Whether this server cannot vote until a leader has admitted it.
     """
 
     role: RaftRole = "Follower"
@@ -69,6 +71,8 @@ class RaftStatus(Value, frozen=True, kw_only=True):
     protocol_version: int = 2
     owns_id: bool = True
     settled_index: int = 0
+    log_id: int = 0
+    is_newcomer: bool = False
 
 
 class SavedSnapshot(Value, frozen=True):
@@ -139,6 +143,8 @@ def status_of(stats: NodeStats, applied_index: int, protocol_version: int = 2) -
         protocol_version=protocol_version,
         owns_id=stats.owns_id,
         settled_index=stats.settled_index,
+        log_id=stats.log_id,
+        is_newcomer=stats.is_newcomer,
     )
 
 

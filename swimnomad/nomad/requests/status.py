@@ -151,4 +151,5 @@ def identity_of(
         instance=instance,
         voters=len(voters) if is_voter else 0,
         started=started,
+        log_id=consensus.status.log_id,
     )

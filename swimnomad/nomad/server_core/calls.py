@@ -119,4 +119,4 @@ class Consensus(ConsensusView):
         Raises:
             OperationError: This server already has Raft state, or the configuration is invalid.
         """
-        await self._ask(partial(self.core.bootstrap, peers), deadline)
+        await self._ask(partial(self.core.bootstrap, peers, ()), deadline)

@@ -50,7 +50,7 @@ from swimnomad.protocol.raft.events import (
     TransferDone,
 )
 from swimnomad.protocol.raft.log import EntryKind, Snapshot
-from swimnomad.protocol.raft.messages import Request
+from swimnomad.protocol.raft.messages import Founders
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress
 
@@ -124,7 +124,6 @@ class ConsensusCore(ConsensusView):
         self.moved: Mapping[ServerAddress, ServerAddress] = {}
         self.follows_addresses = True
         self.identity = ANY_SERVER
-        self._is_new = snapshot is None and not node.log.last_index
         self._handle = handle or node.handle_all
         self._process = process
         self._storage = storage
@@ -176,10 +175,12 @@ class ConsensusCore(ConsensusView):
         """Transfer leadership to another voter. With None, Raft picks the target."""
         self._ask(lambda number, _: raft.TransferLeadership(number, server_id), seconds, then)
 
-    def bootstrap(self, peers: Iterable[RaftPeer], seconds: float, then: Then) -> None:
+    def bootstrap(
+        self, peers: Iterable[RaftPeer], founders: Founders, seconds: float, then: Then
+    ) -> None:
         """Write the initial Raft configuration, which must be identical on all servers."""
         configuration = Configuration(tuple(map(server_of, peers)))
-        self._ask(lambda number, _: raft.Bootstrap(number, configuration), seconds, then)
+        self._ask(lambda number, _: raft.Bootstrap(number, configuration, founders), seconds, then)
 
     def save(self, then: Then) -> None:
         """Encode the local state as a `SavedSnapshot`. Call `read` first for a current one."""
@@ -276,11 +277,9 @@ class ConsensusCore(ConsensusView):
         redirected = effect if to is None else Send(to, effect.request, effect.number)
         self._process.send(redirected, recipient_of(effect, self.node, self.identity.region))
 
-    def check_recipient(self, wanted: Recipient, request: Request) -> str:
+    def check_recipient(self, wanted: Recipient) -> str:
         """Return why a request for this recipient must not reach Raft, or "" if it may."""
-        own_id = self.node.config.id
-        self._is_new = self._is_new and self.node.configuration.by_id(own_id) is None
-        return recipient_problem(wanted, request, self.identity, self.node, is_new=self._is_new)
+        return recipient_problem(wanted, self.identity, self.node)
 
     def shut_down(self) -> None:
         """Notify the Raft node of a graceful shutdown. Call `end` afterwards."""

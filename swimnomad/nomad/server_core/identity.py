@@ -22,16 +22,10 @@ from swimnomad.base.names import Address
 from swimnomad.nomad.config.tags import NO_ID, Server
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.raft.effects import Send
-from swimnomad.protocol.raft.messages import (
-    AppendEntries,
-    InstallSnapshot,
-    Mark,
-    PreVote,
-    Request,
-    RequestVote,
-)
+from swimnomad.protocol.raft.messages import Mark
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress, ServerId, split_address
+from swimnomad.protocol.raft.stored import Standing
 
 UUID_PROTOCOL: Final = 3
 """The first Raft protocol version that identifies servers by UUID."""
@@ -106,53 +100,29 @@ class Recipient(NamedTuple):
 
     region: str = ""
     node_id: str = ""
-    is_exact: bool = False
-    """Whether a successor with an empty disk must not answer in its place."""
 
 
 ANY_SERVER: Final = Recipient()
 
 
 def recipient_of(send: Send, node: RaftNode, region: str) -> Recipient:
-    """Return the server that must answer a request.
-
-    The voter may be running elsewhere, so a successor answers only where no quorum can form without
-    it: in a region of two, and for a leader that needed every vote.
-    """
+    """Return the server that must answer a request. Raft protocol 2 knows no node ID."""
     server = node.configuration.by_address(send.to)
-    if server is None or server.id == server.address:
-        return Recipient(region)
-    needs_all = len(node.configuration.voters) <= 2
-    if isinstance(send.request, PreVote | RequestVote):
-        # A successor must not help a candidate that has missed everything since its bootstrap.
-        return Recipient(region, server.id, not needs_all and send.request.last_index <= 1)
-    return Recipient(region, server.id, not (needs_all or node.has_needed_all_votes))
+    is_named = server is not None and server.id != server.address
+    return Recipient(region, server.id if server and is_named else "")
 
 
-def recipient_problem(
-    wanted: Recipient, request: Request, own: Recipient, node: RaftNode, *, is_new: bool
-) -> str:
-    """Return why this server must refuse a request, or "" if it may answer.
-
-    Args:
-        wanted: The request's recipient.
-        request: The request.
-        own: This server.
-        node: Its Raft node.
-        is_new: Whether it started without Raft data, and has not been a peer since.
-    """
+def recipient_problem(wanted: Recipient, own: Recipient, node: RaftNode) -> str:
+    """Return why this server, `own`, must refuse a request for `wanted`, or "" if it may answer."""
     if wanted.region not in ("", own.region):
         return f"the address now belongs to a server of region {own.region}"
-    if wanted.node_id in ("", own.node_id):
-        return ""
-    if wanted.node_id == migrated_id(own.region, node.config.id):
-        return ""
-    # A leader that was elected without this server does not need it.
-    is_needed = (
-        not isinstance(request, AppendEntries | InstallSnapshot) or request.term == node.term
-    )
-    may_succeed = is_new and is_needed and not wanted.is_exact
-    return "" if may_succeed else f"the address now belongs to server {own.node_id}"
+    if wanted.node_id:
+        is_meant = wanted.node_id in (own.node_id, migrated_id(own.region, node.config.id))
+    else:
+        # A server that has moved here is not the voter whose Raft ID is this address.
+        entry = node.configuration.by_id(node.config.id)
+        is_meant = not wanted.region or entry is None or entry.address == node.config.address
+    return "" if is_meant else f"the address now belongs to server {own.node_id}"
 
 
 # --- a server before and after `migrate_raft_ids` -------------------------------------------------
@@ -186,6 +156,12 @@ def migrated_own_id(
         return node_id
     entries = filter(None, map(migrated.by_address, addresses))
     return next((one.id for one in entries if one.id == migrated_id(region, one.address)), None)
+
+
+def migrated_standing(region: str, standing: Standing, own_id: ServerId | None) -> Standing:
+    """Let a server vote again that had only moved, if its new ID stands for its former address."""
+    is_back = bool(standing.home) and own_id == migrated_id(region, standing.home)
+    return replace(standing, is_admitted=True, home="") if is_back else standing
 
 
 def _free_id(region: str, peers: Configuration, server_id: ServerId) -> ServerId:

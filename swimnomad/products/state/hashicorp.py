@@ -52,6 +52,8 @@ class RaftStats(msgspec.Struct):
     latest_configuration: str
     last_snapshot_term: int = 0
     last_snapshot_index: int = 0
+    newcomer: bool = False
+    """Only swimnomad's own servers have this field."""
 
     def own_state(self) -> RaftState:
         try:
@@ -68,6 +70,7 @@ class RaftStats(msgspec.Struct):
             ),
             last_contact=last_contact,
             protocol=self.protocol_version,
+            is_newcomer=self.newcomer,
         )
 
 

@@ -58,6 +58,8 @@ class RaftState(Value, frozen=True, kw_only=True):
     last_contact: float | None
     """Seconds since it heard from a leader; None if it has not since it started."""
     protocol: int
+    is_newcomer: bool = False
+    """Whether it reports that it cannot vote until a leader has admitted it."""
 
 
 class Autopilot(Value, frozen=True):

@@ -15,6 +15,7 @@ from collections.abc import Callable
 from swimnomad.base.names import Operation
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.context import RaftContext
+from swimnomad.protocol.raft.eligibility import Eligibility
 from swimnomad.protocol.raft.events import ProposalDone
 from swimnomad.protocol.raft.inputs import AddServer, Bootstrap, PromoteServer, RemoveServer
 from swimnomad.protocol.raft.log import EntryKind, LogEntry
@@ -37,10 +38,17 @@ HAS_STATE = "bootstrap only works on new clusters"
 class Changes:
     """Handles membership changes and bootstrapping."""
 
-    def __init__(self, context: RaftContext, replication: Followers, proposals: Proposals) -> None:
+    def __init__(
+        self,
+        context: RaftContext,
+        replication: Followers,
+        proposals: Proposals,
+        eligibility: Eligibility,
+    ) -> None:
         self._context = context
         self._replication = replication
         self._proposals = proposals
+        self._eligibility = eligibility
 
     def start(self, command: AddServer | RemoveServer | PromoteServer) -> None:
         """Append the new configuration to the log, or fail the operation."""
@@ -87,8 +95,8 @@ class Changes:
             return BUSY
         return TERM_NOT_COMMITTED if context.commit_index < context.term_start else None
 
-    def bootstrap(self, command: Bootstrap) -> bool:
-        """Write the first configuration as entry 1 of term 1. Return whether that was possible."""
+    def bootstrap(self, command: Bootstrap) -> None:
+        """Write the first configuration as entry 1 of term 1, or fail the operation."""
         context = self._context
         problem: str | None = None
         if context.aside:
@@ -101,10 +109,10 @@ class Changes:
             problem = problem_of(command.configuration, context.config.servers_max)
         if problem is not None:
             context.fail(command.operation, problem)
-            return False
+            return
+        self._eligibility.on_bootstrap(command.founders)
         context.set_term(1, None)
         kind = EntryKind.CONFIGURATION
         context.append([LogEntry(1, 1, kind, configuration=command.configuration)])
         context.write_entries()
         context.emit(ProposalDone(command.operation, 1))
-        return True

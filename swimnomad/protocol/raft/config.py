@@ -56,7 +56,7 @@ class RaftConfig(Value, frozen=True):
     """Whether a follower notices a silent leader only at periodic checks, as in hashicorp/raft;
     see `elections`. Unset means no, and is left out of journals."""
     guards_identity: bool | UnsetType = UNSET
-    """Whether to allow for servers that lose their disks or trade addresses; see `memory`,
+    """Whether to allow for servers that lose their disks or trade addresses; see `eligibility`,
     `elections` and `changes`. Unset in simulated products, and in journals before format 6."""
 
     append_entries_max: int = 64

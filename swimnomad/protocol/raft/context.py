@@ -13,6 +13,8 @@ from __future__ import annotations
 
 import random
 
+from msgspec import UNSET, UnsetType
+
 from swimnomad.base.names import Operation
 from swimnomad.base.timers import CancelTimer, SetTimer
 from swimnomad.protocol.raft.config import RaftConfig
@@ -36,7 +38,7 @@ from swimnomad.protocol.raft.events import (
 )
 from swimnomad.protocol.raft.inputs import Ticket
 from swimnomad.protocol.raft.log import EntryKind, LogEntry
-from swimnomad.protocol.raft.messages import Refusal, Reply, Request
+from swimnomad.protocol.raft.messages import Founders, Refusal, Reply, Request
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.stored import Stored
@@ -88,6 +90,8 @@ class RaftContext:
         leader: The leader of the current term, if known.
         last_contact: When we last heard from the leader, or None if never.
         commit_index: The highest index committed and passed to the state machine.
+        kept_index: The highest index that the marks prove to be committed; see `memory`.
+        founders: The value for the field of that name in requests; see `eligibility`.
         term_start: On a leader, the index of the no-op entry that opened its term.
         in_flight: Outgoing requests awaiting a reply, by request number.
     """
@@ -107,6 +111,8 @@ class RaftContext:
         self.leader: ServerAddress | None = None
         self.last_contact: float | None = None
         self.commit_index = 0
+        self.kept_index = 0
+        self.founders: Founders | UnsetType = UNSET
         self.term_start = 0
         self.in_flight: dict[int, Outgoing] = {}
         self.counters: dict[str, int] = {}
@@ -254,6 +260,11 @@ class RaftContext:
         if term is None and self.snapshot is not None and self.snapshot.last_index == index:
             return self.snapshot.last_term
         return term
+
+    @property
+    def known_commit(self) -> int:
+        """The highest index that is known to be committed, whether or not it was applied."""
+        return max(self.commit_index, self.kept_index)
 
     @property
     def last_term(self) -> int:

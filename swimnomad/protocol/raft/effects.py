@@ -18,6 +18,7 @@ from swimnomad.protocol.raft.inputs import Ticket
 from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import Mark, Reply, Request
 from swimnomad.protocol.raft.servers import ServerAddress
+from swimnomad.protocol.raft.stored import Standing
 from swimnomad.protocol.raft.timers import RaftTimer
 
 
@@ -49,6 +50,12 @@ class PersistTerm(Value, frozen=True):
 
     term: int
     voted_for: ServerAddress | None
+
+
+class PersistStanding(Value, frozen=True):
+    """Persist what this node knows about its own log. It must be lost if the log is lost."""
+
+    standing: Standing
 
 
 class PersistEntries(Value, frozen=True):
@@ -137,7 +144,7 @@ class Emit(Value, frozen=True):
     event: Event
 
 
-Change = PersistTerm | PersistEntries | PersistTruncation | PersistCompaction
+Change = PersistTerm | PersistStanding | PersistEntries | PersistTruncation | PersistCompaction
 """Changes that storage writes in one transaction."""
 
 Persist = Change | PersistSnapshot

@@ -21,6 +21,7 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 
 from swimnomad.protocol.raft.context import Outgoing, RaftContext
+from swimnomad.protocol.raft.eligibility import Eligibility
 from swimnomad.protocol.raft.events import (
     BecameLeader,
     ElectionAborted,
@@ -32,6 +33,8 @@ from swimnomad.protocol.raft.events import (
 from swimnomad.protocol.raft.inputs import Failure, Ticket
 from swimnomad.protocol.raft.memory import Memory
 from swimnomad.protocol.raft.messages import (
+    AppendEntries,
+    InstallSnapshot,
     PreVote,
     PreVoteReply,
     Refusal,
@@ -64,32 +67,22 @@ TRANSITIONS: Mapping[State, frozenset[State]] = MappingProxyType(
 
 NO_PEERS = "no known peers"
 NOT_A_VOTER = "not part of stable configuration"
-INCOMPLETE = "this server has lost entries that it had acknowledged"
-COPIED_LOG = "this server's log is a copy of another server's"
-CONDITIONAL_VOTE = (
-    "the voter may have lost entries, so its vote counts only in a unanimous election"
-)
-FIRST_ELECTION = (
-    "this server has restarted without ever receiving a leader's log, so it needs all votes"
-)
 
 
 class Elections:
     """Elections, votes and changes of leader.
 
     Attributes:
-        has_needed_all_votes: Whether its last victory depended on conditional votes.
         on_elected: Called when this node has become leader.
         on_deposed: Called when it is no longer leader.
         on_leader: Called when it starts following a leader.
     """
 
-    def __init__(self, context: RaftContext, memory: Memory) -> None:
+    def __init__(self, context: RaftContext, memory: Memory, eligibility: Eligibility) -> None:
         self._context = context
         self._memory = memory
+        self._eligibility = eligibility
         self._votes: dict[ServerAddress, None] = {}
-        self._votes_if_unanimous: dict[ServerAddress, None] = {}
-        self.has_needed_all_votes = False
         self._timeout = 0.0
         self._timer_reset_at = 0.0
         self.on_elected: Callable[[], None] = lambda: None
@@ -108,14 +101,14 @@ class Elections:
         assert term > self._context.term
         self._to_follower(term, None, reason)
 
-    def follow(self, term: int, leader: ServerAddress) -> None:
-        """Follow the leader of `term`, which must be at least the current term."""
-        context = self._context
+    def follow(self, request: AppendEntries | InstallSnapshot) -> None:
+        """Follow the sender of a request, whose term must be at least the current one."""
+        context, term, leader = self._context, request.term, request.leader
+        self._eligibility.on_leader(request)
         context.last_contact = self._timer_reset_at = context.now
         if context.state is State.FOLLOWER and (term, leader) == (context.term, context.leader):
             return
         self._to_follower(term, leader, f"{leader} is the leader in term {term}")
-        self._memory.on_leader(term, leader)
         self.on_leader(leader)
 
     def step_down(self, reason: str) -> None:
@@ -128,7 +121,6 @@ class Elections:
         if context.state is not State.FOLLOWER:
             self._transition(State.FOLLOWER)
             self._votes.clear()
-            self._votes_if_unanimous.clear()
             if led is not None:
                 self.on_deposed(reason)
             context.in_flight.clear()
@@ -144,7 +136,6 @@ class Elections:
         """Enter the final `STOPPED` state."""
         self._transition(State.STOPPED)
         self._votes.clear()
-        self._votes_if_unanimous.clear()
         self._context.in_flight.clear()
 
     def wait_for_leader(self) -> None:
@@ -175,7 +166,7 @@ class Elections:
             context.emit(ElectionAborted(NOT_A_VOTER if known.latest.servers else NO_PEERS))
             self.wait_for_leader()
             return
-        blocker = self._blocker
+        blocker = context.aside or self._eligibility.problem
         if blocker:
             context.emit(ElectionAborted(blocker))
             if context.state is not State.FOLLOWER:
@@ -186,13 +177,6 @@ class Elections:
         self._report_missing_votes()
         self._campaign()
 
-    @property
-    def _blocker(self) -> str:
-        """Return the reason this voter cannot start an election, or "" if it can."""
-        if self._context.aside or not self._memory.has_lost_entries:
-            return self._context.aside
-        return INCOMPLETE if self._memory.copied is None else COPIED_LOG
-
     def _report_missing_votes(self) -> None:
         """Report the voters that did not answer in the last election, if there was one."""
         context = self._context
@@ -200,11 +184,6 @@ class Elections:
             for sent in context.in_flight.values():
                 seconds = context.now - sent.at
                 context.emit(VoteFailed(sent.to, context.term, f"no answer within {seconds:.1f} s"))
-            for voter in self._votes_if_unanimous:
-                context.emit(VoteFailed(voter, context.term, CONDITIONAL_VOTE))
-            if self._memory.needs_all_votes:
-                for voter in self._votes:
-                    context.emit(VoteFailed(voter, context.term, FIRST_ELECTION))
 
     def _campaign(self) -> None:
         context = self._context
@@ -224,54 +203,45 @@ class Elections:
 
     def _ask(self, state: State, *, is_transfer: bool = False) -> None:
         context = self._context
-        own = context.config.address
         self._transition(state)
         context.in_flight.clear()
         # Our own vote is counted by ID: another voter may still be listed at our address.
         self._votes.clear()
-        self._votes_if_unanimous.clear()
         wait = context.randomize(context.config.election_timeout)
         context.set_timer(ElectionTimeout(), context.now + wait)
+        self._request_votes(is_transfer=is_transfer)
+
+    def _request_votes(self, *, is_transfer: bool) -> None:
+        context = self._context
+        own, state = context.config.address, context.state
         last, last_term = context.log.last_index, context.last_term
-        self._memory.on_campaign()
         request: PreVote | RequestVote
         if state is State.PRE_CANDIDATE:
-            request = PreVote(context.term + 1, own, last, last_term)
+            request = PreVote(context.term + 1, own, last, last_term, context.founders)
         else:
-            request = RequestVote(context.term, own, last, last_term, is_transfer)
+            request = RequestVote(context.term, own, last, last_term, is_transfer, context.founders)
         context.emit(ElectionStarted(request.term, state is State.PRE_CANDIDATE))
         for server in context.configurations.voters:
             if server.id != context.config.id:
                 context.send(server.address, request)
         self._count()
 
-    def _tally(self) -> tuple[bool, bool]:
-        """Return whether a quorum has granted its votes, and whether all voters agree."""
-        known, votes, partial = self._context.configurations, self._votes, self._votes_if_unanimous
-        granted = agreeing = 0
-        for server in known.voters:
-            # Match ourselves by ID, because our entry may have a newer address than ours.
-            if server.id == self._context.config.id:
-                granted += not (self._memory.has_lost_entries or self._memory.emptied)
-                agreeing += 1
-            else:
-                granted += server.address in votes
-                agreeing += server.address in votes or server.address in partial
-        has_quorum = granted >= known.quorum and not self._memory.needs_all_votes
-        return has_quorum, agreeing == len(known.voters)
+    def _has_won(self) -> bool:
+        """Return whether a quorum has granted its votes."""
+        known, own = self._context.configurations, self._context.config.id
+        # Match ourselves by ID, because our entry may have a newer address than ours.
+        granted = sum(server.id == own or server.address in self._votes for server in known.voters)
+        return granted >= known.quorum and not self._eligibility.problem
 
     def _count(self) -> None:
         context = self._context
-        has_quorum, is_unanimous = self._tally()
-        if not (has_quorum or is_unanimous):
+        if not self._has_won():
             return
         if context.state is State.PRE_CANDIDATE:
             self._become_candidate(is_transfer=False)
             return
         self._transition(State.LEADER)
-        self.has_needed_all_votes = not has_quorum
         self._votes.clear()
-        self._votes_if_unanimous.clear()
         context.in_flight.clear()
         context.cancel_timer(ElectionTimeout())
         context.write_term()  # A sole voter has sent nothing, so its vote is still unwritten.
@@ -281,14 +251,12 @@ class Elections:
 
     def on_vote_reply(self, sent: Outgoing, reply: PreVoteReply | RequestVoteReply) -> None:
         """Count a vote or pre-vote reply. Replies with a newer term are handled by the caller."""
-        asked = PreVote if self._context.state is State.PRE_CANDIDATE else RequestVote
-        if sent.kind is not asked or sent.term != self._context.term:
-            return
-        if reply.granted:
+        if reply.granted and self._is_current(sent):
             self._record_vote(sent.to)
-        elif isinstance(reply, RequestVoteReply) and reply.if_unanimous:
-            self._votes_if_unanimous[sent.to] = None
-            self._count()
+
+    def _is_current(self, sent: Outgoing) -> bool:
+        asked = PreVote if self._context.state is State.PRE_CANDIDATE else RequestVote
+        return sent.kind is asked and sent.term == self._context.term
 
     def on_vote_failure(self, sent: Outgoing, failure: Failure, reason: str) -> None:
         """Handle a failed vote request. An unsupported pre-vote counts as granted."""
@@ -309,22 +277,25 @@ class Elections:
         This check preserves acknowledged writes. Each is stored on a majority and each leader is
         elected by a majority, so at least one voter has the write and rejects a log without it.
         """
-        context, acknowledged = self._context, self._memory.acknowledged
-        own = (context.last_term, context.log.last_index)
-        if (request.last_term, request.last_index) >= max(own, acknowledged):
+        context = self._context
+        if (request.last_term, request.last_index) >= (context.last_term, context.log.last_index):
             return ""
-        behind = (
+        return (
             f"candidate's log is behind (last index {request.last_index}, term {request.last_term})"
         )
-        if acknowledged <= own:
-            return behind
-        term, index = acknowledged
-        return f"{behind}; this server had acknowledged entry {index} of term {term}"
+
+    def _abstains(self, ticket: Ticket, request: PreVote | RequestVote) -> bool:
+        """Refuse a request if this server may not vote, so that the candidate can log why."""
+        reason = self._eligibility.vote_problem(request, awaits_marks=self._memory.awaits_marks)
+        if reason:
+            self._context.reject(ticket, request.candidate, request, reason)
+        return bool(reason)
 
     def on_pre_vote(self, ticket: Ticket, request: PreVote) -> None:
         """Answer a pre-vote request without changing any state."""
         context = self._context
-        self._memory.ask_candidate(request.candidate)
+        if self._abstains(ticket, request):
+            return
         reason = ""
         if context.has_leader_contact and context.leader != request.candidate:
             reason = f"{context.leader} is the current leader"
@@ -340,7 +311,8 @@ class Elections:
         """Grant or deny a candidate's request for our vote."""
         context = self._context
         candidate = request.candidate
-        self._memory.ask_candidate(candidate)
+        if self._abstains(ticket, request):
+            return
         # Stay loyal to a live leader, or any server that lost contact could depose it.
         has_leader = (
             context.has_leader_contact and context.leader != candidate and not request.is_transfer
@@ -368,8 +340,10 @@ class Elections:
             return
         context.set_term(request.term, candidate)
         self._timer_reset_at = context.now
-        is_full_vote = self._memory.note_vote(request)
-        context.answer(ticket, RequestVoteReply(context.term, is_full_vote, not is_full_vote))
+        context.answer(ticket, self._grant(request))
+
+    def _grant(self, request: RequestVote) -> RequestVoteReply:
+        return RequestVoteReply(request.term, True)
 
     def on_timeout_now(self, ticket: Ticket, request: TimeoutNow, source: str) -> None:
         """Start an election immediately, as the target of a leadership transfer."""
@@ -378,6 +352,8 @@ class Elections:
             reason = "no current leader to transfer leadership from"
         elif not context.configurations.is_voter:
             reason = "this server is not a voter"
+        elif self._eligibility.newcomer:
+            reason = self._eligibility.problem
         else:
             context.answer(ticket, TimeoutNowReply())
             self._become_candidate(is_transfer=True)

@@ -54,8 +54,7 @@ class VoteFailed(Event, frozen=True):
 class EntriesLost(Event, frozen=True):
     """This node's log is missing entries that it had acknowledged.
 
-    Its disk was wiped or restored from an old copy. See `memory` for the restrictions that apply
-    until `CaughtUp`.
+    Its disk was restored from an older copy. It does not vote until `CaughtUp`.
     """
 
     acknowledged_index: int
@@ -63,7 +62,7 @@ class EntriesLost(Event, frozen=True):
 
 
 class CaughtUp(Event, frozen=True):
-    """A node with a damaged or copied log now has all entries committed up to `index`."""
+    """A leader has admitted a node with an older or copied log, which now reaches `index`."""
 
     index: int
 
@@ -160,8 +159,7 @@ class PeerRecovered(Event, frozen=True):
 class PeerForgot(Event, frozen=True):
     """A follower no longer has entries that it acknowledged, because its disk was wiped.
 
-    The leader resends everything. Such a server violates Raft's durability assumption; see
-    `memory`.
+    The leader resends everything, and admits it again; see `eligibility`.
     """
 
     address: ServerAddress

@@ -20,6 +20,7 @@ from __future__ import annotations
 from swimnomad.protocol.raft.commits import Commits
 from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.elections import Elections
+from swimnomad.protocol.raft.eligibility import Eligibility
 from swimnomad.protocol.raft.inputs import Ticket
 from swimnomad.protocol.raft.log import LogEntry
 from swimnomad.protocol.raft.memory import Memory
@@ -45,12 +46,18 @@ class Follower:
     """Handles appends and heartbeats from the leader."""
 
     def __init__(
-        self, context: RaftContext, elections: Elections, commits: Commits, memory: Memory
+        self,
+        context: RaftContext,
+        elections: Elections,
+        commits: Commits,
+        memory: Memory,
+        eligibility: Eligibility,
     ) -> None:
         self._context = context
         self._elections = elections
         self._commits = commits
         self._memory = memory
+        self._eligibility = eligibility
 
     def on_append(self, ticket: Ticket, request: AppendEntries) -> None:
         """Handle an append or a heartbeat that `untrusted` has already validated."""
@@ -65,7 +72,7 @@ class Follower:
         if problem is not None:
             context.reject(ticket, request.leader, request, problem)
             return
-        self._elections.follow(request.term, request.leader)
+        self._elections.follow(request)
         if request.entries is None:
             self._answer(ticket, context.log.last_index, success=True)
             return
@@ -81,14 +88,17 @@ class Follower:
             self._commits.advance(commit)
         # A new leader's commit index may be stale until it commits an entry in its own term.
         if commit == request.commit_index and context.term_at(commit) == context.term:
-            self._memory.on_up_to_date()
+            self._eligibility.on_up_to_date(request)
+            if not self._eligibility.problem:
+                self._memory.on_up_to_date()
 
     def _answer(
         self, ticket: Ticket, last_index: int, *, success: bool, retry_at_once: bool = False
     ) -> None:
         context = self._context
         context.write_entries()
-        reply = AppendEntriesReply(context.term, last_index, success, retry_at_once)
+        newcomer = self._eligibility.newcomer
+        reply = AppendEntriesReply(context.term, last_index, success, retry_at_once, newcomer)
         context.answer(ticket, reply)
 
     def _mismatch(self, request: AppendEntries) -> int | None:

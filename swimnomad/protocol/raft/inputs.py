@@ -12,7 +12,7 @@ import enum
 from swimnomad.base.names import Operation, Value
 from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.raft.log import EntryKind, Snapshot
-from swimnomad.protocol.raft.messages import Reply, Request
+from swimnomad.protocol.raft.messages import Founders, Reply, Request
 from swimnomad.protocol.raft.servers import Configuration, Server, ServerAddress, ServerId
 from swimnomad.protocol.raft.timers import RaftTimer
 
@@ -127,19 +127,20 @@ class TransferLeadership(Value, frozen=True):
 
 
 class PrepareBootstrap(Value, frozen=True):
-    """Contact these servers, so that their votes count in the first election; see `memory`.
-
-    Give this input before checking that none of the servers has Raft state.
-    """
+    """An input that appears only in journals of format 7; see `journal.old_votes`."""
 
     addresses: frozenset[ServerAddress]
 
 
 class Bootstrap(Value, frozen=True):
-    """Write the initial configuration. Valid only on a server with no existing state."""
+    """Write the initial configuration. Valid only on a server with no existing state.
+
+    `founders` are the log IDs of its servers, or none if one of them has no log ID.
+    """
 
     operation: Operation
     configuration: Configuration
+    founders: Founders = ()
 
 
 class Introduce(Value, frozen=True):

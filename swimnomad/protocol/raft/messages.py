@@ -2,16 +2,24 @@
 
 The fields are HashiCorp's, renamed. The codec adds `ProtocolVersion` and `Peers`, and encodes
 configurations. Snapshot data follows its request; see `ReceiveSnapshot`. `PreVote` and `Recall` are
-our own extensions, which Nomad 1.0.4 does not support.
+our own extensions, which Nomad 1.0.4 does not support. So are the fields `founders`, `admits` and
+`newcomer`, which `eligibility` explains; simulated products and earlier versions leave them unset.
 
 Source: hashicorp/raft v1.1.3, commands.go.
 """
 
 from __future__ import annotations
 
+from msgspec import UNSET, UnsetType
+
 from swimnomad.base.names import Value
 from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import ServerAddress, ServerId
+
+LogId = int
+"""The random number that identifies one server's log, for as long as that log is intact."""
+Founders = tuple[LogId, ...]
+"""The sorted log IDs of the servers that a cluster was bootstrapped with."""
 
 
 class AppendEntries(Value, frozen=True):
@@ -27,6 +35,8 @@ class AppendEntries(Value, frozen=True):
     previous_term: int = 0
     entries: tuple[LogEntry, ...] | None = None
     commit_index: int = 0
+    founders: Founders | UnsetType = UNSET
+    admits: LogId | UnsetType = UNSET
 
 
 class AppendEntriesReply(Value, frozen=True):
@@ -41,6 +51,7 @@ class AppendEntriesReply(Value, frozen=True):
     last_index: int
     success: bool
     retry_at_once: bool = False
+    newcomer: LogId | UnsetType = UNSET
 
 
 class RequestVote(Value, frozen=True):
@@ -54,18 +65,18 @@ class RequestVote(Value, frozen=True):
     last_index: int
     last_term: int
     is_transfer: bool = False
+    founders: Founders | UnsetType = UNSET
 
 
 class RequestVoteReply(Value, frozen=True):
     """A voter's reply to `RequestVote`. `term` is its term after handling the request.
 
-    With `if_unanimous`, the vote counts only if all voters choose this candidate. Servers that may
-    have lost entries set it; see `memory`.
+    `if_unanimous` appears only in journals up to format 7; see `journal.old_votes`.
     """
 
     term: int
     granted: bool
-    if_unanimous: bool = False
+    if_unanimous: bool | UnsetType = UNSET
 
 
 class PreVote(Value, frozen=True):
@@ -75,6 +86,7 @@ class PreVote(Value, frozen=True):
     candidate: ServerAddress
     last_index: int
     last_term: int
+    founders: Founders | UnsetType = UNSET
 
 
 class PreVoteReply(Value, frozen=True):
@@ -90,6 +102,7 @@ class InstallSnapshot(Value, frozen=True):
     term: int
     leader: ServerAddress
     snapshot: Snapshot
+    founders: Founders | UnsetType = UNSET
 
 
 class InstallSnapshotReply(Value, frozen=True):

@@ -40,8 +40,8 @@ Differences from the Raft thesis:
   must be in the latest committed configuration or a later one, be the leader of our term, or be
   listed by `Introduce`. The driver must introduce the servers it knows, or a server that missed
   several changes rejects its leader.
-* A voter that lost all or part of its log is sent it again. Until then its vote is conditional; see
-  `memory`.
+* A voter that has lost all or part of its log is sent it again, but does not count until a quorum
+  of the others has admitted it; see `eligibility`.
 
 Differences from hashicorp/raft in Nomad 1.0.4:
 
@@ -75,6 +75,7 @@ from swimnomad.protocol.raft.config import RaftConfig, heartbeat_gap
 from swimnomad.protocol.raft.context import Outgoing, RaftContext
 from swimnomad.protocol.raft.effects import Effect
 from swimnomad.protocol.raft.elections import Elections
+from swimnomad.protocol.raft.eligibility import Eligibility, GuardedEligibility
 from swimnomad.protocol.raft.events import NodeStopped, ReplyRefused
 from swimnomad.protocol.raft.following import Follower
 from swimnomad.protocol.raft.leadership import LeaderRole
@@ -88,7 +89,12 @@ from swimnomad.protocol.raft.snapshots import Snapshots
 from swimnomad.protocol.raft.stats import NodeStats, State
 from swimnomad.protocol.raft.stored import Stored
 from swimnomad.protocol.raft.transfer import LeadershipTransfer
-from swimnomad.protocol.raft.untrusted import check_request, check_sender, sender_of
+from swimnomad.protocol.raft.untrusted import (
+    check_committed,
+    check_request,
+    check_sender,
+    sender_of,
+)
 
 _REPLY_KINDS: Mapping[type, type] = MappingProxyType(
     {
@@ -108,7 +114,6 @@ _Command = (
     | inputs.RemoveServer
     | inputs.PromoteServer
     | inputs.TransferLeadership
-    | inputs.PrepareBootstrap
     | inputs.Bootstrap
     | inputs.Introduce
 )
@@ -122,20 +127,13 @@ class RaftNode:
         rng: The source of all randomness.
         stored: The persisted state, or None for a new server. The state machine must be restored
             from `stored.snapshot` before the first input.
-        recalls: Whether to check for lost entries; see `memory`. Disable only to replay a journal
-            that predates this check.
 
     Raises:
         UsageError: If the configuration is invalid or the persisted state is inconsistent.
     """
 
     def __init__(
-        self,
-        config: RaftConfig,
-        rng: random.Random,
-        stored: Stored | None = None,
-        *,
-        recalls: bool = True,
+        self, config: RaftConfig, rng: random.Random, stored: Stored | None = None
     ) -> None:
         config.validate()
         stored = Stored() if stored is None else stored
@@ -144,8 +142,7 @@ class RaftNode:
         deadlines = Deadlines(context)
         self._deadlines = deadlines
         self._replication = Followers(context)
-        self._memory = Memory(context, self._replication, stored.marks, recalls=recalls)
-        self._elections = Elections(context, self._memory)
+        self._eligibility, self._memory, self._elections = self._make_voting(stored)
         self._proposals = Proposals(context, deadlines)
         self._reads = Reads(context, self._replication, deadlines)
         self._transfer = LeadershipTransfer(context, self._replication, self._proposals)
@@ -162,14 +159,20 @@ class RaftNode:
         self._elections.on_elected = self._leadership.begin
         self._elections.on_deposed = self._leadership.end
         self._elections.on_leader = self._transfer.on_leader
-        self._follower = Follower(context, self._elections, commits, self._memory)
+        self._follower = Follower(
+            context, self._elections, commits, self._memory, self._eligibility
+        )
         self._snapshots = Snapshots(context, self._elections, self._proposals)
-        self._changes = Changes(context, self._replication, self._proposals)
+        self._changes = Changes(context, self._replication, self._proposals, self._eligibility)
         self._is_started = False
 
-    def trust_any_first_election(self) -> None:
-        """Turn off `Memory.guards_first_election`, to replay a journal that predates it."""
-        self._memory.guards_first_election = False
+    def _make_voting(self, stored: Stored) -> tuple[Eligibility, Memory, Elections]:
+        """Return the components that decide who may vote. Old journals replay with others."""
+        context = self._context
+        kind = GuardedEligibility if context.config.guards_identity else Eligibility
+        eligibility = kind(context, stored.standing or stored.first_standing())
+        memory = Memory(context, self._replication, eligibility, stored.marks)
+        return eligibility, memory, Elections(context, memory, eligibility)
 
     # --- for observers ----------------------------------------------------------------------------
 
@@ -183,9 +186,19 @@ class RaftNode:
         return self._context.state
 
     @property
-    def has_needed_all_votes(self) -> bool:
-        """Whether its last victory depended on servers that may have lost entries."""
-        return self._elections.has_needed_all_votes
+    def log_id(self) -> messages.LogId:
+        """The ID of this node's log, or 0 if it has none; see `eligibility`."""
+        return self._eligibility.standing.log_id
+
+    @property
+    def founders(self) -> messages.Founders:
+        """The log IDs of the servers that this node's cluster was bootstrapped with."""
+        return self._eligibility.standing.founders
+
+    @property
+    def is_newcomer(self) -> bool:
+        """Whether this node does not count until a leader has admitted it."""
+        return bool(self._eligibility.newcomer)
 
     @property
     def remembered_commit(self) -> int:
@@ -252,8 +265,10 @@ class RaftNode:
             latest_configuration=known.latest,
             latest_configuration_index=known.latest_index,
             is_configuration_committed=not known.is_changing,
-            owns_id=not context.aside and self._memory.copied is None,
+            owns_id=not context.aside and not self._eligibility.is_copy,
             settled_index=self._memory.settled_index,
+            log_id=self.log_id,
+            is_newcomer=self.is_newcomer,
         )
 
     # --- inputs -----------------------------------------------------------------------------------
@@ -344,6 +359,8 @@ class RaftNode:
                 self._stop("shut down")
             case inputs.Start():
                 raise UsageError("the node is already started")
+            case inputs.PrepareBootstrap():
+                raise UsageError("PrepareBootstrap is an input of an earlier version")
             case _:
                 self._on_command(incoming)
 
@@ -360,12 +377,8 @@ class RaftNode:
                 self._changes.start(command)
             case inputs.TransferLeadership():
                 self._transfer.start(command)
-            case inputs.PrepareBootstrap(addresses):
-                self._memory.prepare_bootstrap(addresses)
             case inputs.Bootstrap():
-                if self._changes.bootstrap(command):
-                    self._memory.on_bootstrap()
-                self._memory.ask()
+                self._changes.bootstrap(command)
             case inputs.Introduce(addresses, foreign):
                 most = self._context.config.introduced_max
                 self._context.introduced = frozenset(sorted(addresses)[:most])
@@ -396,6 +409,7 @@ class RaftNode:
         context.configurations.scan(context.log, context.commit_index)
         self._elections.wait_for_leader()
         self._snapshots.start()
+        self._eligibility.start()
         self._memory.start()
 
     def _on_stand_aside(self, command: inputs.StandAside) -> None:
@@ -454,6 +468,10 @@ class RaftNode:
         if isinstance(request, messages.Recall):
             problem = None  # A server at a new address must learn what it had acknowledged.
         problem = problem or check_request(context, request)
+        if not problem and isinstance(request, messages.AppendEntries | messages.InstallSnapshot):
+            problem = self._eligibility.leader_problem(request)
+            if not problem and (problem := check_committed(context, request)):
+                self._eligibility.on_conflict()
         if problem is not None:
             context.reject(ticket, sender, request, problem)
             return

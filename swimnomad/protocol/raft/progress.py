@@ -15,7 +15,9 @@ from __future__ import annotations
 
 import enum
 from collections import deque
+from typing import NamedTuple
 
+from swimnomad.protocol.raft.messages import LogId
 from swimnomad.protocol.raft.servers import Server
 
 
@@ -25,6 +27,20 @@ class Mode(enum.Enum):
     PROBE = "probe"
     REPLICATE = "replicate"
     SNAPSHOT = "snapshot"
+
+
+class Newcomer(NamedTuple):
+    """A follower that waits to be admitted; see `eligibility`.
+
+    Attributes:
+        log_id: The ID of its log.
+        entry: The index of the entry whose commit admits it.
+        seen_at: The time of its latest reply as a newcomer, in seconds.
+    """
+
+    log_id: LogId
+    entry: int
+    seen_at: float
 
 
 class Progress:
@@ -37,13 +53,14 @@ class Progress:
         appends: Request numbers of pending appends, oldest first.
         obsolete: Request numbers of appends that are no longer awaited.
         heartbeats: Request numbers of pending heartbeats, oldest first.
-        contact: Time of its last reply, in seconds.
+        contact: Time of its last reply that counted, in seconds.
         round: The latest heartbeat round that it answered.
         asked_at: Time of the last append sent to it, even an empty one, in seconds.
         sent_commit: The last commit index sent to it.
         known_commit: The highest commit index that it has acknowledged.
         failures: Number of failures since the last success.
         is_waiting: Whether the retry timer is set.
+        newcomer: What is known about it while its replies do not count, or None.
         until: Index of the configuration that removed it. Replication continues until it knows
             that this entry is committed, or it would keep requesting votes.
     """
@@ -58,6 +75,7 @@ class Progress:
         "known_commit",
         "match",
         "mode",
+        "newcomer",
         "next",
         "obsolete",
         "round",
@@ -81,4 +99,10 @@ class Progress:
         self.known_commit = 0
         self.failures = 0
         self.is_waiting = False
+        self.newcomer: Newcomer | None = None
         self.until: int | None = None
+
+    @property
+    def counted_match(self) -> int:
+        """The highest index for which it counts towards a quorum."""
+        return 0 if self.newcomer else self.match

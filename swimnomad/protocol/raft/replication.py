@@ -14,16 +14,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec import UNSET
+
 from swimnomad.protocol.raft.context import Outgoing, RaftContext
 from swimnomad.protocol.raft.events import PeerFailed, PeerForgot, PeerRecovered, ReplyRefused
-from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.log import EntryKind, LogEntry
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
     InstallSnapshot,
     InstallSnapshotReply,
 )
-from swimnomad.protocol.raft.progress import Mode, Progress
+from swimnomad.protocol.raft.progress import Mode, Newcomer, Progress
 from swimnomad.protocol.raft.servers import ServerAddress, ServerId
 from swimnomad.protocol.raft.timers import RetryReplication
 
@@ -117,7 +119,7 @@ class Followers:
         if previous_term is None or peer.next < context.log.first_index:
             self._send_snapshot(peer)
             return
-        entries = self._entries_from(peer.next)
+        entries, newcomer = self._entries_from(peer.next), peer.newcomer
         request = AppendEntries(
             context.term,
             context.config.address,
@@ -125,6 +127,8 @@ class Followers:
             previous_term,
             entries,
             context.commit_index,
+            context.founders,
+            newcomer.log_id if newcomer and newcomer.entry <= context.commit_index else UNSET,
         )
         last = previous + len(entries)
         number, outgoing = context.send(peer.server.address, request, previous, last)
@@ -151,7 +155,7 @@ class Followers:
         snapshot = context.snapshot
         assert snapshot is not None, "the log was compacted without a snapshot"
         self._forget_appends(peer)
-        request = InstallSnapshot(context.term, context.config.address, snapshot)
+        request = InstallSnapshot(context.term, context.config.address, snapshot, context.founders)
         last = snapshot.last_index
         number, outgoing = context.send(peer.server.address, request, last, last)
         outgoing.commit = last
@@ -162,7 +166,7 @@ class Followers:
         """Send a heartbeat to every follower and return the round number."""
         context = self._context
         self._round += 1
-        request = AppendEntries(context.term, context.config.address)
+        request = AppendEntries(context.term, context.config.address, founders=context.founders)
         for peer in self._peers.values():
             if len(peer.heartbeats) >= context.config.heartbeats_in_flight_max:
                 context.in_flight.pop(peer.heartbeats.popleft(), None)
@@ -207,7 +211,7 @@ class Followers:
     def on_append_reply(self, number: int, sent: Outgoing, reply: AppendEntriesReply) -> None:
         """Handle the reply to an append. Replies with a newer term are handled by the caller."""
         peer = self._peers[sent.to]
-        peer.contact = self._context.now
+        self._note_contact(peer, sent, reply)
         was_awaited = _remove(peer, number)
         if reply.success:
             peer.known_commit = max(peer.known_commit, sent.commit)
@@ -222,11 +226,12 @@ class Followers:
         """Handle a follower's reply to a heartbeat."""
         peer = self._peers[sent.to]
         context = self._context
-        peer.contact = context.now
+        self._note_contact(peer, sent, reply)
         peer.heartbeats.remove(number)
         if not reply.success:
             return
-        peer.round = max(peer.round, sent.round)
+        if not peer.newcomer:
+            peer.round = max(peer.round, sent.round)
         if peer.is_waiting:
             # The follower is reachable again, so end the backoff.
             self.on_retry(peer.server.address)
@@ -238,7 +243,8 @@ class Followers:
     def on_snapshot_reply(self, number: int, sent: Outgoing, reply: InstallSnapshotReply) -> None:
         """Handle a follower's reply to a snapshot."""
         peer = self._peers[sent.to]
-        peer.contact = self._context.now
+        if not peer.newcomer:
+            peer.contact = self._context.now
         was_awaited = _remove(peer, number)
         if reply.success:
             peer.known_commit = max(peer.known_commit, sent.commit)
@@ -255,6 +261,17 @@ class Followers:
                 self._drop(peer)
         elif _remove(peer, number):
             self._fail(peer, reason)
+
+    def _note_contact(self, peer: Progress, sent: Outgoing, reply: AppendEntriesReply) -> None:
+        """Record whether a follower counts, and start to admit it if it is a newcomer."""
+        context, known = self._context, peer.newcomer
+        if reply.newcomer:
+            is_known = known is not None and known.log_id == reply.newcomer
+            index = known.entry if known and is_known else context.append_own(EntryKind.NOOP)
+            peer.newcomer = Newcomer(reply.newcomer, index, context.now)
+        elif known is None or sent.at >= known.seen_at:
+            # The reply to an earlier request may be from the newcomer's predecessor.
+            peer.newcomer, peer.contact = None, context.now
 
     def _on_reached(self, peer: Progress, index: int) -> None:
         """Record that the follower's log matches ours up to `index`."""
@@ -349,7 +366,7 @@ class Followers:
     @property
     def quorum_match(self) -> int:
         """The highest index that is replicated on a quorum of voters."""
-        return int(self._quorum_value(self._context.log.last_index, "match"))
+        return int(self._quorum_value(self._context.log.last_index, "counted_match"))
 
     @property
     def quorum_round(self) -> int:
@@ -369,12 +386,12 @@ class Followers:
 
     @property
     def lagging(self) -> tuple[ServerId, ...]:
-        """The followers that fail, or have not confirmed this term and this configuration."""
+        """The followers that fail, do not count, or lack this term or this configuration."""
         needed = max(self._context.term_start, self._context.configurations.latest_index)
         return tuple(
             peer.server.id
             for peer in self._peers.values()
-            if peer.until is None and (peer.failures or peer.known_commit < needed)
+            if peer.until is None and (peer.failures or peer.newcomer or peer.known_commit < needed)
         )
 
 

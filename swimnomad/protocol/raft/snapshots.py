@@ -118,7 +118,7 @@ class Snapshots:
         if problem is not None:
             context.reject(ticket, request.leader, request, problem)
             return
-        self._elections.follow(request.term, request.leader)
+        self._elections.follow(request)
         if request.snapshot.last_index <= context.commit_index:
             context.answer(ticket, InstallSnapshotReply(context.term, True))
             return
@@ -157,7 +157,7 @@ class Snapshots:
             context.effects.append(DiscardSnapshot(ticket))
             context.answer(ticket, InstallSnapshotReply(context.term, not is_stale))
             return
-        self._elections.follow(request.term, request.leader)
+        self._elections.follow(request)
         self._adopt(ticket, snapshot)
         context.answer(ticket, InstallSnapshotReply(context.term, True))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import enum
 
 from swimnomad.base.names import Value
+from swimnomad.protocol.raft.messages import LogId
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress, ServerId
 
 
@@ -37,6 +38,8 @@ class NodeStats(Value, frozen=True):
         owns_id: Whether no other server is known to have this node's ID.
         settled_index: An index that covers everything committed before this node started, or 0
             if not yet known.
+        log_id: The ID of this node's log; see `eligibility`.
+        is_newcomer: Whether this node does not count until a leader has admitted it.
     """
 
     state: State
@@ -58,3 +61,5 @@ class NodeStats(Value, frozen=True):
     owns_id: bool
     settled_index: int
     lagging: tuple[ServerId, ...] = ()
+    log_id: LogId = 0
+    is_newcomer: bool = False

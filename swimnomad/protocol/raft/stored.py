@@ -2,11 +2,39 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.configurations import Configurations
 from swimnomad.protocol.raft.log import INDEX_MAX, MemoryLog, Snapshot
-from swimnomad.protocol.raft.messages import Mark
-from swimnomad.protocol.raft.servers import Configuration, ServerAddress
+from swimnomad.protocol.raft.messages import Founders, LogId, Mark
+from swimnomad.protocol.raft.servers import Configuration, ServerAddress, ServerId
+
+COPIED: Final[ServerId] = ""
+"""Server ID of the mark with which versions up to 0.9.0 flagged a copied log."""
+EMPTIED: Final[ServerId] = "(emptied)"
+"""Server ID of the mark with which they flagged a log that started empty and was incomplete."""
+
+
+class Standing(Value, frozen=True):
+    """What a server stores about its own log; see `eligibility`.
+
+    Attributes:
+        log_id: The log's ID, or 0 before the first start.
+        address: The server's Raft address at its latest start.
+        founders: The founders of the cluster that the log belongs to.
+        is_admitted: Whether a leader of that cluster has admitted this log, or an operator has.
+        is_copy: Whether another server has run with the original of this log.
+        home: The address at which the server counted, if nothing but a move has ended that.
+    """
+
+    log_id: LogId = 0
+    address: ServerAddress = ""
+    founders: Founders = ()
+    is_admitted: bool = False
+    is_copy: bool = False
+    home: ServerAddress = ""
 
 
 def check_sequence(written: int, acknowledged: int) -> None:
@@ -31,9 +59,10 @@ class Stored:
         snapshot: Metadata of the latest snapshot. The driver restores the state machine from it
             before the first input.
         marks: What each server is known to have acknowledged; see `memory`.
+        standing: What the server has stored about its log. None if it has stored nothing.
     """
 
-    __slots__ = ("log", "marks", "snapshot", "term", "voted_for")
+    __slots__ = ("log", "marks", "snapshot", "standing", "term", "voted_for")
 
     def __init__(
         self,
@@ -42,12 +71,20 @@ class Stored:
         log: MemoryLog | None = None,
         snapshot: Snapshot | None = None,
         marks: tuple[Mark, ...] = (),
+        standing: Standing | None = None,
     ) -> None:
         self.term = term
         self.voted_for = voted_for
         self.log = MemoryLog() if log is None else log
         self.snapshot = snapshot
         self.marks = marks
+        self.standing = standing
+
+    def first_standing(self) -> Standing:
+        """Return the standing of a new server, or of one whose data an earlier version wrote."""
+        flags = {mark.server for mark in self.marks} & {COPIED, EMPTIED}
+        has_log = bool(self.log.last_index or self.snapshot)
+        return Standing(is_admitted=has_log and not flags, is_copy=has_log and COPIED in flags)
 
     @property
     def configuration(self) -> Configuration:

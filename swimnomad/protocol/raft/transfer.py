@@ -62,7 +62,7 @@ class LeadershipTransfer:
             if peer.server.is_voter and peer.until is None
             if command.target in (None, peer.server.id)
         ]
-        return max(candidates, key=lambda peer: peer.match, default=None)
+        return max(candidates, key=lambda peer: peer.counted_match, default=None)
 
     def advance(self) -> None:
         """Send `TimeoutNow` to the target once its log has caught up."""

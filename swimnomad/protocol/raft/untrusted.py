@@ -6,6 +6,8 @@ changes, so a rejected request has no effect.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.log import INDEX_MAX, EntryKind, LogEntry
 from swimnomad.protocol.raft.messages import (
@@ -56,6 +58,9 @@ def check_sender(context: RaftContext, sender: ServerAddress) -> str | None:
 
 def check_request(context: RaftContext, request: Request) -> str | None:
     """Return the reason a request is invalid, or None if it passes the sanity checks."""
+    founders, most = getattr(request, "founders", None) or (), context.config.servers_max
+    if len(founders) > most:
+        return f"expected at most {most} founders, got {len(founders)}"
     match request:
         case AppendEntries():
             return _check_append(context, request)
@@ -98,7 +103,7 @@ def _check_append(context: RaftContext, request: AppendEntries) -> str | None:
         return f"invalid commit index {request.commit_index}"
     entries = request.entries
     if not entries:
-        return _check_previous(context, request)
+        return None
     config = context.config
     if len(entries) > config.received_entries_max:
         return f"expected at most {config.received_entries_max} entries, got {len(entries)}"
@@ -116,7 +121,7 @@ def _check_append(context: RaftContext, request: AppendEntries) -> str | None:
             problem = _check_configuration(context, entry)
             if problem:
                 return problem
-    return _check_previous(context, request) or _check_overlap(context, request)
+    return None
 
 
 def _check_configuration(context: RaftContext, entry: LogEntry) -> str | None:
@@ -124,32 +129,6 @@ def _check_configuration(context: RaftContext, entry: LogEntry) -> str | None:
         return f"entry {entry.index} has a type that does not match its payload"
     problem = problem_of(entry.configuration, context.config.servers_max)
     return f"invalid configuration at index {entry.index}: {problem}" if problem else None
-
-
-def _check_previous(context: RaftContext, request: AppendEntries) -> str | None:
-    index = request.previous_index
-    if request.entries is None or not 0 < index <= context.commit_index:
-        return None
-    # A deposed leader may conflict with newer commits, but still needs a reply with the new term.
-    if request.term < context.term:
-        return None
-    local_term = context.term_at(index)
-    if local_term is None or local_term == request.previous_term:
-        return None
-    return f"committed entry {index} has term {local_term}, not {request.previous_term}"
-
-
-def _check_overlap(context: RaftContext, request: AppendEntries) -> str | None:
-    """Return an error if the entries conflict with committed ones, else None."""
-    if request.previous_index >= context.commit_index or request.term < context.term:
-        return None
-    for entry in request.entries or ():
-        if entry.index > context.commit_index:
-            break
-        local_term = context.term_at(entry.index)
-        if local_term is not None and local_term != entry.term:
-            return f"committed entry {entry.index} has term {local_term}, not {entry.term}"
-    return None
 
 
 def _check_snapshot(context: RaftContext, request: InstallSnapshot) -> str | None:
@@ -165,13 +144,27 @@ def _check_snapshot(context: RaftContext, request: InstallSnapshot) -> str | Non
     if not 0 <= snapshot.size <= context.config.snapshot_bytes_max:
         return f"invalid snapshot size {snapshot.size} (limit {context.config.snapshot_bytes_max})"
     problem = problem_of(snapshot.configuration, context.config.servers_max)
-    if problem:
-        return f"invalid snapshot configuration: {problem}"
-    if snapshot.last_index > context.commit_index or request.term < context.term:
+    return f"invalid snapshot configuration: {problem}" if problem else None
+
+
+def check_committed(context: RaftContext, request: AppendEntries | InstallSnapshot) -> str | None:
+    """Return which committed entry a valid request conflicts with, or None."""
+    # A deposed leader may conflict with newer commits, but still needs a reply with the new term.
+    if request.term < context.term:
         return None
-    local_term = context.term_at(snapshot.last_index)
-    if local_term not in (None, snapshot.last_term):
-        return (
-            f"committed entry {snapshot.last_index} has term {local_term}, not {snapshot.last_term}"
-        )
+    committed = context.known_commit
+    for index, term in _claims(request):
+        if index > committed:
+            break
+        if index and (local_term := context.term_at(index)) not in (None, term):
+            return f"committed entry {index} has term {local_term}, not {term}"
     return None
+
+
+def _claims(request: AppendEntries | InstallSnapshot) -> Iterator[tuple[int, int]]:
+    """Yield the index and the term of each entry that a request names, in order."""
+    if isinstance(request, InstallSnapshot):
+        yield request.snapshot.last_index, request.snapshot.last_term
+    elif request.entries is not None:
+        yield request.previous_index, request.previous_term
+        yield from ((entry.index, entry.term) for entry in request.entries)

@@ -16,12 +16,19 @@ from swimnomad.protocol.raft.effects import (
     PersistCompaction,
     PersistEntries,
     PersistSnapshot,
+    PersistStanding,
     PersistTerm,
     PersistTruncation,
     Restore,
 )
 
-CHANGES: Final = (PersistTerm, PersistEntries, PersistTruncation, PersistCompaction)
+CHANGES: Final = (
+    PersistTerm,
+    PersistStanding,
+    PersistEntries,
+    PersistTruncation,
+    PersistCompaction,
+)
 """The members of the `Change` union, for use with `isinstance`."""
 WRITE_ENTRIES_MAX: Final = 4096
 WRITE_BYTES_MAX: Final = 16 * 1024 * 1024

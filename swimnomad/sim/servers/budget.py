@@ -12,16 +12,15 @@ from itertools import combinations
 
 from swimnomad.base.prose import plural
 from swimnomad.nomad.server_core.identity import migrated_id
-from swimnomad.protocol.raft.memory import COPIED, EMPTIED
 from swimnomad.protocol.raft.messages import (
     AppendEntriesReply,
+    Founders,
     Reply,
     Request,
     RequestVote,
     RequestVoteReply,
 )
 from swimnomad.protocol.raft.servers import Configuration, ServerId
-from swimnomad.protocol.raft.stats import State
 from swimnomad.sim.excess import Excess
 from swimnomad.sim.schedule import Schedule
 from swimnomad.sim.servers.disk import Disk
@@ -43,7 +42,6 @@ class _Machine:
     has_new_id: bool = False
     is_original: bool = False
     """Whether it started without a log, and has kept its disk and its ID since."""
-    has_restarted: bool = False
 
     @property
     def may_lag(self) -> bool:
@@ -52,7 +50,8 @@ class _Machine:
 
     @property
     def is_flagged(self) -> bool:
-        return any(mark.server in (COPIED, EMPTIED) for mark in self.disk.marks)
+        """Return whether it knows that it must not vote."""
+        return self.server.node.is_newcomer
 
 
 class FaultBudget:
@@ -64,6 +63,7 @@ class FaultBudget:
         self._region, self._schedule, self._history = region, schedule, history
         self._excesses = excesses
         self._machines: dict[str, _Machine] = {}
+        self._founders: set[Founders] = set()
 
     def note_boot(self, server: SimServer, disk: Disk) -> None:
         """Compare a new process with the previous one on its machine."""
@@ -74,14 +74,14 @@ class FaultBudget:
             machine.impostor = "a copy of another server's disk" if has_log else ""
             machine.is_original = not has_log
             return
-        was, machine.has_restarted = before.server.node.config, True
+        was = before.server.node.config
         machine.has_new_id = self._id_of(was.id) != own or before.may_lag
         is_same = before.disk_number == disk.number and self._id_of(was.id) == own
         machine.is_original = before.is_original and is_same
         if before.disk_number != disk.number:
             machine.impostor = "an older copy of its disk" if has_log else ""
             self._note_forgotten(before.server)
-        elif self._id_of(was.id) != own and self._votes(own) and not self._is_sure_voter(before):
+        elif server.settings.is_upstream and self._id_of(was.id) != own and self._votes(own):
             machine.impostor = "another voter's address" if has_log else ""
         elif not before.server.status.settled_index:
             machine.impostor = before.impostor
@@ -97,10 +97,8 @@ class FaultBudget:
     def note_message(self, name: str, message: Request | Reply) -> None:
         """Check a message that a server sends."""
         if type(message) is RequestVote and message.last_index == 1:
-            self._review_bootstrap()
+            self._review_bootstrap(message.founders or ())
         machine = self._machines.get(name)
-        if machine is not None and type(message) is RequestVote:
-            self._review_candidate(machine)
         if machine is None or not machine.impostor or machine.is_flagged:
             return
         is_vote = type(message) is RequestVote or (
@@ -115,14 +113,6 @@ class FaultBudget:
     def _note_forgotten(self, before: SimServer) -> None:
         if before.settings.is_upstream and self._votes(self._id_of(before.node.config.id)):
             self._exceed(f"the voter {before.name} lost its disk", risks_data=True)
-        for other in (machine.server for machine in self._machines.values()):
-            if (
-                other.node.state is State.LEADER
-                and other.term < before.term
-                and not other.loop.has_ended
-            ):
-                text = f"{before.name} lost its disk before the deposed {other.name} stepped down"
-                self._exceed(text, risks_data=True)
 
     def note_loss(self) -> None:
         """Count the voters again, after one may have been lost or was removed by an operator."""
@@ -132,22 +122,16 @@ class FaultBudget:
     def _review(self) -> None:
         machines = self._machines.values()
         intact = self._ids(filter(self._is_intact, machines))
-        originals = self._ids(one for one in machines if one.is_original)
+        founders = self._ids(one for one in machines if self._is_founder(one))
         lagging = self._ids(one for one in machines if one.may_lag)
-        if not self._history.committed:
-            # After a restart, a candidate in the first election needs all votes.
-            lagging |= self._ids(one for one in machines if one.has_restarted)
         moved = self._unrecognizable()
         for peers in self._history.current_configurations():
             voters = self._voters(peers)
-            missing = voters - intact
-            if missing <= originals and not voters & moved:
-                continue  # Nothing was forgotten, and a unanimous election is possible.
-            lost = len(missing | (voters & (lagging | moved)))
+            # A founder has forgotten nothing, and counts even without a log.
+            lost = len((voters - intact - founders) | (voters & (lagging | moved)))
             if len(voters) - lost < peers.quorum:
                 text = f"{lost} of {plural(len(voters), 'voter')} lacked their log or their Raft ID"
-                has_data = bool(self._history.leaders)
-                self._exceed(text, risks_data=has_data and len(missing) >= peers.quorum)
+                self._exceed(text, risks_data=False)
 
     def _unrecognizable(self) -> set[ServerId]:
         """Return the migrated servers that a peer of Raft protocol 2 lists at another address."""
@@ -161,32 +145,25 @@ class FaultBudget:
         configs = (node.config for node in nodes)
         return {one.id for one in configs if listed.get(one.id, one.address) != one.address}
 
-    def _review_candidate(self, candidate: _Machine) -> None:
-        """Notice a candidate whose outdated peers have all lost their disks."""
-        peers = candidate.server.node.configuration
-        if self._voters(peers) in map(self._voters, self._history.current_configurations()):
-            return
-        others = [one for one in self._machines.values() if one is not candidate]
-        emptied = {one.server.node.config.address for one in others if not self._is_intact(one)}
-        own = candidate.server.node.config.id
-        if all(voter.address in emptied for voter in peers.voters if voter.id != own):
-            name = candidate.server.name
-            self._exceed(f"all other voters that {name} knew had lost their logs", risks_data=True)
-
-    def _review_bootstrap(self) -> None:
-        for one, other in combinations(self._history.bootstraps, 2):
-            if len(self._voters(one) | self._voters(other)) >= one.quorum + other.quorum:
+    def _review_bootstrap(self, founders: Founders) -> None:
+        """Notice two first elections whose quorums need not overlap."""
+        if founders:
+            self._founders.add(founders)
+        groups: list[set[object]] = [set(one) for one in self._founders]
+        groups = groups or [set(self._voters(one)) for one in self._history.bootstraps]
+        for one, other in combinations(groups, 2):
+            if len(one | other) >= (len(one) // 2 + 1) + (len(other) // 2 + 1):
                 self._exceed("two separate groups of servers bootstrapped", risks_data=True)
+
+    def _is_founder(self, machine: _Machine) -> bool:
+        """Return whether a server may vote without a log, in every cluster that may exist."""
+        clusters = {one.server.node.founders for one in self._machines.values()} - {()}
+        return machine.is_original and all(machine.server.node.log_id in one for one in clusters)
 
     def _is_intact(self, machine: _Machine) -> bool:
         first_useful = 2 if self._history.committed else 1
         has_log = machine.disk.base + len(machine.disk.entries) >= first_useful
         return has_log and not machine.is_flagged and not machine.impostor
-
-    def _is_sure_voter(self, machine: _Machine) -> bool:
-        own = self._id_of(machine.server.node.config.id)
-        known = self._history.current_configurations()
-        return self._is_intact(machine) and all(own in self._voters(peers) for peers in known)
 
     def _has_twin(self, machine: _Machine) -> bool:
         own = machine.server.node.config.id

@@ -24,12 +24,13 @@ from swimnomad.protocol.raft.effects import (
     Change,
     PersistCompaction,
     PersistEntries,
+    PersistStanding,
     PersistTerm,
     PersistTruncation,
 )
 from swimnomad.protocol.raft.log import LogEntry, MemoryLog, Snapshot
 from swimnomad.protocol.raft.messages import Mark
-from swimnomad.protocol.raft.stored import Stored, check_sequence
+from swimnomad.protocol.raft.stored import Standing, Stored, check_sequence
 
 SYNC_TIME: Final = 0.001
 """Seconds per write on a healthy disk, typical of a shared SSD."""
@@ -51,6 +52,7 @@ class DiskCopy(NamedTuple):
     entries: tuple[LogEntry, ...]
     snapshots: dict[Snapshot, bytes]
     marks: tuple[Mark, ...]
+    standing: Standing | None
 
 
 class Disk:
@@ -60,13 +62,13 @@ class Disk:
         number: Incremented when the disk is wiped or restored, which loses the server's votes and
             acknowledged entries.
         marks: The server's stored peer metadata.
-        observer: Called with each change just before it becomes durable.
+        observer: Called with each change and each snapshot just before it becomes durable.
         on_delay: Called when the duration of writes has changed.
     """
 
     def __init__(self, rng: random.Random, note: Note) -> None:
         self.number = 1
-        self.observer: Callable[[Change], None] | None = None
+        self.observer: Callable[[Change | Snapshot], None] | None = None
         self.on_delay: Callable[[], None] = lambda: None
         self._rng = rng
         self._note = note
@@ -86,6 +88,7 @@ class Disk:
         self.entries: list[LogEntry] = []
         self.snapshots: dict[Snapshot, bytes] = {}
         self.marks: tuple[Mark, ...] = ()
+        self.standing: Standing | None = None
         self.addresses: list[str] = []
         """The Raft addresses at which the server has run, oldest first."""
         self._written = 0
@@ -166,6 +169,7 @@ class Disk:
                 MemoryLog(self.entries, self.base),
                 self.snapshot,
                 self.marks,
+                self.standing,
             )
             stored.check()
         except UsageError as error:
@@ -198,6 +202,8 @@ class Disk:
         newest = self.snapshot
         if newest is not None and newest.last_index >= snapshot.last_index:
             return
+        if self.observer is not None:
+            self.observer(snapshot)
         self.snapshots[snapshot] = contents
         while len(self.snapshots) > SNAPSHOTS_KEPT:
             del self.snapshots[next(iter(self.snapshots))]
@@ -230,14 +236,16 @@ class Disk:
         """Return a copy of the durable state, to be restored with `put_back`."""
         snapshots = dict(self.snapshots)
         entries = tuple(self.entries)
-        return DiskCopy(self.term, self.voted_for, self.base, entries, snapshots, self.marks)
+        return DiskCopy(
+            self.term, self.voted_for, self.base, entries, snapshots, self.marks, self.standing
+        )
 
     def put_back(self, copy: DiskCopy) -> None:
         """Restore an earlier copy, losing all votes and entries stored since."""
         self.wipe()
         self.term, self.voted_for, self.base = copy.term, copy.voted_for, copy.base
         self.entries, self.snapshots = list(copy.entries), dict(copy.snapshots)
-        self.marks = copy.marks
+        self.marks, self.standing = copy.marks, copy.standing
 
     def _write(self, change: Change) -> None:
         if self.observer is not None:
@@ -245,6 +253,8 @@ class Disk:
         match change:
             case PersistTerm(term, voted_for):
                 self.term, self.voted_for = term, voted_for
+            case PersistStanding(standing):
+                self.standing = standing
             case PersistEntries(entries):
                 assert not entries or entries[0].index == self.base + len(self.entries) + 1
                 self.entries += entries

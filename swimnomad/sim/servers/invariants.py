@@ -12,17 +12,18 @@ checked whenever something becomes visible: when it is sent, written, applied or
                            same state
     commit-index           the commit index never decreases while a process runs
     acknowledged-write     an acknowledged write is present at the acknowledged index
+    kept-writes            a server never erases an acknowledged write from its disk
     certainly-not          a write reported as definitely failed is never applied
     fresh-reads            a read reflects all writes acknowledged before it started
 
 Entry 1 is exempt from the comparisons, since each server that bootstraps writes its own. `budget`
-says whether a run's faults were too severe for the invariants to apply.
+says whether a run's faults were too severe for an invariant to apply.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from zlib import crc32
 
@@ -30,7 +31,7 @@ from swimnomad.base.names import Operation
 from swimnomad.nomad.server_core.identity import migrated_peers
 from swimnomad.protocol.raft.effects import Event
 from swimnomad.protocol.raft.events import OperationFailed, ProposalDone, ReadReady
-from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     Reply,
@@ -41,12 +42,15 @@ from swimnomad.protocol.raft.messages import (
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration
 from swimnomad.protocol.raft.stats import State
+from swimnomad.sim.servers.disk import Disk
 
 Report = Callable[[str, str, str, str], None]
 """Violation callback, given the invariant, the server, and the expected and actual values."""
 
 Key = tuple[str, Operation]
 """Identifies a command by the process that received it and its operation number."""
+Position = tuple[int, int]
+"""The index and the term of an entry."""
 
 
 class RaftInvariants:
@@ -70,7 +74,7 @@ class RaftInvariants:
         self._votes: dict[tuple[str, int], str] = {}
         self._supporters: Counter[tuple[str, int]] = Counter()
         self._disk_terms: dict[str, int] = {}
-        self._entries: dict[tuple[int, int], tuple[LogEntry, int]] = {}
+        self._entries: dict[Position, tuple[LogEntry, int]] = {}
         self._states: dict[int, int] = {}
         self._commit_terms: dict[int, int] = {}
         self._configuration: Configuration | None = None
@@ -79,6 +83,7 @@ class RaftInvariants:
         self._proposed: dict[Key, bytes] = {}
         self._reads: dict[Key, int] = {}
         self._newest_acknowledged = 0
+        self._writes: dict[Position, bytes] = {}
         # Per payload: proposals that may have succeeded, and how often it was applied.
         self._possible: Counter[bytes] = Counter()
         self._applied: Counter[bytes] = Counter()
@@ -160,7 +165,7 @@ class RaftInvariants:
 
     def note_answered(self, server: str, reply: Reply, request: object) -> None:
         """Record the vote in an outgoing reply, if there is one."""
-        if isinstance(reply, RequestVoteReply) and (reply.granted or reply.if_unanimous):
+        if isinstance(reply, RequestVoteReply) and reply.granted:
             assert isinstance(request, RequestVote)
             self._note_vote(server, request.term, request.candidate)
 
@@ -192,6 +197,40 @@ class RaftInvariants:
                 expected = f"term {known[1]} before entry {entry.index} of term {entry.term}"
                 self._break("log-matching", server, expected, f"term {previous}")
             previous = entry.term
+
+    def note_truncation(self, server: str, first: int, disk: Disk) -> None:
+        """Check the entries from index `first` that a server is about to delete."""
+        covered = disk.snapshot.last_index if disk.snapshot else 0
+        deleted = (entry for entry in disk.entries if entry.index >= max(first, covered + 1))
+        self._check_kept(server, self._writes_among(deleted))
+
+    def note_snapshot(self, server: str, snapshot: Snapshot, disk: Disk) -> None:
+        """Check that a new snapshot contains the writes that it replaces on a disk."""
+        held = self._writes_among(one for one in disk.entries if one.index <= snapshot.last_index)
+        if disk.snapshot is not None:
+            held |= self._writes.keys() & self._positions_in(disk.snapshot)
+        self._check_kept(server, held.difference(self._positions_in(snapshot)))
+
+    def _writes_among(self, entries: Iterable[LogEntry]) -> set[Position]:
+        writes = self._writes
+        return {
+            (one.index, one.term)
+            for one in entries
+            if writes.get((one.index, one.term)) == one.data
+        }
+
+    def _positions_in(self, snapshot: Snapshot) -> Iterator[Position]:
+        """Yield the entries that a snapshot was made from, last first."""
+        position = snapshot.last_index, snapshot.last_term
+        while known := self._entries.get(position):
+            yield position
+            position = position[0] - 1, known[1]
+
+    def _check_kept(self, server: str, erased: set[Position]) -> None:
+        if erased:
+            index, term = min(erased)
+            expected = f"the acknowledged entry {index} of term {term} to stay on its disk"
+            self._break("kept-writes", server, expected, "another leader's log in its place")
 
     # --- the state machine ------------------------------------------------------------------------
 
@@ -232,7 +271,7 @@ class RaftInvariants:
         """Record the latest acknowledged index at the start of a read."""
         self._reads[key] = self._newest_acknowledged
 
-    def note_outcome(self, key: Key, event: Event, applied: int) -> None:
+    def note_outcome(self, key: Key, event: Event, applied: int, node: RaftNode) -> None:
         """Check the outcome of a command on a server that has applied up to `applied`."""
         server = key[0]
         match event:
@@ -241,6 +280,7 @@ class RaftInvariants:
                 data = self._proposed.pop(key, None)
                 if data is not None:
                     self.acknowledged[index] = data
+                    self._writes[index, node.log.term_at(index) or node.term] = data
                     entry = self.committed.get(index)
                     if entry is None or entry.data != data:
                         found = "no applied entry" if entry is None else _shown(entry)

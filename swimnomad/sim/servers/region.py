@@ -10,7 +10,12 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from swimnomad.nomad.gossip.peers import ServerAdded, ServerRemoved
-from swimnomad.nomad.server_core.identity import migrated_marks, migrated_own_id, migrated_peers
+from swimnomad.nomad.server_core.identity import (
+    migrated_marks,
+    migrated_own_id,
+    migrated_peers,
+    migrated_standing,
+)
 from swimnomad.nomad.state.commands import decode_command
 from swimnomad.protocol.raft.effects import PersistCompaction, PersistEntries, PersistTerm
 from swimnomad.protocol.raft.log import LogEntry, Snapshot
@@ -95,7 +100,7 @@ class Servers:
         )
         copy.finish()
         copy.snapshots.update(origin.snapshots)
-        copy.marks = origin.marks
+        copy.marks, copy.standing = origin.marks, origin.standing
 
     def invariants(self, region: str) -> RaftInvariants | None:
         """Return a region's invariant checker, or None if checking is disabled."""
@@ -160,7 +165,9 @@ class Servers:
         if disk.copy() == before:
             return node_id
         disk.marks = migrated_marks(region, peers, disk.marks)
-        return migrated_own_id(region, peers, node_id, reversed(disk.addresses)) or node_id
+        own_id = migrated_own_id(region, peers, node_id, reversed(disk.addresses))
+        disk.standing = disk.standing and migrated_standing(region, disk.standing, own_id)
+        return own_id or node_id
 
     def on_gossip(self, node: str, event: Event) -> None:
         """Forward a gossip event to the node's server."""

@@ -47,6 +47,7 @@ from swimnomad.protocol.raft.effects import (
     Event,
     PersistEntries,
     PersistTerm,
+    PersistTruncation,
     ReceiveSnapshot,
     Send,
 )
@@ -57,7 +58,7 @@ from swimnomad.protocol.raft.events import (
     ReadReady,
     TransferDone,
 )
-from swimnomad.protocol.raft.log import EntryKind
+from swimnomad.protocol.raft.log import EntryKind, Snapshot
 from swimnomad.protocol.raft.messages import InstallSnapshot, Refusal, Reply, Request
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.stored import Stored
@@ -373,7 +374,7 @@ class SimServer(ConsensusView):
 
     def _serve(self, request: Any, visitor: Visitor) -> None:  # noqa: ANN401 - any RPC request
         if isinstance(request, Request):
-            if problem := self.core.check_recipient(visitor.recipient, request):
+            if problem := self.core.check_recipient(visitor.recipient):
                 self.port.answer(visitor, Refusal(problem))
                 return
             ticket = raft.Ticket(next(self._tickets))
@@ -461,12 +462,16 @@ class SimServer(ConsensusView):
             for observer in self._place.observers:
                 observer(self._world.now, self.name, event)
 
-    def _note_written(self, change: Change) -> None:
+    def _note_written(self, change: Change | Snapshot) -> None:
         """Check the invariants for a change that is about to become durable."""
         watch, name = self._watch, self._watched_name
         assert watch is not None
         if isinstance(change, PersistTerm):
             watch.note_disk_term(name, change.term)
+        elif isinstance(change, PersistTruncation):
+            watch.note_truncation(name, change.first, self._disk)
+        elif isinstance(change, Snapshot):
+            watch.note_snapshot(name, change, self._disk)
         elif isinstance(change, PersistEntries):
             previous = self._disk.last_term
             if previous is not None:
@@ -474,4 +479,6 @@ class SimServer(ConsensusView):
 
     def _note_outcome(self, number: Operation, event: Event) -> None:
         if self._watch is not None:
-            self._watch.note_outcome((self._process_name, number), event, self.applied_index)
+            self._watch.note_outcome(
+                (self._process_name, number), event, self.applied_index, self.node
+            )

@@ -27,7 +27,7 @@ class RaftSettings(Value, frozen=True):
 
     multiplier: float = 1.0
     autopilot: AutopilotConfig = AutopilotConfig()
-    protocol: int = 2
+    protocol: int = 3
     limits: Mapping[str, Any] = msgspec.field(default_factory=dict)
     transfers: bool = True
     is_upstream: bool = False

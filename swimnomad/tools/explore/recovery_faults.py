@@ -27,6 +27,8 @@ class Draft:
     cluster: ScenarioCluster
     kinds: list[str]
     names: list[str]
+    keeper: str
+    """The node that keeps its disk. If all servers lose theirs, they bootstrap a new cluster."""
     target: Targets = ()
     """The node of the next fault."""
     extras: int = 0
@@ -51,7 +53,7 @@ def _restart(draft: Draft, kind: str) -> list[StepKind]:
         ("empty-log", "empty-log"),
         ("empty-data", "empty"),
     ):
-        if name in chosen:
+        if name in chosen and draft.keeper not in draft.target:
             changes["data"] = data
     if "new-address" in chosen:
         changes["address"] = "new"
@@ -76,7 +78,7 @@ def _start(draft: Draft, copy_of: str = "") -> list[StepKind]:
 def _replace(draft: Draft) -> list[StepKind]:
     if len(draft.names) <= 2:
         return []
-    draft.names.remove(name := draft.pick(*draft.names))
+    draft.names.remove(name := draft.pick(*(one for one in draft.names if one != draft.keeper)))
     ways: tuple[Literal["kill", "leave"], ...] = ("kill", "leave")
     return [nodes.ReplaceStep((name,), how=draft.pick(*ways))]
 

@@ -2,7 +2,7 @@
 
 Each run picks a few kinds of fault, a size, a Raft protocol and one of the usual configurations.
 After a fault that costs a voter, the next such fault mostly waits for the recovery, as a careful
-operator would. The simulator notices the runs that exceed the servers' promise nevertheless.
+operator would. The simulator notices the runs that lose their quorum nevertheless.
 
 A step may find its node in the wrong state, since faults follow Raft's events. The run continues.
 """
@@ -55,7 +55,8 @@ def random_recovery_scenario(
     if "upgrade" in repertoire.faults and _has_address_ids(cluster) and rng.random() < 0.3:
         kinds.append("upgrade")
     *first, recover = base.steps
-    draft = Draft(rng, cluster, kinds, list(cluster.node_regions))
+    names = list(cluster.node_regions)
+    draft = Draft(rng, cluster, kinds, names, keeper=rng.choice(names))
     schedule = _Schedule(draft, repertoire, replace(recover, id="", at=None))
     schedule.add_opening()
     for _ in range(rng.randint(1, 7)):

@@ -31,6 +31,8 @@ RECOVERY_FAULTS = (
     *(*RESTARTS, *OPERATIONS, "disk", "announce", "copy"),
 )
 """The faults for a scenario that `requires_recovery`."""
+MISTAKES = ("older-data", "copy")
+"""What an operator must not do, because no server can always notice it."""
 
 
 class Baseline(Value, frozen=True):
@@ -91,7 +93,9 @@ def repertoire_of(
             known = choices(name, possible)
             raise UsageError(f"{name!r} is not a fault of this cluster; expected one of {known}")
     unusual = set() if baseline.sends_udp or not is_service else set(UDP_FAULTS)
-    if is_service:
+    if requires_recovery(base):
+        unusual.update(MISTAKES)
+    elif is_service:
         unusual.update(GROWTH_FAULTS)
     elif cluster.runs_own_code and not _has_interchangeable_nodes(cluster):
         unusual.add("start")  # A new node would have no role.

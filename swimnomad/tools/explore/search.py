@@ -86,8 +86,8 @@ class SearchReport:
         unconfirmed: The violations that did not happen again in a replay.
         injected: How often each fault was injected; with tests, only before they had finished.
         dropped_steps: The generated steps that were left out because they could not be applied.
-        excessive: The runs whose faults exceeded what the servers promise to survive.
-        excessive_failures: Those of them that then failed, which is not reported as a violation.
+        stayed_down: The runs in which the servers lost their quorum, and waited for an operator.
+        excessive_failures: The runs that lost data after a fault that no server can notice.
         undecided: The runs that ended before their member lists were required to converge.
         difference: Where two runs with one seed first differed; empty if they did not.
         log_difference: The first log line that differed, if nothing else did.
@@ -103,7 +103,7 @@ class SearchReport:
     repertoire: Repertoire | None = None
     injected: Counter[str] = field(default_factory=Counter)
     dropped_steps: int = 0
-    excessive: int = 0
+    stayed_down: int = 0
     excessive_failures: int = 0
     undecided: int = 0
     logged_errors: int = 0
@@ -264,7 +264,7 @@ def _count(report: SearchReport, trial: Trial, own_steps: int) -> None:
     report.cut_short += bool(outcome.cut_short)
     report.first_cut_short = report.first_cut_short or outcome.cut_short
     report.dropped_steps += trial.dropped + outcome.step_ends.count(math.inf)
-    report.excessive += outcome.is_excessive
+    report.stayed_down += outcome.has_stayed_down
     report.excessive_failures += outcome.is_excessive_failure
     report.undecided += outcome.is_undecided
     report.logged_errors += outcome.logged_errors

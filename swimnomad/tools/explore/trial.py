@@ -27,7 +27,7 @@ from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import wrong_views
 from swimnomad.scenario.steps.base.kinds import Scenario, word_of
 from swimnomad.scenario.steps.servers import RecoverStep
-from swimnomad.sim.invariants import RAFT_INVARIANTS
+from swimnomad.sim.invariants import KEPT_WRITES, RAFT_INVARIANTS
 
 LINEARIZABLE = "linearizable"
 """Failure name for a non-linearizable history of client operations."""
@@ -69,10 +69,10 @@ class TrialOutcome(Value, frozen=True):
     tests_end: float | None = None
     """When the last test finished, in seconds; None without tests, or if one did not."""
     logged_errors: int = 0
-    is_excessive: bool = False
-    """Whether the faults exceeded what the servers promise to survive."""
+    has_stayed_down: bool = False
+    """Whether the servers lost their quorum and waited for an operator, as they should."""
     is_excessive_failure: bool = False
-    """Whether the run has failed for that reason."""
+    """Whether the run lost data after a fault that no server can notice."""
     is_undecided: bool = False
     """Whether the run has ended before its member lists were required to converge."""
 
@@ -134,6 +134,7 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
             wrong = wrong_views(facts.lists.converged, facts)
             failure = BrokenInvariant(DIVERGED, f"{calm:.0f} s after the last fault, {wrong}")
     tests = [check.passed for check in result.checks if check.name == UNFINISHED]
+    excused = set() if failure else {one.invariant for one, _ in violations}
     outcome = TrialOutcome(
         failure,
         cut_short,
@@ -146,8 +147,8 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
         has_membership=facts.lists.has_membership,
         tests_end=max(facts.apps.finished.values()) if tests and all(tests) else None,
         logged_errors=facts.apps.logged,
-        is_excessive=bool(backend.excesses()),
-        is_excessive_failure=bool(violations) and failure is None,
+        has_stayed_down=excused == {UNRECOVERED},
+        is_excessive_failure=bool(excused - {UNRECOVERED}),
     )
     return outcome, rest
 
@@ -156,8 +157,11 @@ def _violations(run: Run[SimBackend], result: Result) -> Iterator[tuple[BrokenIn
     """Yield each violation, and whether the servers had promised that it would not happen."""
     backend, excesses = run.backend, run.backend.excesses()
     safe_until = min((one.time for one in excesses if one.risks_data), default=math.inf)
+    # Consul and Nomad do erase writes after a voter has lost its disk.
+    is_product = run.scenario.cluster.definition.compat == "upstream"
+    excusable = [name for name in RAFT_INVARIANTS if is_product or name != KEPT_WRITES]
     for found in backend.invariants.violations if backend.invariants else ():
-        is_promised = found.invariant not in RAFT_INVARIANTS or found.time < safe_until
+        is_promised = found.invariant not in excusable or found.time < safe_until
         yield BrokenInvariant(found.invariant, str(found)), is_promised
     if broken := unexplained(run.facts.history.registers):
         yield broken, safe_until == math.inf

@@ -33,7 +33,7 @@ def doubts(report: SearchReport, claim: str = "") -> list[str]:
     if report.undecided and claim in ("", *NEED_CALM, CONVERGES):
         reasons.append(f"in {report.undecided} of {runs}, convergence was never due")
     if report.excessive_failures and claim in ("", *RAFT_INVARIANTS, UNRECOVERED):
-        reasons.append(f"{report.excessive_failures} of {runs} lost data or did not recover")
+        reasons.append(f"{report.excessive_failures} of {runs} lost data")
     if report.unconfirmed:
         reasons.append("a violation did not happen again in a replay")
     if report.difference:
@@ -62,7 +62,13 @@ def closing_lines(report: SearchReport, cluster: ScenarioCluster) -> Iterator[st
         yield from _faults(report, report.repertoire)
     if not report.found:
         reasons = doubts(report)
-        yield f"outcome unknown: {'; '.join(reasons)}" if reasons else "no violations found"
+        if reasons:
+            yield f"outcome unknown: {'; '.join(reasons)}"
+        elif report.stayed_down:
+            runs = f"{report.stayed_down} of {plural(report.runs, 'run')}"
+            yield f"no violations found; {runs} lost a quorum and stayed down, as designed"
+        else:
+            yield "no violations found"
 
 
 def checked_claims(report: SearchReport, scenario: Scenario) -> list[str]:
@@ -103,12 +109,12 @@ def _faults(report: SearchReport, repertoire: Repertoire) -> Iterator[str]:
     yield "injected: " + ", ".join(f"{name} {report.injected[name]}" for name in counts)
     if repertoire.left_out:
         yield f"not injected, unless you --include them: {', '.join(repertoire.left_out)}"
-    if report.excessive:
+    if report.stayed_down:
+        yield f"stayed down until an operator acts: {plural(report.stayed_down, 'run')}"
+    if report.excessive_failures:
         yield (
-            "more faults than the servers are designed to survive:"
-            f" {plural(report.excessive, 'run')}, of which"
-            f" {report.excessive_failures} then lost data or did not recover;"
-            " those are no violations, but a search that has any proves nothing about recovery"
+            "lost data after a fault that no server can notice:"
+            f" {plural(report.excessive_failures, 'run')}"
         )
     if report.dropped_steps:
         yield f"left out: {plural(report.dropped_steps, 'step')} that could not be applied"

@@ -71,7 +71,7 @@ def test_gossip_settings_match_nomad_server() -> None:
         "vsn": "1",
         "mvn": "1",
         "build": "1.0.4",
-        "raft_vsn": "2",
+        "raft_vsn": "3",
         "id": "4ac39b0e-0000-0000-0000-000000000000",
         "rpc_addr": "127.0.0.1",
         "port": "4647",

@@ -425,11 +425,6 @@ def test_single_server_triggers_warning() -> None:
     )
 
 
-def test_server_without_data_directory_warns_of_data_loss() -> None:
-    (warning,) = load_config(flags={"server.enabled": True}).warnings
-    assert warning.startswith("no data_dir: ")
-
-
 @pytest.mark.parametrize(
     ("flags", "expected"),
     [

@@ -33,7 +33,7 @@ from swimnomad.protocol.raft.messages import (
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
 from swimnomad.protocol.raft.stats import State
-from swimnomad.protocol.raft.stored import Stored
+from swimnomad.protocol.raft.stored import Standing, Stored
 from swimnomad.protocol.raft.timers import ElectionTimeout, RaftTimer
 
 E = TypeVar("E", bound=Event)
@@ -76,6 +76,7 @@ class Rig:
         entries: list[LogEntry] | None = None,
         snapshot: Snapshot | None = None,
         marks: tuple[Mark, ...] = (),
+        standing: Standing | None = None,
         forgets: bool = True,
         **settings: Any,
     ) -> None:
@@ -85,7 +86,7 @@ class Rig:
         if term is None:
             term = max((e.term for e in entries), default=snapshot.last_term if snapshot else 0)
         config = RaftConfig(id="a", address="a", **settings)
-        stored = Stored(term, voted_for, MemoryLog(entries, base), snapshot, marks)
+        stored = Stored(term, voted_for, MemoryLog(entries, base), snapshot, marks, standing)
         self.node = RaftNode(config, random.Random("rig"), stored)
         self.now = 100.0
         self.effects: list[Effect] = []

@@ -531,7 +531,9 @@ class RaftWorld:
             case ProposalDone() | ReadReady() | TransferDone() | OperationFailed():
                 assert event.operation not in self.outcomes, f"{event} is reported twice"
                 self.outcomes[event.operation] = event
-                self.invariants.note_outcome((host.address, event.operation), event, host.applied)
+                self.invariants.note_outcome(
+                    (host.address, event.operation), event, host.applied, host.node
+                )
             case _:
                 pass
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.protocol.raft.effects import Remember
+from swimnomad.protocol.raft.effects import PersistStanding
+from swimnomad.protocol.raft.eligibility import COPIED_LOG
 from swimnomad.protocol.raft.events import (
     CaughtUp,
     ElectionAborted,
@@ -17,12 +18,9 @@ from swimnomad.protocol.raft.log import Snapshot
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     InstallSnapshot,
-    Mark,
     PreVote,
-    Recall,
     Refusal,
     Request,
-    RequestVoteReply,
     TimeoutNow,
 )
 from swimnomad.protocol.raft.stats import State
@@ -37,12 +35,6 @@ REQUESTS = (
     InstallSnapshot(2, "b", Snapshot(9, 1, servers("abc"), 1, 5)),
     TimeoutNow(),
 )
-
-
-def kept(rig: Rig) -> tuple[Mark, ...]:
-    """Return the progress marks persisted while handling the last input."""
-    (effect,) = rig.of(Remember)
-    return effect.marks
 
 
 @pytest.mark.parametrize("request_", REQUESTS, ids=lambda request: type(request).__name__)
@@ -84,28 +76,18 @@ def test_suspended_server_does_not_bootstrap() -> None:
     assert rig.events(OperationFailed) == [OperationFailed(1, WHY, False)]
 
 
-def test_copied_log_is_distrusted_until_server_catches_up() -> None:
+def test_copied_log_is_distrusted_until_a_leader_admits_it() -> None:
     """The log stays untrusted after a restart, even if no entries are known to be missing."""
-    rig = Rig("a", 1)
+    rig = Rig("a", 1, guards_identity=True)
     rig.feed(StandAside(WHY, is_copy=True))
-    marks = kept(rig)
+    (stored,) = rig.of(PersistStanding)
     assert not rig.node.stats(rig.now).owns_id
-    rig = Rig("a", 1, marks=marks)
+    rig = Rig("a", 1, standing=stored.standing, guards_identity=True)
     rig.time_out()
-    (aborted,) = rig.events(ElectionAborted)
-    assert "is a copy of another server's" in aborted.reason
-    rig = Rig("abc", 1, marks=marks)
-    reply = rig.ask(vote("b", 2, (2, 1)))
-    assert reply == RequestVoteReply(2, False, if_unanimous=True)
+    assert rig.events(ElectionAborted) == [ElectionAborted(COPIED_LOG)]
+    rig = Rig("abc", 1, standing=stored.standing, guards_identity=True)
+    assert rig.ask(vote("b", 2, (2, 1))) == Refusal(COPIED_LOG)
     assert not rig.node.stats(rig.now).owns_id
-    rig.append("b", 2, (2, 1), entry(3, 2), commit=3)
+    rig.ask(AppendEntries(2, "b", 2, 1, (entry(3, 2),), 3, (), admits=rig.node.log_id))
     assert rig.events(CaughtUp) == [CaughtUp(3)]
     assert rig.node.stats(rig.now).owns_id
-    assert kept(rig) == ()
-
-
-def test_copied_log_mark_is_not_sent_to_peers() -> None:
-    rig = Rig("abc", 1)
-    rig.feed(StandAside(WHY, is_copy=True))
-    rig = Rig("abc", 1, marks=kept(rig), forgets=False)
-    assert {request for _, request in rig.sent(Recall).values()} == {Recall("a")}

@@ -5,23 +5,19 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.protocol.raft.effects import Answer
+from swimnomad.protocol.raft.eligibility import NOT_ADMITTED
 from swimnomad.protocol.raft.events import (
-    BecameLeader,
     CaughtUp,
     ElectionAborted,
     EntriesLost,
     OperationFailed,
     RequestRefused,
-    VoteDenied,
-    VoteFailed,
 )
 from swimnomad.protocol.raft.inputs import Failure, Introduce, Propose
 from swimnomad.protocol.raft.log import EntryKind
 from swimnomad.protocol.raft.messages import (
     AppendEntries,
     Mark,
-    PreVote,
-    PreVoteReply,
     Recall,
     RecallReply,
     Refusal,
@@ -38,90 +34,66 @@ def asked(rig: Rig) -> dict[str, int]:
     return {to: number for to, (number, _) in rig.sent(Recall).items()}
 
 
-def granted(reply: Reply | None) -> tuple[bool, bool]:
-    assert isinstance(reply, RequestVoteReply)
-    return reply.granted, reply.if_unanimous
+def guarded(*arguments, **options) -> Rig:
+    return Rig(*arguments, guards_identity=True, **options)
+
+
+def is_granted(reply: Reply | None) -> bool:
+    return isinstance(reply, RequestVoteReply) and reply.granted
 
 
 # --- startup --------------------------------------------------------------------------------------
 
 
-def test_starting_server_requests_marks_from_peers() -> None:
-    rig = Rig(forgets=False)
+def test_starting_server_votes_once_its_peers_have_reported_their_marks() -> None:
+    rig = guarded(forgets=False)
     assert {to: request for to, (_, request) in rig.sent(Recall).items()} == {
         "b": Recall("a"),
         "c": Recall("a"),
     }
     numbers = asked(rig)
-    assert granted(rig.ask(vote("b", 2))) == (False, True)
+    assert isinstance(rig.ask(vote("b", 2)), Refusal)
     rig.answer(numbers["b"], RecallReply((Mark("a", 1, 1), Mark("c", 7, 1))))
-    assert granted(rig.ask(vote("b", 3))) == (False, True)
+    assert isinstance(rig.ask(vote("b", 3)), Refusal)
     rig.fail(numbers["c"], Failure.UNREACHABLE)
-    assert granted(rig.ask(vote("b", 4))) == (True, False)
+    assert is_granted(rig.ask(vote("b", 4)))
 
 
 def test_waiting_for_marks_times_out() -> None:
-    rig = Rig(forgets=False)
+    rig = guarded(forgets=False)
     rig.now += 0.99
-    assert granted(rig.ask(vote("b", 2))) == (False, True)
+    assert not is_granted(rig.ask(vote("b", 2)))
     rig.now += 0.01
-    assert granted(rig.ask(vote("b", 3))) == (True, False)
-
-
-def test_restarted_region_elects_leader_immediately() -> None:
-    rig = Rig(forgets=False)
-    rig.time_out()
-    rig.answer(rig.sent(PreVote)["b"][0], PreVoteReply(1, True))
-    votes = {to: number for to, (number, _) in rig.sent(RequestVote).items()}
-    rig.answer(votes["b"], RequestVoteReply(2, False, if_unanimous=True))
-    assert rig.state() is State.CANDIDATE
-    rig.answer(votes["c"], RequestVoteReply(2, False, if_unanimous=True))
-    assert rig.events(BecameLeader) == [BecameLeader(2)]
+    assert is_granted(rig.ask(vote("b", 3)))
 
 
 @pytest.mark.parametrize("mark", [Mark("a", 4, 1), Mark("a", 3, 2)])
-def test_server_with_lost_entries_does_not_campaign_and_votes_conditionally(mark: Mark) -> None:
-    rig = Rig("abc", 1, 1, forgets=False)
+def test_server_with_lost_entries_takes_no_part_until_it_is_admitted(mark: Mark) -> None:
+    rig = guarded("abc", 1, 1, forgets=False)
     rig.answer(asked(rig)["b"], RecallReply((mark,)))
     assert rig.events(EntriesLost) == [EntriesLost(mark.index, 3)]
     rig.now += 5
-    assert granted(rig.ask(vote("b", 3))) == (False, True)
+    assert rig.ask(vote("b", 3)) == Refusal(NOT_ADMITTED)
     rig.time_out()
-    rig.time_out()
-    (aborted,) = rig.events(ElectionAborted)
-    assert "lost entries" in aborted.reason
-    assert rig.state() is State.FOLLOWER
-    # A leader brings it up to date, in two steps.
-    rig.append("b", 3, (1, 1), entry(2, 2), commit=0)
-    assert not rig.events(CaughtUp)  # a newly elected leader does not know the commit index yet
-    rig.append("b", 3, (1, 1), entry(2, 2), commit=3)
-    assert not rig.events(CaughtUp)
-    rig.append("b", 3, (2, 2), entry(3, 3), commit=3)
+    assert rig.events(ElectionAborted) == [ElectionAborted(NOT_ADMITTED)]
+    entries = entry(2, 2), entry(3, 3)
+    rig.ask(AppendEntries(3, "b", 1, 1, entries, 3, ()))
+    assert not rig.node.stats(rig.now).settled_index
+    rig.ask(AppendEntries(3, "b", 3, 3, (), 3, (), admits=rig.node.log_id))
     assert rig.events(CaughtUp) == [CaughtUp(3)]
     assert rig.node.stats(rig.now).settled_index == 3
     rig.now += 5
-    assert granted(rig.ask(vote("c", 4))) == (True, False)
+    assert is_granted(rig.ask(vote("c", 4)))
 
 
-@pytest.mark.parametrize("is_empty", [False, True])
-def test_server_with_lost_entries_rejects_candidates_missing_them(is_empty: bool) -> None:
-    rig = Rig("" if is_empty else "abc", forgets=False)
-    if is_empty:
-        rig.feed(Introduce(frozenset("abc")))
-    rig.answer(asked(rig)["b"], RecallReply((Mark("a", 7, 2),)))
-    assert rig.events(EntriesLost)
-    assert rig.ask(PreVote(4, "c", 6, 2)) == PreVoteReply(rig.node.term, False)
-    assert granted(rig.ask(vote("c", 4, (6, 2)))) == (False, False)
-    (denied,) = rig.events(VoteDenied)
-    assert "had acknowledged entry 7 of term 2" in denied.reason
-    assert granted(rig.ask(vote("c", 5, (99, 1)))) == (False, False)
-    assert granted(rig.ask(vote("b", 6, (7, 2)))) == (False, True)
+def test_simulated_product_votes_despite_lost_entries() -> None:
+    assert is_granted(Rig("abc", 1, marks=(Mark("a", 3, 1),), forgets=False).ask(vote("b", 2)))
 
 
 def test_stored_marks_detect_a_rolled_back_log() -> None:
-    rig = Rig("abc", 1, marks=(Mark("a", 3, 1),))
+    rig = guarded("abc", 1, marks=(Mark("a", 3, 1),))
     assert rig.events(EntriesLost) == [EntriesLost(3, 2)]
-    assert not Rig("abc", 1, 1, marks=(Mark("a", 3, 1),)).events(EntriesLost)
+    assert not guarded("abc", 1, 1, marks=(Mark("a", 3, 1),)).events(EntriesLost)
 
 
 def test_stored_marks_are_ignored_if_log_is_empty() -> None:
@@ -130,31 +102,14 @@ def test_stored_marks_are_ignored_if_log_is_empty() -> None:
     assert rig.ask(Recall("b")) == RecallReply()
 
 
-def test_empty_server_requests_marks_from_introduced_servers() -> None:
-    rig = Rig("")
-    assert not rig.sent(Recall)
-    rig.feed(Introduce(frozenset("abc")))
-    assert set(asked(rig)) == {"b", "c"}
-    rig.answer(asked(rig)["b"], RecallReply((Mark("a", 9, 2),)))
-    assert rig.events(EntriesLost) == [EntriesLost(9, 0)]
+def test_starting_server_requests_marks_from_introduced_servers() -> None:
+    rig = guarded()
     rig.feed(Introduce(frozenset("abcd")))
     assert set(asked(rig)) == {"d"}
 
 
-def test_empty_server_without_peers_requests_marks_from_candidate() -> None:
-    rig = Rig("")
-    assert granted(rig.ask(vote("b", 2))) == (False, True)
-    assert set(asked(rig)) == {"b"}
-    rig.answer(asked(rig)["b"], RecallReply())
-    assert granted(rig.ask(vote("b", 3))) == (True, False)
-    rig = Rig("")
-    rig.ask(PreVote(2, "b", 9, 1))
-    rig.answer(asked(rig)["b"], RecallReply((Mark("a", 9, 1),)))
-    assert granted(rig.ask(vote("b", 2))) == (False, True)
-
-
 def test_marks_are_ignored_after_catching_up_with_leader() -> None:
-    rig = Rig("abc", 1, 1)
+    rig = guarded("abc", 1, 1)
     rig.append("b", 2, (3, 1), entry(4, 2), commit=4)
     rig.ask(Recall("b", (Mark("a", 9, 2),)))
     assert not rig.events(EntriesLost)
@@ -163,30 +118,15 @@ def test_marks_are_ignored_after_catching_up_with_leader() -> None:
 # --- elections ------------------------------------------------------------------------------------
 
 
-def test_conditional_vote_counts_only_in_unanimous_election() -> None:
-    rig = Rig()
+def test_candidate_that_learns_of_lost_entries_cannot_win() -> None:
+    rig = guarded()
     rig.time_out()
     rig.grant("b", pre=True)
-    votes = {to: number for to, (number, _) in rig.sent(RequestVote).items()}
-    rig.answer(votes["b"], RequestVoteReply(2, False, if_unanimous=True))
-    rig.answer(votes["c"], RequestVoteReply(2, False))
-    assert rig.state() is State.CANDIDATE
-    rig.time_out()
-    (failed,) = rig.events(VoteFailed)
-    assert failed.voter == "b"
-    assert "lost entries" in failed.reason
-
-
-def test_candidate_with_lost_entries_does_not_count_its_own_vote() -> None:
-    rig = Rig()
-    rig.time_out()
-    rig.grant("b", pre=True)
-    votes = {to: number for to, (number, _) in rig.sent(RequestVote).items()}
+    votes = [number for number, _ in rig.sent(RequestVote).values()]
     rig.ask(Recall("c", (Mark("a", 9, 1),)))
-    rig.answer(votes["b"], RequestVoteReply(2, True))
+    for number in votes:
+        rig.answer(number, RequestVoteReply(2, True))
     assert rig.state() is State.CANDIDATE
-    rig.answer(votes["c"], RequestVoteReply(2, True))
-    assert rig.state() is State.LEADER
 
 
 # --- distributing marks ---------------------------------------------------------------------------
@@ -211,7 +151,7 @@ def test_followers_share_received_marks() -> None:
 
 
 def test_unknown_sender_gets_reply_but_its_marks_are_ignored() -> None:
-    rig = Rig()
+    rig = guarded()
     assert rig.ask(Recall("x", (Mark("a", 9, 2),))) == RecallReply()
     assert not rig.events(RequestRefused)
     assert not rig.events(EntriesLost)

@@ -480,7 +480,7 @@ def test_bootstrap_writes_initial_configuration_in_term_one() -> None:
     rig = Rig("")
     rig.feed(Bootstrap(1, servers("abc")))
     kinds = [type(e).__name__ for e in rig.effects]
-    assert kinds == ["Emit", "PersistTerm", "PersistEntries", "Emit", "Send", "Send"]
+    assert kinds == ["Emit", "PersistTerm", "PersistEntries", "Emit"]
     assert outcomes(rig) == [ProposalDone(1, 1)]
     assert rig.node.log.entries(1, 1) == [configuration_entry(1, 1, "abc")]
     rig.become_leader()

@@ -204,7 +204,9 @@ def text(value: object) -> str:
             return f"#{number}"
         case Value():
             fields = {name: text(getattr(value, name)) for name in value.__struct_fields__}
-            inside = " ".join(f"{name}={shown}" for name, shown in fields.items())
+            inside = " ".join(
+                f"{name}={shown}" for name, shown in fields.items() if shown != "UNSET"
+            )
             return f"{type(value).__name__}({inside})"
         case _:
             return str(value)

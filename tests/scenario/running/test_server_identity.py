@@ -10,6 +10,7 @@ from tests.tools.explore import undone_fixes
 
 THREE = "nodes: 3, raft: true, start: ready"
 WRITE = "write: {rate: 10, for: 3s}"
+OLD = f"{THREE}, raft-protocol: 2"
 UPGRADE = "overrides: {raft_protocol: 3}"
 
 
@@ -67,12 +68,13 @@ def test_rolling_change_of_the_raft_protocol_keeps_every_vote(before, after, wai
 
 def test_leader_notices_an_upgrade_that_is_quicker_than_failure_detection():
     upgrade = f"after: 3s, restart: {{target: follower, {UPGRADE}}}"
-    assert simulate(THREE, upgrade, "recover: 5s") == ({}, 3)
+    assert simulate(OLD, upgrade, "recover: 5s") == ({}, 3)
 
 
 def test_second_owner_of_an_address_does_not_migrate_to_the_id_of_the_first():
     failed, _ = simulate(
-        f"{THREE}, profile: lan, overrides: {{migrate_raft_ids: true}}",
+        "nodes: 5, raft: true, start: ready, raft-protocol: 2, profile: lan,"
+        " overrides: {migrate_raft_ids: true}",
         f"after: 2s, restart: {{target: node-3, {UPGRADE}}}",
         "recover: ",
         *SWAP,
@@ -91,16 +93,27 @@ def test_simulated_nomad_removes_an_upgraded_server_and_adds_it_again():
 @pytest.mark.parametrize("migrates", [True, False])
 def test_migration_lets_all_servers_change_protocol_and_address_at_once(migrates):
     failed, _ = simulate(
-        f"{THREE}, overrides: {{migrate_raft_ids: {migrates}}}",
+        f"{OLD}, overrides: {{migrate_raft_ids: {migrates}}}",
         f"after: 3s, restart: {{target: '*', address: new, {UPGRADE}}}",
         "recover: 90s",
     )
     assert list(failed) == ([] if migrates else ["step 2 (recover)"])
 
 
+def test_migration_recovers_servers_that_have_already_started_at_new_addresses():
+    failed, _ = simulate(
+        f"{OLD}, overrides: {{migrate_raft_ids: true}}",
+        WRITE,
+        "after: 5s, restart: {target: '*', address: new}",
+        f"after: 10s, restart: {{target: '*', {UPGRADE}}}",
+        "recover: 90s",
+    )
+    assert not failed
+
+
 def test_server_that_moves_during_its_migration_votes_again_once_all_have_migrated():
     failed, _ = simulate(
-        f"{THREE}, overrides: {{migrate_raft_ids: true}}",
+        f"{OLD}, overrides: {{migrate_raft_ids: true}}",
         WRITE,
         "after: 1s, kill: [node-1, node-2]",
         f"restart: {{target: [node-1, node-2], address: new, {UPGRADE}}}",

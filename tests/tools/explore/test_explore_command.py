@@ -120,10 +120,13 @@ def test_negligible_loss_hides_no_violation(tmp_path, capsys, monkeypatch):
 def test_run_that_lost_data_after_too_many_faults_makes_the_outcome_unknown(
     tmp_path, capsys, monkeypatch
 ):
-    report = SearchReport(40, excessive=3, excessive_failures=1)
+    report = SearchReport(40, stayed_down=3, excessive_failures=1)
     monkeypatch.setattr("swimnomad.tools.explore.search.search", lambda *_, **__: report)
     text = "{cluster: {nodes: 3, raft: true}, steps: [recover: ]}"
     status, verdict, errors = explore_outcomes(tmp_path, capsys, text)
-    assert (status, verdict) == (1, "outcome unknown: 1 of 40 runs lost data or did not recover")
+    assert (status, verdict) == (1, "outcome unknown: 1 of 40 runs lost data")
     assert "recovery" in errors
     assert "lamport" not in errors
+    report.excessive_failures = 0
+    verdict = "no violations found; 3 of 40 runs lost a quorum and stayed down, as designed"
+    assert explore_outcomes(tmp_path, capsys, text)[:2] == (0, verdict)

@@ -13,7 +13,7 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.run import NO_JOURNAL, run_scenario, simulated_run
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
 from swimnomad.scenario.running.playing import Player
 from swimnomad.sim.invariants import INVARIANTS, RAFT_INVARIANTS
 from swimnomad.sim.servers import region as simulated_servers
@@ -43,6 +43,7 @@ BROKEN: dict[str, tuple[Callable[[RaftNode], None], int]] = {
     "state-machine-safety": (sabotage.believes_the_whole_log, 7),
     "commit-index": (sabotage.takes_back_commits, 8),
     "acknowledged-write": (sabotage.reports_before_the_commit, 1),
+    "kept-writes": (sabotage.votes_for_short_logs, 1),
     "certainly-not": (sabotage.calls_the_unknown_certain, 26),
 }
 """Invariant -> the planted bug that violates it, and the first seed to try."""
@@ -64,9 +65,8 @@ def test_servers_keep_their_promise(seed):
     with open_engine(1) as engine:
         report = search(BASE, RUNS, seed, engine)
     assert not [to_yaml(one.shrunk.scenario, f"seed {one.shrunk.seed}") for one in report.found]
-    assert not doubts(report, "agreement")
-    assert bool(doubts(report)) == bool(report.excessive_failures)
-    assert report.excessive_failures < RUNS / 2
+    assert not doubts(report)
+    assert report.stayed_down < RUNS / 2
 
 
 @pytest.mark.parametrize("path", sorted(FOUND.iterdir()), ids=lambda path: path.stem)
@@ -80,7 +80,9 @@ def test_bootstrap_is_within_the_promise(seed):
     cluster = "nodes: 5, raft: true, raft-protocol: 3"
     move = "after: 0.5s, restart: {target: node-2, address: new}"
     scenario = load_text(f"{{cluster: {{{cluster}}}, steps: [{{{move}}}], duration: 5s}}")
-    assert not run_trial(scenario, seed).is_excessive
+    run = simulated_run(scenario, seed, RunOptions(has_journal=False, has_invariants=True))
+    run.backend.complete(Player(run).play())
+    assert not run.backend.excesses()
 
 
 @pytest.mark.slow

@@ -7,28 +7,14 @@ from swimnomad.nomad.duties.peer_changes import PeerChanges
 from swimnomad.nomad.server_core import consensus, identity, quorum
 from swimnomad.protocol.raft.context import RaftContext
 from swimnomad.protocol.raft.elections import Elections
+from swimnomad.protocol.raft.eligibility import GuardedEligibility
 from swimnomad.protocol.raft.log import EntryKind
-from swimnomad.protocol.raft.memory import Memory
 from swimnomad.protocol.raft.node import RaftNode
 
 
 def empty_disk_votes(patch):
-    start = Memory.start
-
-    def start_trusted(memory):
-        start(memory)
-        memory.emptied = None
-        memory._store_marks()
-
-    patch.setattr(Memory, "start", start_trusted)
-    successor_always_answers(patch)
-
-
-def successor_always_answers(patch):
-    def recipient_of(*arguments):
-        return identity.recipient_of(*arguments)._replace(is_exact=False)
-
-    patch.setattr(consensus, "recipient_of", recipient_of)
+    patch.setattr(GuardedEligibility, "_problem_in", lambda *_: "")
+    patch.setattr(consensus, "recipient_problem", lambda *_: "")
 
 
 def upgraded_server_keeps_its_address_id(patch):
@@ -64,7 +50,12 @@ def bootstrap_configurations_stay_different(patch):
             return append(context, EntryKind.NOOP)
         return append(context, kind, data, configuration)
 
+    def keep_first_entry(context, first, truncate=RaftContext.truncate):
+        if max(first, 2) <= context.log.last_index:
+            truncate(context, max(first, 2))
+
     patch.setattr(RaftContext, "append_own", append_noop)
+    patch.setattr(RaftContext, "truncate", keep_first_entry)
 
 
 def moved_server_votes_twice(patch):

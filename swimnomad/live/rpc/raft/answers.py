@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from typing import Annotated, Final
 
+from msgspec import UNSET
 from msgspec.structs import astuple
 
 from swimnomad.errors import MalformedMessage
@@ -22,7 +23,7 @@ from swimnomad.live.rpc.raft.entries import (
     marks_from_wire,
     marks_to_wire,
 )
-from swimnomad.nomad.api.fields import ApiRecord, Named, codec_of
+from swimnomad.nomad.api.fields import LATER, ApiRecord, Named, codec_of
 from swimnomad.protocol.raft import messages as raft
 from swimnomad.protocol.wire.dialect import TEXT, load_untrusted, pack
 from swimnomad.protocol.wire.go_dialect import NIL
@@ -34,6 +35,7 @@ class _WireAppended(ApiRecord, frozen=True):
     last_index: Annotated[int, Named("LastLog")]
     success: bool
     retry_at_once: Annotated[bool, Named("NoRetryBackoff")]
+    newcomer: Annotated[int, LATER] = 0
 
 
 class _WireVoted(ApiRecord, frozen=True):
@@ -66,8 +68,6 @@ _PRE_VOTED: Final = codec_of(_WirePreVoted)
 _INSTALLED: Final = codec_of(_WireInstalled)
 _RECALLED: Final = codec_of(_WireRecalled)
 _PROTOCOL_ALONE: Final = codec_of(WireProtocol)
-_IF_UNANIMOUS: Final = b"if unanimous"
-"""Marker sent in the `Peers` field of a denied vote, which HashiCorp's Raft no longer uses."""
 _NO_ERROR: Final = b"\xa0"
 REFUSAL_CHARS_MAX: Final = 1024
 
@@ -75,13 +75,12 @@ REFUSAL_CHARS_MAX: Final = 1024
 def encode_reply(reply: raft.Reply, protocol: int) -> bytes:
     """Encode a response: the error string, then the map (nil if there is an error)."""
     match reply:
-        case raft.AppendEntriesReply(term, last_index, success, retry_at_once):
+        case raft.AppendEntriesReply(term, last_index, success, retry_at_once, newcomer):
             body = _APPENDED.encode(
-                _WireAppended(protocol, term, last_index, success, retry_at_once)
+                _WireAppended(protocol, term, last_index, success, retry_at_once, newcomer or 0)
             )
-        case raft.RequestVoteReply(term, granted, if_unanimous):
-            peers = _IF_UNANIMOUS if if_unanimous else b""
-            body = _VOTED.encode(_WireVoted(protocol, term, peers, granted))
+        case raft.RequestVoteReply(term, granted):
+            body = _VOTED.encode(_WireVoted(protocol, term, b"", granted))
         case raft.PreVoteReply(term, granted):
             body = _PRE_VOTED.encode(_WirePreVoted(protocol, term, granted))
         case raft.InstallSnapshotReply(term, success):
@@ -113,11 +112,17 @@ def decode_reply_untrusted(asked: raft.Request, error: bytes, body: bytes) -> ra
         raise MalformedMessage("expected a record")
     match asked:
         case raft.AppendEntries():
-            return raft.AppendEntriesReply(*astuple(_APPENDED.decode_untrusted(body))[1:])
+            found = _APPENDED.decode_untrusted(body)
+            return raft.AppendEntriesReply(
+                found.term,
+                found.last_index,
+                found.success,
+                found.retry_at_once,
+                found.newcomer or UNSET,
+            )
         case raft.RequestVote():
             voted = _VOTED.decode_untrusted(body)
-            if_unanimous = not voted.granted and voted.peers == _IF_UNANIMOUS
-            return raft.RequestVoteReply(voted.term, voted.granted, if_unanimous)
+            return raft.RequestVoteReply(voted.term, voted.granted)
         case raft.PreVote():
             return raft.PreVoteReply(*astuple(_PRE_VOTED.decode_untrusted(body))[1:])
         case raft.InstallSnapshot():

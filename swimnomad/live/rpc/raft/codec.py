@@ -15,6 +15,7 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Annotated, Final, NamedTuple
 
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from swimnomad.errors import MalformedMessage
@@ -68,15 +69,23 @@ def protocol_refusal(protocol: int, own: int) -> raft.Refusal | None:
 
 
 class _WireRequest(ApiRecord, frozen=True, kw_only=True):
-    """The fields that swimnomad adds to every request; see `Recipient`."""
+    """The fields that swimnomad adds to every request; see `Recipient` and `raft.eligibility`."""
 
     recipient_region: Annotated[str, LATER] = ""
     recipient_id: Annotated[str, LATER] = ""
     recipient_exact: Annotated[bool, LATER] = False
+    """Without this, an empty server of version 0.9.0 may answer for its predecessor."""
+    founders: Annotated[tuple[int, ...], LATER] = ()
+    names_founders: Annotated[bool, LATER] = False
+    """Distinguishes a cluster without founders from a sender that does not know the field."""
 
     @property
     def recipient(self) -> Recipient:
-        return Recipient(self.recipient_region, self.recipient_id, self.recipient_exact)
+        return Recipient(self.recipient_region, self.recipient_id)
+
+    @property
+    def known_founders(self) -> raft.Founders | UnsetType:
+        return self.founders if self.names_founders else UNSET
 
 
 class _WireTimeoutNow(_WireRequest, frozen=True):
@@ -91,6 +100,7 @@ class _WireAppend(_WireRequest, frozen=True):
     previous_term: Annotated[int, Named("PrevLogTerm")]
     entries: tuple[WireEntry, ...] | None
     commit_index: Annotated[int, Named("LeaderCommitIndex")]
+    admits: Annotated[int, LATER] = 0
 
 
 class _WirePreVote(_WireRequest, frozen=True):
@@ -148,11 +158,14 @@ def encode_request(
         recipient: The server that the request is meant for.
     """
     kind, record = _request_to_wire(request, protocol)
+    founders = getattr(request, "founders", UNSET)
     record = replace(
         record,
         recipient_region=recipient.region,
         recipient_id=recipient.node_id,
-        recipient_exact=recipient.is_exact,
+        recipient_exact=bool(recipient.node_id),
+        founders=founders or (),
+        names_founders=founders is not UNSET,
     )
     return bytes((kind,)) + codec_of(type(record)).encode(record)
 
@@ -164,7 +177,14 @@ def _request_to_wire(request: raft.Request, protocol: int) -> tuple[RequestType,
             if entries is not None:
                 encoded = tuple(entry_to_wire(entry, protocol) for entry in entries)
             return RequestType.APPEND_ENTRIES, _WireAppend(
-                protocol, term, leader, previous_index, previous_term, encoded, commit_index
+                protocol,
+                term,
+                leader,
+                previous_index,
+                previous_term,
+                encoded,
+                commit_index,
+                request.admits or 0,
             )
         case raft.RequestVote(term, candidate, last_index, last_term, is_transfer):
             vote = _WireVote(protocol, term, candidate, last_index, last_term, is_transfer)
@@ -226,13 +246,22 @@ def decode_request_untrusted(
         case RequestType.REQUEST_VOTE:
             vote = _VOTE.decode_untrusted(data)
             request = raft.RequestVote(
-                vote.term, vote.candidate, vote.last_index, vote.last_term, vote.is_transfer
+                vote.term,
+                vote.candidate,
+                vote.last_index,
+                vote.last_term,
+                vote.is_transfer,
+                vote.known_founders,
             )
             return Asked(request, vote.protocol, vote.recipient)
         case RequestType.PRE_VOTE:
             pre_vote = _PRE_VOTE.decode_untrusted(data)
             trial = raft.PreVote(
-                pre_vote.term, pre_vote.candidate, pre_vote.last_index, pre_vote.last_term
+                pre_vote.term,
+                pre_vote.candidate,
+                pre_vote.last_index,
+                pre_vote.last_term,
+                pre_vote.known_founders,
             )
             return Asked(trial, pre_vote.protocol, pre_vote.recipient)
         case RequestType.TIMEOUT_NOW:
@@ -268,6 +297,8 @@ def _append_from_wire(found: _WireAppend, limits: RaftWireLimits) -> Asked:
         found.previous_term,
         entries,
         found.commit_index,
+        found.known_founders,
+        found.admits or UNSET,
     )
     return Asked(request, found.protocol, found.recipient)
 
@@ -286,5 +317,5 @@ def _snapshot_from_wire(found: _WireSnapshot, limits: RaftWireLimits) -> Asked:
     snapshot = Snapshot(
         found.last_index, found.last_term, configuration, found.configuration_index, found.size
     )
-    request = raft.InstallSnapshot(found.term, found.leader, snapshot)
+    request = raft.InstallSnapshot(found.term, found.leader, snapshot, found.known_founders)
     return Asked(request, found.protocol, found.recipient)

@@ -98,7 +98,7 @@ class RaftTransport:
         self.limits = RaftLimits() if limits is None else limits
         self.log = log
         self.unanswered_bytes = 0
-        self.check_recipient: Callable[[Recipient, Request], str] = lambda *_: ""
+        self.check_recipient: Callable[[Recipient], str] = lambda _: ""
         self._region = region
         self._dialler = Dialler(tls, source_host, DIAL_TIMEOUT, dial)
         self._lines: Lines | None = None
@@ -315,7 +315,7 @@ class _Incoming:
         self._slots.append(slot)
         transport = self._transport
         refusal = protocol_refusal(asked.protocol, transport.protocol)
-        if problem := transport.check_recipient(asked.recipient, asked.request):
+        if problem := transport.check_recipient(asked.recipient):
             refusal = Refusal(problem)
         if refusal is not None:
             slot.answer(encode_reply(refusal, transport.protocol))

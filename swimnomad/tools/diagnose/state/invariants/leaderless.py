@@ -34,6 +34,9 @@ def why_leaderless(cluster: Cluster) -> Violation:
         if displaced := _displaced_servers(cluster):
             return AddressesAsIds(cluster, displaced)
         return NoQuorum(cluster, [node for node in cluster.voters if node not in present])
+    newcomers = [node for node in present if node.raft.is_newcomer]
+    if len(present) - len(newcomers) < cluster.quorum:
+        return TooFewWithData(cluster, newcomers)
     moved = [node for node in present if node.raft_address != cluster.seats[node.key].address]
     # A server that has moved can still campaign, but no other can ask for its vote.
     if moved and len(present) - len(moved) + 1 < cluster.quorum:
@@ -182,6 +185,31 @@ class NoQuorum(Leaderless):
     def advice(self) -> Iterator[str]:
         yield from self._double_vote_advice()
         yield "Until there is a leader, force-leave, remove-peer and new servers do not help."
+        yield from self._restart_advice()
+
+
+class TooFewWithData(Leaderless):
+    """Enough voters run, but some are new servers that only a leader could admit."""
+
+    cause = "no-quorum"
+
+    @property
+    def confidence(self) -> Confidence:
+        return "high"
+
+    def summary(self) -> str:
+        count = len(_present_voters(self.cluster)) - len(self.nodes)
+        return (
+            f"{self._no_leader}: {subject(self.nodes, 'has', 'have')} lost data or a Raft ID, and"
+            f" cannot vote. That leaves {count} of {plural(len(self.cluster.voters), 'voter')}."
+        )
+
+    def evidence(self) -> Evidence:
+        yield from ((node.name, "waits for a leader to admit it") for node in self.nodes)
+        yield from raft_evidence(self.cluster)
+
+    def advice(self) -> Iterator[str]:
+        yield "The region stays down by design: an election could erase acknowledged writes."
         yield from self._restart_advice()
 
 

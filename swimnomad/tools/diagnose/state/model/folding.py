@@ -226,6 +226,7 @@ class _Folding:
             last_contact=own.last_contact,
             reaches_leader=view.reaches_leader,
             history=view.history,
+            is_newcomer=own.is_newcomer,
         )
         leader = self._sides[self._side_of[view.url]][0]
         if leader is view or leader.raft is None or not leader.raft.is_leader:

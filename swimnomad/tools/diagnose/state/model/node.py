@@ -69,6 +69,8 @@ class Raft(Value, frozen=True, kw_only=True):
     """Whether it has been behind since the first reading, and has stored nothing."""
     reaches_leader: bool | None = None
     history: tuple[str, ...] | None = None
+    is_newcomer: bool = False
+    """Whether it cannot vote until a leader has admitted it."""
     is_forced: bool = False
     """Whether a plan has replaced its configuration with `peers.json` since the last election."""
 

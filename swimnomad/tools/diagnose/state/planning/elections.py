@@ -60,7 +60,8 @@ def _configuration_of(cluster: Cluster, node: Node) -> tuple[Peer, ...]:
 def _campaign(cluster: Cluster, candidate: Node) -> Election | None:
     peers = _configuration_of(cluster, candidate)
     voters = {peer: cluster.node_of(peer) for peer in peers if peer.is_voter}
-    if not any(_is_own_seat(candidate, peer, node) for peer, node in voters.items()):
+    has_seat = any(_is_own_seat(candidate, peer, node) for peer, node in voters.items())
+    if not has_seat or candidate.raft.is_newcomer:
         return None
     others = {
         node.key: node
@@ -69,7 +70,7 @@ def _campaign(cluster: Cluster, candidate: Node) -> Election | None:
         # A candidate sends no request for its own entry, even if another server has that address.
         if not _is_own_seat(candidate, peer, node)
     }
-    electorate = [candidate, *others.values()]
+    electorate = [node for node in (candidate, *others.values()) if not node.raft.is_newcomer]
     votes = sum(not _is_newer(node, candidate) for node in electorate)
     return Election(candidate, peers, electorate) if votes >= quorum_of(peers) else None
 
@@ -115,7 +116,7 @@ def at_risk_from_return(cluster: Cluster, node: Node) -> set[Key]:
     Its configuration may be older than any that was read. Any empty server may be at the address
     of one of its voters, and would then vote for it.
     """
-    if not any(server.is_empty for server in cluster.live_servers):
+    if not any(one.is_empty and not one.raft.is_newcomer for one in cluster.live_servers):
         return set()
     return {holder.key for holder in _data_holders(cluster)} - {node.key}
 

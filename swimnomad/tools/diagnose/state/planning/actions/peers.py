@@ -91,7 +91,7 @@ class Recover(Action):
         newest = max(node.raft.last_log or (1, 1) for node in servers)
 
         def recovered(node: Node) -> Node:
-            raft = replace(node.raft, peers=peers, is_forced=True)
+            raft = replace(node.raft, peers=peers, is_forced=True, is_newcomer=False)
             if self.needs_reading(cluster):  # The next diagnosis selects them by their logs.
                 raft = replace(raft, last_log=newest)
             return restarted(replace(node, raft=raft))

@@ -76,6 +76,11 @@ INTENDED = (
         ("consul/move-most/leader-within", "consul/move-all/leader-within"),
     ),
     Change(
+        "The default Raft protocol is now 3, with which voters keep their votes at new addresses.",
+        RELEASES,
+        ("raft/move-most/leader-within", "raft/move-all/leader-within"),
+    ),
+    Change(
         "Without a leader, real Nomad does not find its voters at new addresses.",
         ("d3876ef8", "316b9bde"),
         ("nomad/move-all/leader-within",),

@@ -171,7 +171,9 @@ def test_run_output_keeps_released_fields(swimnomad: CommandLine) -> None:
 
 def test_seeded_result_matches_third_release(swimnomad: CommandLine) -> None:
     released = json.loads((THIRD / "result.json").read_text())
-    today = swimnomad("run", str(SECOND / "raft.yaml"), "--seed", "7", "--json", "-").json()
+    text = (SECOND / "raft.yaml").read_text().replace("raft: true", "raft: true, raft-protocol: 2")
+    Path("raft.yaml").write_text(text)
+    today = swimnomad("run", "raft.yaml", "--seed", "7", "--json", "-").json()
     for field in ("cluster_seconds", "detection", "messages", "bytes"):
         assert today[field] == released[field]
 

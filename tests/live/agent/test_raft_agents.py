@@ -172,7 +172,7 @@ async def test_new_server_accepts_leader_not_yet_seen_in_gossip() -> None:
         await until(lambda: known_leader([first]) is not None)
         assert first.raft is not None
         address = second.config.advertised("rpc")
-        peer = RaftPeer(str(address), address)
+        peer = RaftPeer(str(address), address, is_voter=False)
         await first.raft.consensus.add_server(peer, trio.current_time() + 5)
         await until(lambda: known_leader([first, second]) is not None)
 
@@ -279,8 +279,8 @@ def test_raft_settings_come_from_the_configuration() -> None:
     config = msgspec.structs.replace(config, ports=msgspec.structs.replace(config.ports, rpc=4647))
     address = str(config.advertised("rpc"))
     made = raft_config(config, "a-uuid")
-    assert (made.id, made.address, made.heartbeat_timeout) == (address, address, 5.0)
-    third = msgspec.structs.replace(config, server=ServerConfig(enabled=True, raft_protocol=3))
-    assert raft_config(third, "a-uuid").id == "a-uuid"
+    assert (made.id, made.address, made.heartbeat_timeout) == ("a-uuid", address, 5.0)
+    second = msgspec.structs.replace(config, server=ServerConfig(enabled=True, raft_protocol=2))
+    assert raft_config(second, "a-uuid").id == address
     assert multiplier_of(server_config("s1")) == 1.0
     assert multiplier_of(server_config("s1", foreign={"server.raft_multiplier": 0})) == 1.0

@@ -1,5 +1,6 @@
 """Servers that restart at each other's addresses, or with data of Raft protocol 2."""
 
+import json
 import tarfile
 from contextlib import closing
 
@@ -91,15 +92,30 @@ async def test_new_server_refuses_the_log_of_another_region(tmp_path):
             assert e1.agent.raft.consensus.status.last_log_index == 0
 
 
-async def test_region_of_two_recovers_from_a_lost_disk(tmp_path):
+async def test_region_without_a_quorum_of_disks_waits_for_peers_json(tmp_path):
     hosts = [fresh_host(), fresh_host()]
     configs = [server(tmp_path, f"s{n}", host, expect=2) for n, host in enumerate(hosts)]
     async with region_of(configs) as agents:
         await until(lambda: known_leader(agents) is not None)
         await write_policy(at(agents, known_leader(agents)), "before")
-    emptied = server(tmp_path / "empty", "s1", hosts[1], expect=2)
-    async with region_of([configs[0], emptied]) as agents:
+    survivor, emptied = configs[0], server(tmp_path / "empty", "s1", hosts[1], expect=2)
+    with trio.fail_after(PATIENCE):
+        async with logged_agent(survivor) as s0, logged_agent(emptied) as s1:
+            await s1.agent.facade.join([hosts[0]])
+            await until(lambda: has_logged(s0, "follow server/raft/peers.info"))
+            assert known_leader([s0.agent, s1.agent]) is None
+    peers = [{"id": node_id(survivor), "address": str(survivor.raft_address)}]
+    (raft_directory(survivor.data_dir) / "peers.json").write_text(json.dumps(peers))
+    async with region_of([survivor, emptied]) as agents:
         await until(lambda: policies_of(agents[1]) == ["before"])
+
+
+async def test_server_with_default_settings_leads_at_a_new_address(tmp_path):
+    for host in (fresh_host(), fresh_host()):
+        config = server(tmp_path, "s1", host, expect=1)
+        default = replace(config.server, raft_protocol=0, migrate_raft_ids=False)
+        async with region_of([replace(config, server=default)]) as agents:
+            await until(lambda: known_leader(agents) is not None)
 
 
 @pytest.mark.parametrize("state", ["down", "leaderless", "swapped"])
@@ -171,7 +187,7 @@ async def test_emptied_server_does_not_elect_a_leader_that_lacks_writes(tmp_path
     with trio.fail_after(PATIENCE):
         async with logged_agent(stale) as candidate, logged_agent(emptied) as voter:
             await voter.agent.facade.join([hosts[2]])
-            await until(lambda: sum("unanimous" in line for line in candidate.texts("nomad.raft")))
+            await until(lambda: has_logged(candidate, f"belongs to server {node_id(emptied)}"))
             assert known_leader([candidate.agent, voter.agent]) is None
             async with logged_agent(first):
                 await until(lambda: "later" in policies_of(candidate.agent))

@@ -198,7 +198,8 @@ async def test_writes_survive_leader_loss_full_restart_and_peers_json_recovery(
         for server in lost:
             shutil.rmtree(server.config.data_dir)
         peers = trio.Path(survivor.config.data_dir, "server", "raft", "peers.json")
-        await peers.write_text(json.dumps([survivor.rpc]))
+        own_id = await trio.Path(survivor.config.data_dir, "server", "node-id").read_text()
+        await peers.write_text(json.dumps([{"id": own_id, "address": survivor.rpc}]))
         await found.start(survivor)
         assert await found.leader() is survivor
         assert not await peers.exists()

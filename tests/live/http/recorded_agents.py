@@ -24,6 +24,8 @@ from tests.nomad.state.state_support import node
 
 VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "nomad-http.json").read_text())
 
+RECORDED_DEFAULTS = {"server.raft_protocol": 2}
+"""The defaults of Nomad 1.0.4 that differ from ours."""
 SETUPS = {
     "dev": ["dev1"],
     "cluster3": ["s1", "s2", "s3", "c1"],
@@ -52,7 +54,7 @@ def recorded_config(name: str, folder: Path, *, dev: bool = False) -> AgentConfi
     """Return the configuration of a recorded agent."""
     path = folder / f"{name}.hcl"
     path.write_text(VECTORS["agents"][name].replace("<data_dir>", "/var/lib/nomad"))
-    return load_config([str(path)], dev=dev).config
+    return load_config([str(path)], RECORDED_DEFAULTS, dev=dev).config
 
 
 async def start_setup(setup: str, folder: Path, *, joined: bool = True) -> Agents:

@@ -42,7 +42,7 @@ async def test_member_fields_match_nomad() -> None:
         "port": "4647",
         "vsn": "1",
         "mvn": "1",
-        "raft_vsn": "2",
+        "raft_vsn": "3",
         "rpc_addr": "127.0.61.1",
         "bootstrap": "1",
         "expect": "1",

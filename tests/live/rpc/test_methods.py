@@ -151,6 +151,7 @@ async def test_server_reports_its_identity() -> None:
     assert uuid_problem(first.pop("NodeID")) == ""
     assert first == {
         "ClusterID": "",
+        "LogID": 0,
         "Name": "s1.global",
         "Program": "swimnomad",
         "RaftFormat": 1,

@@ -95,7 +95,7 @@ def config_of(node: str, host: str, region: str = "global", *, debug: bool = Fal
         region=region,
         bind_addr=host,
         enable_debug=debug,
-        server=ServerConfig(enabled=True, bootstrap_expect=expect),
+        server=ServerConfig(enabled=True, bootstrap_expect=expect, raft_protocol=2),
         gossip=QUICK,
     )
 

@@ -21,12 +21,13 @@ from swimnomad.live.storage.sqlite_log import COMPACTION_BYTES, FILE, MARK, Raft
 from swimnomad.protocol.raft.effects import (
     PersistCompaction,
     PersistEntries,
+    PersistStanding,
     PersistTerm,
     PersistTruncation,
 )
 from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
-from swimnomad.protocol.raft.stored import Stored
+from swimnomad.protocol.raft.stored import Standing, Stored
 
 A, B = "127.0.0.1:4647", "127.0.0.2:4647"
 SERVERS = Configuration((Server(A, A), Server("id-b", B, Suffrage.NONVOTER)))
@@ -298,22 +299,23 @@ def test_error_identifies_unrecognized_file(tmp_path: Path) -> None:
 
 def test_error_identifies_newer_log_format(tmp_path: Path) -> None:
     filled(tmp_path)
-    change(tmp_path, "PRAGMA user_version = 3")
-    assert "has format 3" in refused(tmp_path)
+    change(tmp_path, "PRAGMA user_version = 4")
+    assert "has format 4" in refused(tmp_path)
 
 
-def test_log_is_backward_compatible_until_first_restore(
-    tmp_path: Path,
-) -> None:
-    """Older versions cannot read a restore entry and would report the log as corrupt."""
-    filled(tmp_path)
-    for kind, version in ((EntryKind.COMMAND, 1), (EntryKind.RESTORE, 2), (EntryKind.COMMAND, 2)):
-        with opened(tmp_path) as (store, stored):
-            last = held(stored)[-1].index + 1
-            store.write([PersistEntries((LogEntry(last, 3, kind, b"x"),))])
-        file = sqlite3.connect(tmp_path / FILE)
-        assert file.execute("PRAGMA user_version").fetchone() == (version,)
-        file.close()
+@pytest.mark.parametrize("version", [1, 2])
+def test_earlier_format_becomes_format_3_with_its_first_standing(tmp_path, version) -> None:
+    written = filled(tmp_path)
+    change(tmp_path, "DROP TABLE standing")
+    change(tmp_path, f"PRAGMA user_version = {version}")
+    standing = Standing(7, B, (7, 8), is_admitted=True)
+    with opened(tmp_path) as (store, stored):
+        assert stored.standing is None
+        store.write([PersistStanding(standing)])
+    with opened(tmp_path) as (_, stored):
+        assert (stored.standing, tuple(held(stored))) == (standing, written)
+    change(tmp_path, "UPDATE standing SET data = x'7b7d'")
+    assert "checksum of its standing" in refused(tmp_path)
 
 
 def test_missing_log_is_not_treated_as_new(tmp_path: Path) -> None:

@@ -25,6 +25,7 @@ from swimnomad.nomad.requests.client import OwnLink
 from swimnomad.nomad.state.commands import RegisterNode, SetAutopilot, UpsertTokens
 from tests.agent_world import COMMAND_LINE, AgentWorld
 from tests.live.http.asgi_client import Json, Response, Stream, call, stream
+from tests.live.http.recorded_agents import RECORDED_DEFAULTS
 from tests.nomad.consensus_fakes import LoneRaft, WatchedState, apply, replicated
 from tests.nomad.state.state_support import node, uuid
 from tests.vectors.recorded_tokens import VECTORS
@@ -130,7 +131,7 @@ def recorded_config(name: str, folder: Path) -> AgentConfig:
     """Return the configuration of a recorded agent."""
     path = folder / f"{name}.hcl"
     path.write_text(VECTORS["agents"][name].replace("<data_dir>", "/var/lib/nomad"))
-    return load_config([str(path)]).config
+    return load_config([str(path)], RECORDED_DEFAULTS).config
 
 
 def texts_of(body: str | list[dict[str, Any]]) -> list[str]:

@@ -57,6 +57,7 @@ ABSENT = {
         "/config/TLSConfig/KeyFile": "a placeholder in the recording",
         "/config/TLSConfig/Checksum": "of other certificates",
         "/config/Server/RejoinAfterLeave": "Nomad 1.0.4 shows false, but rejoins as we do",
+        "/config/Server/RaftProtocol": "ours must be set to get the default of Nomad 1.0.4",
         "/stats/vault": "this version knows no Vault",
         "/stats/runtime/version": "Python and not Go",
         "/stats/runtime/goroutines": "tasks and not goroutines",

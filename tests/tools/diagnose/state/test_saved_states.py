@@ -141,7 +141,7 @@ def test_outage_is_not_reported_as_ended_if_the_nodes_stop_responding():
 @pytest.mark.parametrize(
     ("change", "problem"),
     [
-        ({"swimnomad_cluster_state": 6}, "expected format 5, got 6"),
+        ({"swimnomad_cluster_state": 7}, "expected format 6, got 7"),
         ({"product": "serf"}, "unknown product"),
         ({"readings": []}, "no valid readings"),
         ({"readings": [{"time": "x"}]}, "damaged"),

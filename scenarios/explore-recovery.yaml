@@ -3,7 +3,7 @@
 #   swimnomad explore explore-recovery --runs 1000
 #
 # inserts random faults before the last step, from the moment the servers start: crashes and
-# partitions right after an election, emptied and older disks, swapped and reused addresses, and
+# partitions right after an election, emptied disks, swapped and reused addresses, and
 # changes of the Raft protocol. Each run has 3 to 7 servers, and some have the settings of the
 # Compose cluster. `recover` then undoes the faults, and requires a leader, every server as a voter,
 # converged member lists and a successful write.

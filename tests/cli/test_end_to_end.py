@@ -43,6 +43,10 @@ class Machine:
             "TERM": "xterm",  # sudo may set "unknown", for which Rich draws no progress bar.
         }
 
+    def server(self, name: str) -> tuple[str, ...]:
+        """Return the flags for a server's name and data directory."""
+        return "--node", name, "--data-dir", str(self.home / name)
+
     def run(self, *words: str, seconds: float = START_SECONDS) -> subprocess.CompletedProcess[str]:
         """Run a command and wait for it to exit."""
         return subprocess.run(
@@ -210,9 +214,9 @@ def test_foreground_cluster_stops_on_sigterm(machine: Machine) -> None:
 
 @pytest.mark.slow
 def test_agent_leaves_on_http_request(machine: Machine) -> None:
-    words = ("agent", "--server", "--profile", "local", "--node")
-    first = (*words, "a1", "--bind", "127.0.106.1")
-    second = (*words, "a2", "--bind", "127.0.106.2", "--join", "127.0.106.1")
+    words = ("agent", "--server", "--profile", "local")
+    first = (*words, *machine.server("a1"), "--bind", "127.0.106.1")
+    second = (*words, *machine.server("a2"), "--bind", "127.0.106.2", "--join", "127.0.106.1")
     with machine.running(*first) as one:
         lines_until(one, "agent started")
         with machine.running(*second) as two:
@@ -227,11 +231,11 @@ def test_agent_leaves_on_http_request(machine: Machine) -> None:
 @pytest.mark.slow
 def test_agent_retries_joining_until_its_peer_is_up(machine: Machine) -> None:
     """agent-14"""
-    words = ("agent", "--server", "--profile", "local", "--node")
+    words = ("agent", "--server", "--profile", "local")
     retry = ("--retry-join", "127.0.113.2", "--retry-interval", "200ms")
-    with machine.running(*words, "a1", "--bind", "127.0.113.1", *retry) as one:
+    with machine.running(*words, *machine.server("a1"), "--bind", "127.0.113.1", *retry) as one:
         lines_until(one, "join failed")
-        with machine.running(*words, "a2", "--bind", "127.0.113.2") as two:
+        with machine.running(*words, *machine.server("a2"), "--bind", "127.0.113.2") as two:
             lines_until(two, "agent started")
             lines_until(one, "retry join completed")
             assert statuses("127.0.113.1") == {"a1.global": "alive", "a2.global": "alive"}
@@ -372,7 +376,7 @@ def test_interrupted_scenario_cleans_up_and_exits_with_1(
 
 @pytest.mark.slow
 def test_demo_reports_an_address_in_use(machine: Machine) -> None:
-    words = ("agent", "--server", "--node", "a1", "--bind", "127.0.112.3")
+    words = ("agent", "--server", *machine.server("a1"), "--bind", "127.0.112.3")
     with machine.running(*words) as process:
         lines_until(process, "agent started")
         demo = machine.run("demo", "--base", "127.0.112.1")

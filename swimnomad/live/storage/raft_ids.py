@@ -77,9 +77,7 @@ def _migrate(store: DiskStore, config: AgentConfig, write_log: LogWriter) -> Non
     with_uuids = partial(migrated_peers, config.region)
     if all(with_uuids(peers) == peers for peers in configurations_in(stored)):
         return
-    own_id = migrated_own_id(
-        config.region, stored.configuration, node_id(config), _former_addresses(config)
-    )
+    own_id = migrated_own_id(config.region, stored, node_id(config), _former_addresses(config))
     if own_id is None:
         text = "no Raft peer has an earlier address of this server, so a leader must add it again"
         write_log(Level.WARN, "nomad", text)

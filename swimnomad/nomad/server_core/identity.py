@@ -25,7 +25,7 @@ from swimnomad.protocol.raft.effects import Send
 from swimnomad.protocol.raft.messages import Mark
 from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress, ServerId, split_address
-from swimnomad.protocol.raft.stored import Standing
+from swimnomad.protocol.raft.stored import Standing, Stored
 
 UUID_PROTOCOL: Final = 3
 """The first Raft protocol version that identifies servers by UUID."""
@@ -148,13 +148,15 @@ def migrated_marks(region: str, peers: Configuration, marks: Iterable[Mark]) -> 
 
 
 def migrated_own_id(
-    region: str, peers: Configuration, node_id: str, addresses: Iterable[ServerAddress]
+    region: str, stored: Stored, node_id: str, addresses: Iterable[ServerAddress]
 ) -> ServerId | None:
     """Return the ID of a server with these earlier addresses, or None if it is not a peer."""
-    migrated = migrated_peers(region, peers)
+    migrated = migrated_peers(region, stored.configuration)
     if migrated.by_id(node_id):
         return node_id
-    entries = filter(None, map(migrated.by_address, addresses))
+    # A server that has only moved was never the voter at its later addresses.
+    home = stored.standing.home if stored.standing else ""
+    entries = filter(None, map(migrated.by_address, [home] if home else addresses))
     return next((one.id for one in entries if one.id == migrated_id(region, one.address)), None)
 
 

@@ -154,7 +154,7 @@ class Servers:
     def migrate(self, name: str, region: str, node_id: str) -> str:
         """Apply `migrate_raft_ids` to a stopped node's disk, and return the node ID to use."""
         disk = self.disk(name)
-        before, peers = disk.copy(), disk.load().configuration
+        before, stored = disk.copy(), disk.load()
 
         def migrated(item: Listing) -> Listing:
             listed = item.configuration
@@ -164,8 +164,8 @@ class Servers:
         disk.snapshots = {migrated(key): contents for key, contents in disk.snapshots.items()}
         if disk.copy() == before:
             return node_id
-        disk.marks = migrated_marks(region, peers, disk.marks)
-        own_id = migrated_own_id(region, peers, node_id, reversed(disk.addresses))
+        disk.marks = migrated_marks(region, stored.configuration, disk.marks)
+        own_id = migrated_own_id(region, stored, node_id, reversed(disk.addresses))
         disk.standing = disk.standing and migrated_standing(region, disk.standing, own_id)
         return own_id or node_id
 

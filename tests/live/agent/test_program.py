@@ -60,11 +60,11 @@ class Program:
 
 
 @asynccontextmanager
-async def as_subprocess(*flags: str) -> AsyncIterator[Program]:
+async def as_subprocess(directory: Path, *flags: str) -> AsyncIterator[Program]:
     """Run `swimnomad agent` as server s1, and kill it after the block."""
     host = fresh_host()
     command = [sys.executable, "-m", "swimnomad", "agent", "--server", "--node", "s1"]
-    command += ["--bind", host, "--profile", "local", *flags]
+    command += ["--bind", host, "--profile", "local", "--data-dir", str(directory / "data"), *flags]
     with trio.fail_after(LIMIT):
         process = await trio.lowlevel.open_process(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
@@ -133,7 +133,10 @@ async def test_process_prints_banner_raises_file_limit_and_exits_1_on_sigterm(
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (256, hard))
     try:
-        async with as_subprocess("--log-file", f"{tmp_path}/") as agent, peer_of(agent) as peer:
+        async with (
+            as_subprocess(tmp_path, "--log-file", f"{tmp_path}/") as agent,
+            peer_of(agent) as peer,
+        ):
             assert psutil.Process(agent.pid).rlimit(psutil.RLIMIT_NOFILE) == (hard, hard)
             agent.signal(signal.SIGTERM)
             assert await agent.status() == 1
@@ -161,7 +164,9 @@ async def test_process_logs_json_reloads_on_sighup_and_leaves_on_sigint(tmp_path
     file = tmp_path / "agent.hcl"
     file.write_text('log_level = "INFO"\ndisable_update_check = true\nvault { enabled = true }')
     async with (
-        as_subprocess("--config", str(file), "--log-json", "--leave-on-interrupt") as agent,
+        as_subprocess(
+            tmp_path, "--config", str(file), "--log-json", "--leave-on-interrupt"
+        ) as agent,
         peer_of(agent, "adding server") as peer,
     ):
         await agent.until_printed("disable_update_check, vault.enabled")

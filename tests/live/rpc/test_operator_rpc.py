@@ -43,7 +43,12 @@ def test_mutual_tls(tmp_path):
     ping = "operator", "rpc", "Status.Ping"
     secure = "--address=https://127.67.0.1:4646", "--tls-server-name=server.global.nomad"
     files = f"--ca-cert={ca}", f"--client-cert={own}.pem", f"--client-key={own}-key.pem"
-    flags = "--server", "--bind=127.67.0.1", f"--config={tmp_path}/tls.json"
+    flags = (
+        "--server",
+        "--bind=127.67.0.1",
+        f"--config={tmp_path}/tls.json",
+        f"--data-dir={tmp_path}/data",
+    )
     with subprocess.Popen([*command, "agent", *flags]) as agent:
         try:
             wait_for("a reply", lambda: subprocess.call([*command, *ping, *secure, *files]) == 0)

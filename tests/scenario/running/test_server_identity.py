@@ -100,11 +100,14 @@ def test_migration_lets_all_servers_change_protocol_and_address_at_once(migrates
     assert list(failed) == ([] if migrates else ["step 2 (recover)"])
 
 
-def test_migration_recovers_servers_that_have_already_started_at_new_addresses():
+@pytest.mark.parametrize("is_swap", [False, True])
+def test_migration_recovers_servers_that_have_already_started_at_new_addresses(is_swap):
     failed, _ = simulate(
         f"{OLD}, overrides: {{migrate_raft_ids: true}}",
         WRITE,
-        "after: 5s, restart: {target: '*', address: new}",
+        "after: 5s, kill: node-1",
+        *(SWAP if is_swap else ["restart: {target: [node-2, node-3], address: new}"]),
+        "restart: node-1",
         f"after: 10s, restart: {{target: '*', {UPGRADE}}}",
         "recover: 90s",
     )

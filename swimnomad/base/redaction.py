@@ -1,4 +1,4 @@
-"""Masks secrets in text from logs and configuration files, on a best-effort basis.
+"""Masks secrets in logs, settings and environments that we save or serve, on a best-effort basis.
 
 Every repetition is bounded or is never rescanned, so the time is linear in the length of the text.
 Groups are atomic instead of possessive, which Python mismatches before 3.11.5.
@@ -7,7 +7,7 @@ Groups are atomic instead of possessive, which Python mismatches before 3.11.5.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from urllib.parse import unquote
 from weakref import WeakSet
 
@@ -48,11 +48,14 @@ _KEY = re.compile(r"(?<![\w+/])(?P<secret>[A-Za-z\d+/]{22}==|[A-Za-z\d+/]{43}=)(
 _PADDING = re.compile(r"=(?<=[A-Za-z\d+/]{22}=)")
 _SECRET_VARIABLE = re.compile(
     r"""[^=]*? (?: pass(?:word|wd|phrase) | secret(?:_id|_key_base)? | token | credentials?
-      | (?<![a-z]) (?:pass|pwd?|auth) | (?:api|access|secret|private)_?key
+      | (?<![a-z]) (?:pass|pwd?|auth) | (?:api|access|secret|private|gossip)_?key | encrypt
       | key (?=[_\d]*=.{16})                                          # not LOCK_KEY=lease
     ) [_\d]* = (?!(?:true|false|none)$)""",
     re.VERBOSE | re.IGNORECASE,
 )
+_SUSPECT_NAME = re.compile("|".join((*_WORDS, "_pwd?$", "cookie", "dsn", "webhook")), re.I)
+"""Part of the name of a variable that may hold a secret. `PWD` is the shell's directory."""
+_SECRET_LENGTH_MIN = 4
 _PIECE = re.compile(r".{4,67}$|.{64}", re.MULTILINE)
 """Part of a secret, which is still found in one line or in a truncated message."""
 
@@ -64,6 +67,12 @@ class KnownSecrets:
         self.pieces = {piece for one in _secrets_in(variables) for piece in _PIECE.findall(one)}
         if self.pieces:
             _known.add(self)
+
+    def __enter__(self) -> None:
+        """Limit the masking to a block."""
+
+    def __exit__(self, *_: object) -> None:
+        _known.discard(self)
 
 
 _known = WeakSet[KnownSecrets]()
@@ -89,11 +98,43 @@ def redact(text: str) -> str:
         text = _HEADER.sub(_masked, _NAMED.sub(_masked, text))
     text = _KEY.sub(_masked, text) if _PADDING.search(text) else text
     # This comes last, since a secret such as `password` would hide the name of another.
-    return redact_known(text) if _known else text
+    return _without_known(text) if _known else text
 
 
-def redact_known(text: str) -> str:
-    """Mask only the `KnownSecrets`."""
+def redact_bytes(data: bytes) -> bytes:
+    """Apply `redact` to UTF-8, and keep any invalid bytes."""
+    return redact(data.decode(errors="surrogateescape")).encode(errors="surrogateescape")
+
+
+def redact_variable(name: str, value: str) -> str:
+    """Apply `redact` to a named value, and mask all of it if the name is that of a secret."""
+    is_secret = len(value) >= _SECRET_LENGTH_MIN and _SECRET_VARIABLE.match(f"{name}={value}")
+    return REDACTED if is_secret else redact(value)
+
+
+def redact_arguments(words: Sequence[str]) -> tuple[str, ...]:
+    """Apply `redact_variable` to a command line, in which a flag names its value."""
+    masked = []
+    for before, word in zip(("", *words), words, strict=False):
+        flag, equals, value = word.partition("=")
+        if word.startswith("-") and equals:
+            masked.append(f"{flag}={redact_variable(flag.replace('-', '_'), value)}")
+        elif before.startswith("-") and "=" not in before and not word.startswith("-"):
+            masked.append(redact_variable(before.replace("-", "_"), word))
+        else:
+            masked.append(redact(word))
+    return tuple(masked)
+
+
+def redact_environment(variables: Mapping[str, str]) -> dict[str, str]:
+    """Mask a process's environment. Nothing is run with it, so a doubtful value is masked too."""
+    return {
+        name: REDACTED if _SUSPECT_NAME.search(name) else redact(value)
+        for name, value in variables.items()
+    }
+
+
+def _without_known(text: str) -> str:
     pieces = {piece for secrets in _known for piece in secrets.pieces if piece in text}
     for piece in sorted(pieces, key=lambda piece: (-len(piece), piece)):
         text = text.replace(piece, REDACTED)

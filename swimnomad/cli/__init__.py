@@ -19,7 +19,7 @@ import click
 from swimnomad.base.platforms import IS_WINDOWS
 from swimnomad.cli.common.escaping import output_escaped
 from swimnomad.cli.common.failures import OPERATION_FAILED, describe, exit_status
-from swimnomad.cli.common.pipes import broken_pipes_deferred, is_broken_pipe
+from swimnomad.cli.common.pipes import is_broken_pipe, stream_errors_deferred
 from swimnomad.errors import DISK_FULL
 
 
@@ -36,7 +36,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     # The other commands, such as `monitor`, may print until their reader exits.
     writes_files = bool(words) and words[0] in (*SECTIONS["simulate"], "tls")
     try:
-        with broken_pipes_deferred() if writes_files else nullcontext(), output_escaped():
+        with stream_errors_deferred() if writes_files else nullcontext(), output_escaped():
             outcome = root.main(args=words, prog_name="swimnomad", standalone_mode=False)
         sys.stdout.flush()
     except SystemExit:

@@ -11,14 +11,11 @@ a full disk.
 from __future__ import annotations
 
 import hashlib
-import os
-import stat
-import sys
 from collections.abc import Callable, Iterable
-from contextlib import suppress
-from io import FileIO
 from pathlib import Path
 
+from swimnomad.base.output_kinds import SIMULATED_JOURNAL, OutputKind
+from swimnomad.base.outputs import OutputFile
 from swimnomad.base.version import __version__
 from swimnomad.errors import DISK_FULL
 from swimnomad.journal.rendering import render, rest_of_line
@@ -50,14 +47,14 @@ class Journal:
         path: Path | None = None,
         on_disk_full: Callable[[OSError], None] | None = None,
         on_lines: OnLines | None = None,
+        kind: OutputKind = SIMULATED_JOURNAL,
     ) -> None:
         self._on_lines = on_lines
         self._hash = hashlib.sha256()
-        self._path = path
         self._on_disk_full = on_disk_full
-        self._file: FileIO | None = None
+        self._file: OutputFile | None = None
         try:
-            self._file = _open_private(path) if path else None
+            self._file = OutputFile(path, kind) if path else None
         except OSError as error:
             self._give_up(error)
         header = f'"journal":{FORMAT},"seed":{render(seed)},"program":{render(__version__)}'
@@ -129,7 +126,10 @@ class Journal:
         self.flush()
         self._write(self._end_line())
         if self._file:
-            self._file.close()
+            try:
+                self._file.finish()
+            except OSError as error:
+                self._give_up(error)
             self._file = None
 
     def _roster_number(self, roster: Roster) -> int:
@@ -167,31 +167,20 @@ class Journal:
         if self._file is None:
             return
         try:
-            while data:  # On a full disk, a short write precedes the error.
-                data = data[os.write(self._file.fileno(), data) :]
+            self._file.write(data)
+            self._file.flush()
         except OSError as error:
-            self._file.close()
-            self._file = None
             self._give_up(error)
 
     def _give_up(self, error: OSError) -> None:
         """Continue without the file if the caller allows it; otherwise raise `error`."""
-        if self._on_disk_full is None or error.errno not in DISK_FULL:
+        on_disk_full = self._on_disk_full if error.errno in DISK_FULL else None
+        if self._file is not None:
+            self._file.abandon(keeps_log=on_disk_full is None)
+            self._file = None
+        if on_disk_full is None:
             raise error
-        if self._path is not None and self._path.is_file() and not self._path.is_symlink():
-            with suppress(OSError):
-                self._path.unlink()
-        self._on_disk_full(error)
-
-
-def _open_private(path: Path) -> FileIO:
-    """Create or truncate a file with mode 0600, since journals contain payloads and seeds."""
-    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    mode = os.fstat(descriptor).st_mode
-    if sys.platform != "win32" and stat.S_ISREG(mode) and mode & 0o077:
-        with suppress(OSError):  # the file may be writable but owned by another user
-            os.fchmod(descriptor, 0o600)
-    return FileIO(descriptor, "wb")
+        on_disk_full(error)
 
 
 def line_of_effect(now: float, node: str, effect: object) -> str:

@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
+from swimnomad.base.output_kinds import SIMULATED_JOURNAL
+from swimnomad.base.outputs import Output, check_outputs
 from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
@@ -148,6 +150,7 @@ def run_file(
             return run_scenario(scenario, seed, RunOptions(on=ATTACHED, running=running))
     scenario = load_scenario(Path(path), on, program=os.fspath(program))
     journal = None if journal_path is None else Path(journal_path)
+    check_outputs([Path(path)], [Output("journal_path", journal, SIMULATED_JOURNAL)])
     # Not isolated: a test may inspect what its app has left in memory.
     return run_scenario(
         scenario, seed, RunOptions(on=on, journal_path=journal, allow_commands=allow_commands)

@@ -14,7 +14,9 @@ from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, cast, get_args
 
 import msgspec
 
-from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.base.inputs import files_read
+from swimnomad.base.output_kinds import RUN_PAGE, SCENARIO, OutputKind
+from swimnomad.base.outputs import Output, check_outputs, has_content, write_output
 from swimnomad.base.prose import plural
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError, UsageError
@@ -22,11 +24,11 @@ from swimnomad.protocol.cluster_events import Life
 from swimnomad.protocol.cluster_views import OutsideMember
 from swimnomad.scenario.backends.sim.application import Application
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.files.masking import shareable_yaml
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, seconds_of
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT
+from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Scenario
 from swimnomad.scripting.arguments import CheckSpec, StepResult, StepSpec, given, reject_unknown
 from swimnomad.scripting.attached import detached
 from swimnomad.scripting.driver import MemberView
@@ -379,13 +381,17 @@ class Cluster(StepMethods[StepResult]):
 
     def report(self, path: str | os.PathLike[str]) -> None:
         """Write the report, a single HTML file that works offline. A notebook shows it inline."""
-        self._write(path, self._page())
+        self._write(Path(path), RUN_PAGE, self._page())
 
     def scenario(self) -> str:
         """Return the calls so far as the text of a scenario file.
 
-        It ends at the current time. In the simulator, the same seed gives the same events.
+        It ends at the current time. In the simulator, the same seed gives the same events. Gossip
+        keys and the secrets of programs are replaced.
         """
+        return shareable_yaml(*self._commented_scenario())
+
+    def _commented_scenario(self) -> tuple[Scenario, str]:
         cluster = self._script.setup.cluster
         if UNNAMED_APP in (cluster.app, cluster.app_members):
             raise UsageError(
@@ -403,11 +409,15 @@ class Cluster(StepMethods[StepResult]):
             comment += f" --on {on}"
         comment += " --allow-commands" if cluster.runs_own_code else ""
         comment += "\nThe requests of `http` are missing." if self._driver.has_sent_requests else ""
-        return to_yaml(scenario, comment)
+        return scenario, comment
 
     def save(self, path: str | os.PathLike[str]) -> None:
-        """Write `scenario()` to a file."""
-        self._write(path, self.scenario())
+        """Write `scenario()` to a file.
+
+        Raises:
+            UsageError: If the file exists with other content, because it may have been edited.
+        """
+        self._write(Path(path), SCENARIO, self.scenario())
 
     def __repr__(self) -> str:
         nodes, steps = plural(len(self.nodes), "node"), plural(len(self._script.actions), "step")
@@ -433,6 +443,7 @@ class Cluster(StepMethods[StepResult]):
         header = header_of(self._script.setup, self._driver.on, self._seed)
         return make_page(RunRecord(header, tuple(self._driver.report_lines()), ending))
 
-    def _write(self, path: str | os.PathLike[str], text: str) -> None:
-        check_outputs(self._inputs, {"path": Path(path)})
-        Path(path).write_text(text, encoding="utf-8", newline="\n")
+    def _write(self, path: Path, kind: OutputKind, text: str) -> None:
+        if not has_content(path, text.encode()):
+            check_outputs(self._inputs, [Output("path", path, kind)])
+            write_output(path, kind, text)

@@ -14,6 +14,7 @@ import httpx
 import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.names import Address
+from swimnomad.base.redaction import redact
 from swimnomad.clusters.api import request_json
 from swimnomad.clusters.program_node import ProgramNode
 from swimnomad.errors import OperationError, UsageError
@@ -159,7 +160,7 @@ class RealPlayback(RealTimePlayback):
         with TemporaryDirectory(prefix="swimnomad-") as directory:
             await self.run.backend.fleet.save_logs(Path(directory))
             paths = sorted(await trio.Path(directory).iterdir())
-            return {path.stem: await path.read_text(errors="replace") for path in paths}
+            return {path.stem: redact(await path.read_text(errors="replace")) for path in paths}
 
     def _http_address(self, name: str, port: int | None) -> Address:
         node = self.run.backend.fleet.roster.nodes[name]

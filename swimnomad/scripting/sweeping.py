@@ -12,8 +12,11 @@ from typing import Any, Literal, get_args
 
 import yaml
 
+from swimnomad.base.output_kinds import SCENARIO
+from swimnomad.base.outputs import write_output
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.shipped import find_scenario, suggest_scenario
+from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scripting.arguments import flow_text, yaml_node
 from swimnomad.scripting.cluster import Cluster
 from swimnomad.tools.engines import Engine, open_engine
@@ -91,9 +94,13 @@ def sweep(
         for _ in running.run(engine):
             pass
     table = running.outcomes.table()
+    given = {
+        setting.key: dict(zip(setting.values, varied[setting.key].values(), strict=True))
+        for setting in table.settings
+    }
 
     def with_values(rows: Iterable[Mapping[str, CellValue]]) -> list[dict[str, Any]]:
-        return [{**row, **{key: varied[key][str(row[key])] for key in varied}} for row in rows]
+        return [{**row, **{key: given[key][str(row[key])] for key in given}} for row in rows]
 
     return SweepResult(
         summary=with_values(summary_rows(table)),
@@ -139,7 +146,8 @@ def _scenario_path(scenario: str | os.PathLike[str] | Cluster) -> Iterator[Path]
     if isinstance(scenario, Cluster):
         with tempfile.TemporaryDirectory() as directory:
             path = Path(directory, "simulation.yaml")
-            scenario.save(path)
+            # Unlike `save`, this keeps the secrets, which the programs may need.
+            write_output(path, SCENARIO, to_yaml(*scenario._commented_scenario()))
             yield path
     elif os.path.lexists(scenario):
         yield Path(scenario)

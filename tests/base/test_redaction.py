@@ -8,7 +8,7 @@ import time
 import pytest
 
 from reproduce.diagnosis.recorded import DIRECTORY, MIXED, recorded_incidents
-from swimnomad.base.redaction import REDACTED, redact
+from swimnomad.base.redaction import REDACTED, redact, redact_arguments
 
 TOKEN = "00000000-1111-2222-3333-444444444444"
 KEY = "EXAMPLEEXAMPLEEXAMPLEEXAMPLEEXAMPLEEXAMPLEA="
@@ -135,3 +135,10 @@ def test_time_is_linear_on_hostile_lines(start, piece):
     before = time.thread_time()
     redact(start + piece * (200_000 // len(piece)))
     assert time.thread_time() - before < 5
+
+
+def test_flag_names_its_value_in_a_command_line():
+    key = "A" * 32  # Its 24 bytes have no padding by which to recognize it.
+    words = ["agent", "-encrypt", key, f"--encrypt={key}", "--api-key", "made-up", "--node", "n1"]
+    masked = "agent -encrypt <redacted> --encrypt=<redacted> --api-key <redacted> --node n1"
+    assert " ".join(redact_arguments(words)) == masked

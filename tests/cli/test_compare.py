@@ -8,6 +8,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from swimnomad.base.output_kinds import COMPARISON_JSON
+from swimnomad.base.outputs import is_output
 from swimnomad.cli.common.output import echo_table
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import run_scenario
@@ -77,6 +79,7 @@ def test_real_cluster_is_compared_with_the_simulator(
     assert heading.split("  ")[0] == "case"
     assert "sim, 30 runs" in heading
     assert "live, 1 run" in heading
+    assert is_output(target, COMPARISON_JSON)
     table = json.loads(target.read_text())
     assert (table["scenario"], table["runs"]) == ("case", {"sim": 30, "live": 1})
     measured = {row["name"]: row["cells"]["live"] for row in table["rows"]}

@@ -131,10 +131,10 @@ def test_rerun_can_write_output_to_log_directory(swimnomad):
     ("words", "message"),
     [
         (["missing"], "missing: no such file or directory"),
-        (["logs", "--json", "logs/n1.log"], "--json would overwrite the input file"),
+        (["logs", "--json", "logs/n1.log"], "is not an earlier result of `diagnose`"),
         (["logs", "--json", "a", "--scenario", "a"], "would both write to a"),
         (["logs", "--scenario", "missing/a.yaml"], "directory missing does not exist"),
-        (["logs", "--report", "logs/n1.log"], "is not a directory"),
+        (["logs", "--report", "logs/n1.log"], "logs/n1.log/report.html: not a directory"),
         (["logs", "--product", "consol"], "unknown product"),
         (["logs", "--members", "9"], "--members requires --scenario"),
     ],

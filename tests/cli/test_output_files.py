@@ -34,7 +34,6 @@ expect:
 SWEEP = "sweep s.yaml --keep cache --seeds 1..1 --jobs 1 --set"
 INPUTS = {
     "s.yaml": SCENARIO,
-    "s-2.yaml": SCENARIO,
     "index.html": SCENARIO,
     "uses-net.yaml": f"{SCENARIO}network: net.yaml\n",
     "net.yaml": "latency: {trace: delays.txt}\n",
@@ -73,7 +72,6 @@ def listing(directory):
         (f"{SWEEP} cluster.nodes=3,4 --csv s.yaml", "s.yaml"),
         (f"{SWEEP} network=net.yaml --json net.yaml", "net.yaml"),
         ("explore s.yaml --out s.yaml", "s.yaml"),
-        ("explore s-2.yaml --out s.yaml", "s-2.yaml"),
         ("tune recommended.yaml --save .", "recommended.yaml"),
         ("tune recommended.yaml --network net.yaml --json net.yaml", "net.yaml"),
         ("measure --ping ping.txt -o ping.txt", "ping.txt"),

@@ -126,8 +126,8 @@ def test_unwritable_file_is_reported(swimnomad: CommandLine, tmp_path: Path) -> 
     path = tmp_path / "nowhere" / "record.jsonl"
     with fake_agent(ANSWERS) as agent:
         outcome = swimnomad("record", "--address", agent.address, "-o", str(path))
-    assert outcome.status == 1
-    outcome.assert_one_line(str(path), "cannot be written")
+    outcome.assert_usage_error(str(path), "does not exist")
+    assert not agent.requests
 
 
 @pytest.mark.parametrize(

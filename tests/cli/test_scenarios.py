@@ -103,9 +103,11 @@ def test_copy_is_written_to_the_given_path(swimnomad: CommandLine, tmp_path: Pat
 
 def test_copy_never_overwrites_a_file(swimnomad: CommandLine, tmp_path: Path) -> None:
     (tmp_path / "kill-one.yaml").write_text("mine")
-    swimnomad("scenarios", "copy", "kill-one").assert_usage_error("kill-one.yaml already exists")
+    swimnomad("scenarios", "copy", "kill-one").assert_usage_error(
+        "kill-one.yaml: it already exists"
+    )
     (tmp_path / "scenario.schema.json").write_text("{}")
-    swimnomad("scenarios", "copy", "churn").assert_usage_error("scenario.schema.json exists")
+    swimnomad("scenarios", "copy", "churn").assert_usage_error("schema.json: it already exists")
     assert sorted(one.name for one in tmp_path.iterdir()) == [
         "kill-one.yaml",
         "scenario.schema.json",

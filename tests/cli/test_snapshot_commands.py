@@ -50,8 +50,8 @@ def test_snapshot_is_readable_only_by_its_owner(swimnomad: CommandLine, tmp_path
         swimnomad(*words).assert_usage_error(str(file), "already exists")
         nowhere = str(tmp_path / "no" / "x.snap")
         outcome = swimnomad(*GROUP, "save", nowhere, "--address", agent.address)
-        outcome.assert_refusal(nowhere, "cannot be written")
-    assert [request.query for request in agent.requests] == [[("stale", "")], []]
+        outcome.assert_usage_error(nowhere, "does not exist")
+    assert [request.query for request in agent.requests] == [[("stale", "")]]
 
 
 def test_default_snapshot_name_matches_nomad_format(

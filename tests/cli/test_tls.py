@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
+from swimnomad.base.outputs import OutputFile
 from swimnomad.live.tls.contexts import AgentTls
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import TlsConfig
@@ -95,21 +96,20 @@ def test_existing_files_are_overwritten_only_with_force(
 def test_unwritable_directory_is_reported(swimnomad: CommandLine, tmp_path: Path) -> None:
     (tmp_path / "file").write_text("x")
     outcome = swimnomad("tls", "ca", "create", "--out", f"{tmp_path}/file/under")
-    assert outcome.status == 1
-    outcome.assert_refusal(f"{tmp_path}/file/under", "not a directory")
+    outcome.assert_usage_error(f"{tmp_path}/file/under", "not a directory")
 
 
 def test_failed_write_leaves_no_partial_key_pair(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from swimnomad.cli.agents import tls
+    write = OutputFile.write
 
-    def write(path: Path, data: bytes, mode: int, *, force: bool) -> None:
-        if not path.name.endswith("-key.pem"):
+    def write_until_the_key(file: OutputFile, data: bytes) -> None:
+        if b"PRIVATE KEY" in data:
             raise OSError(28, "No space left on device")
-        path.write_bytes(data)
+        write(file, data)
 
-    monkeypatch.setattr(tls, "_write", write)
+    monkeypatch.setattr(OutputFile, "write", write_until_the_key)
     outcome = swimnomad("tls", "ca", "create", "--out", str(tmp_path))
     assert outcome.status == 1
     outcome.assert_refusal("no space left on device")

@@ -132,7 +132,7 @@ def test_flushed_lines_are_readable_before_close(tmp_path: Path) -> None:
 def test_journal_is_readable_only_by_owner(tmp_path: Path) -> None:
     """An existing world-readable file is restricted too; device files keep their mode."""
     fresh, there, link = (tmp_path / name for name in ("fresh", "there", "link"))
-    there.write_text("of an earlier run\n" * 100)
+    there.write_text('{"journal":7,"seed":2}\n' * 100)
     there.chmod(0o644)
     link.symlink_to(os.devnull)
     device = os.stat(os.devnull).st_mode

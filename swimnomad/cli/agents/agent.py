@@ -10,7 +10,8 @@ from typing import Any
 
 import click
 
-from swimnomad.base.inputs import check_outputs
+from swimnomad.base.output_kinds import AGENT_JOURNAL
+from swimnomad.base.outputs import Output, check_outputs
 from swimnomad.cli.agents.nomad_flags import NOMAD_KEYS, nomad_flags
 from swimnomad.cli.common.options import Decorator, option, option_reader, positive_seconds
 from swimnomad.errors import ConfigError
@@ -186,7 +187,9 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
         in_directories = [
             one for path in named for kind in ("*.hcl", "*.json") for one in path.glob(kind)
         ]
-        check_outputs([*named, *in_directories], {"the journal": Path(journal)})
+        kind = AGENT_JOURNAL._replace(is_replaced=True)  # The agent renames an earlier journal.
+        output = Output("the journal", Path(journal), kind, makes_directory=True)
+        check_outputs([*named, *in_directories], [output])
     for warning in loaded.warnings:
         click.echo(f"==> {warning}", err=True)
     # Imports create little garbage, and collecting during them would add 5% to the startup time.

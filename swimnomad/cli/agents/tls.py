@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
+from swimnomad.base.output_kinds import CERTIFICATE, PRIVATE_KEY
+from swimnomad.base.outputs import Output, OutputFile, check_outputs, write_output
 from swimnomad.cli.common.options import json_option, option
 from swimnomad.errors import OperationError, UsageError, error_text
 
@@ -28,7 +30,7 @@ out_option = option(
     metavar="DIR",
     help="Output directory, created if missing. [default: the current directory]",
 )
-force_option = option("--force", is_flag=True, help="Overwrite existing files.")
+force_option = option("--force", is_flag=True, help="Replace an existing certificate and key.")
 domain_option = option(
     "--domain",
     default="nomad",
@@ -177,31 +179,20 @@ def _save(directory: Path, stem: str, pair: KeyPair, *, force: bool) -> Saved:
     if existing and not force:
         verb = "exists" if len(existing) == 1 else "exist"
         raise UsageError(f"{' and '.join(existing)} already {verb}; use --force to overwrite")
-    path = directory
+    key, certificate = (kind._replace(is_replaced=force) for kind in (PRIVATE_KEY, CERTIFICATE))
+    files = {saved.key: key, saved.certificate: certificate}
+    check_outputs([], [Output("--out", *file, makes_directory=True) for file in files.items()])
     try:
         directory.mkdir(parents=True, exist_ok=True)
-        path = saved.key
-        _write(path, pair.key, 0o600, force=force)
-        path = saved.certificate
-        _write(path, pair.certificate, 0o644, force=force)
+        # Neither file gets its name before both are complete.
+        with OutputFile(saved.certificate, certificate) as public:
+            public.write(pair.certificate)
+            public.flush()
+            write_output(saved.key, key, pair.key)
     except OSError as error:
-        if path == saved.certificate and not force:
-            saved.key.unlink(missing_ok=True)
-        text = f"cannot write {path}: {error_text(error)}"
+        text = f"cannot write to {directory}: {error_text(error)}"
         raise OperationError(text, may_have_happened=force) from None
     return saved
-
-
-def _write(path: Path, data: bytes, mode: int, *, force: bool) -> None:
-    """Create a file with the given mode, replacing an existing one only if `force` is set."""
-    # Replace by renaming: the old file may have the wrong mode, or an agent may be reading it.
-    target = path.with_name(f".{path.name}.new") if force else path
-    if force:
-        target.unlink(missing_ok=True)
-    with open(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
-        file.write(data)
-    if force:
-        target.replace(path)
 
 
 def _report(saved: Saved, pair: KeyPair) -> Answers:

@@ -9,12 +9,13 @@ from pathlib import Path
 
 import click
 
+from swimnomad.base.output_kinds import OutputKind
+from swimnomad.base.outputs import STDOUT, write_output
 from swimnomad.base.suggestions import did_you_mean
 from swimnomad.errors import OperationError, SwimnomadError, UsageError, error_text
 
 OPERATION_FAILED = 1
 BAD_USAGE = 2
-STDOUT = Path("-")
 
 
 class ReadFailed(SwimnomadError):
@@ -38,17 +39,8 @@ def writing(path: Path) -> Iterator[None]:
         raise FileNotWritten(f"{path} cannot be written: {error_text(error)}") from None
 
 
-def make_directory(directory: Path | None, flag: str) -> None:
-    """Create an output directory up front, so that a long run does not end in an error."""
-    try:
-        if directory is not None:
-            directory.mkdir(parents=True, exist_ok=True)
-    except OSError as error:
-        raise click.UsageError(f"{flag}: {directory}: {error_text(error)}") from None
-
-
 class Unwritten:
-    """A collector of file write errors, which are reported after the result is printed."""
+    """A collector of write errors, so that one failed output does not cost the others."""
 
     def __init__(self) -> None:
         self._first = ""
@@ -68,24 +60,39 @@ class Unwritten:
         except FileNotWritten as error:
             self.add(str(error))
 
+    def write(
+        self,
+        path: Path | None,
+        kind: OutputKind,
+        content: bytes | str,
+        *,
+        makes_directory: bool = False,
+    ) -> bool:
+        """Write an output, and return whether that has succeeded.
+
+        Args:
+            path: The file, `-` for standard output, or None to write nothing.
+            kind: The kind of file.
+            content: The whole content.
+            makes_directory: Whether to create the file's directory if it is missing.
+        """
+        if path is None:
+            return False
+        if path == STDOUT:
+            click.echo(content, nl=False)
+            return True
+        with self.deferred(path):
+            if makes_directory:
+                path.parent.mkdir(parents=True, exist_ok=True)
+            write_output(path, kind, content)
+            return True
+        return False
+
     def raise_any(self) -> None:
         """Raise `FileNotWritten` with the first failure, if there was one."""
         if self._count:
             more = f" (and {self._count - 1} more)" if self._count > 1 else ""
             raise FileNotWritten(self._first + more)
-
-
-def write_json(data: bytes, path: Path) -> None:
-    """Write JSON to a file, or to standard output if `path` is `-`.
-
-    Raises:
-        FileNotWritten: If the file cannot be written.
-    """
-    if path == STDOUT:
-        click.echo(data)
-        return
-    with writing(path):
-        path.write_bytes(data + b"\n")
 
 
 def exit_status(error: Exception) -> int | None:

@@ -1,4 +1,7 @@
-"""Lets a command finish its output files after the reader of a pipe, such as `head`, has exited."""
+"""Lets a command finish its output files after a standard stream has failed.
+
+The reader of a pipe, such as `head`, may have exited, or the stream may lead to a full disk.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +16,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.outputs import STDOUT
 from swimnomad.base.platforms import IS_WINDOWS
-from swimnomad.cli.common.failures import STDOUT
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
@@ -26,18 +29,16 @@ def is_broken_pipe(error: OSError) -> bool:
     return isinstance(error, BrokenPipeError) or (IS_WINDOWS and is_invalid)
 
 
-class _Pipe(io.FileIO):
-    """A standard stream that survives a closed pipe, so that output files are still written."""
+class _Stream(io.FileIO):
+    """A standard stream that survives a write error, so that output files are still written."""
 
-    is_broken = False
+    error: OSError | None = None
 
     def write(self, data: ReadableBuffer, /) -> int:
         try:
             return super().write(data)
         except OSError as error:
-            if not is_broken_pipe(error):
-                raise
-            self.is_broken = True
+            self.error = error
             with open(os.devnull, "wb") as null:
                 os.dup2(null.fileno(), self.fileno())
             if not _has_file_option():
@@ -55,21 +56,24 @@ def _has_file_option() -> bool:
 
 
 @contextmanager
-def broken_pipes_deferred() -> Iterator[None]:
-    """Defer `BrokenPipeError` to the end of the block, if the command writes output files."""
-    pipes = []
+def stream_errors_deferred() -> Iterator[None]:
+    """Defer a standard stream's error to the end of the block, if the command writes files."""
+    streams = []
     with ExitStack() as stack:
         for stream, original, redirect in (
             (sys.stdout, sys.__stdout__, redirect_stdout),
             (sys.stderr, sys.__stderr__, redirect_stderr),
         ):
-            if stream is original and stream and not stream.isatty() and not stream.seekable():
+            if stream is original and stream and not stream.isatty():
                 stream.flush()
-                pipes.append(_Pipe(stream.fileno(), "w", closefd=False))
-                buffer = io.BufferedWriter(pipes[-1])
-                text = io.TextIOWrapper(buffer, stream.encoding, stream.errors, line_buffering=True)
+                streams.append(_Stream(stream.fileno(), "w", closefd=False))
+                buffer = io.BufferedWriter(streams[-1])
+                by_line = stream is sys.stderr or not stream.seekable()
+                text = io.TextIOWrapper(
+                    buffer, stream.encoding, stream.errors, line_buffering=by_line
+                )
                 stack.enter_context(redirect(text))
                 stack.callback(text.flush)
         yield
-    if any(pipe.is_broken for pipe in pipes):
-        raise BrokenPipeError
+    if error := next((stream.error for stream in streams if stream.error), None):
+        raise error

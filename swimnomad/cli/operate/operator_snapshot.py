@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import os
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base import output_kinds
+from swimnomad.base.outputs import Output, check_outputs, write_output
 from swimnomad.cli.common.failures import CheckFailed, writing
 from swimnomad.cli.common.options import agent_options, json_option, stale_option
 from swimnomad.errors import UsageError, error_text
@@ -37,15 +38,12 @@ def save(*, agent: AgentClient, stale: bool, file: Path | None) -> Answers:
     FILE must not exist, and defaults to nomad-state-DATE-SECONDS.snap. It contains the secrets of
     all tokens, so it is readable only by its owner.
     """
-    from swimnomad.live.runtime.whole_file import write_whole
-
     path = file or Path(time.strftime(f"nomad-state-%Y%m%d-{int(time.time())}.snap"))
-    if os.path.lexists(path):
-        raise UsageError(f"{path} already exists; choose another file name")
+    check_outputs([], [Output("FILE", path, output_kinds.SNAPSHOT)])
     data = agent.download(SNAPSHOT, [("stale", "")] if stale else ())
     _read(data, "the downloaded snapshot")
     with writing(path):
-        write_whole(path, data)
+        write_output(path, output_kinds.SNAPSHOT, data)
     yield {"File": str(path), "Bytes": len(data)}
     click.echo(f"State file written to {path}")
 

@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.base.inputs import files_read
+from swimnomad.base.output_kinds import COMPARISON_JSON
+from swimnomad.base.outputs import STDOUT, Output, check_outputs
 from swimnomad.cli.common.attaching import (
     attach_options,
     attached,
@@ -18,7 +20,7 @@ from swimnomad.cli.common.attaching import (
     echo_cluster,
     refuse_with_attach,
 )
-from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json
+from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.program_options import ProgramChoice, program_options
 from swimnomad.cli.simulate.run_options import SEED_MAX, output_option
@@ -143,7 +145,7 @@ def command(
                     (ATTACHED,),
                 )
                 check_scenario(for_simulator(scenario), YARDSTICK)
-        check_outputs(inputs, {"--json": json_path})
+        check_outputs(inputs, [Output("--json", json_path, COMPARISON_JSON)])
         for why in left_out.values():
             if not where_possible:
                 raise click.UsageError(f"{why}; use --where-possible to skip that backend")
@@ -161,8 +163,9 @@ def command(
         )
     if json_path != STDOUT:
         _show(comparison, results)
-    if json_path is not None:
-        write_json(msgspec.json.encode(comparison), json_path)
+    unwritten = Unwritten()
+    unwritten.write(json_path, COMPARISON_JSON, msgspec.json.encode(comparison) + b"\n")
+    unwritten.raise_any()
     has_passed = all(result.passed for backend in real for result in results[backend])
     return 0 if has_passed and not comparison.differences else OPERATION_FAILED
 

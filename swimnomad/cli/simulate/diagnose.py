@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, TextIO
 
 import click
 
+from swimnomad.base.output_kinds import CLUSTER_STATE, DIAGNOSIS_JSON, DIAGNOSIS_PAGE, SCENARIO
+from swimnomad.base.outputs import STDOUT, Output, check_outputs
 from swimnomad.cli.common.attaching import (
     attach_options,
     attached,
@@ -19,9 +21,11 @@ from swimnomad.cli.common.attaching import (
     trust_members_option,
 )
 from swimnomad.cli.common.escaping import escape_controls
-from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
+from swimnomad.cli.common.failures import Unwritten
 from swimnomad.cli.common.options import option
 from swimnomad.cli.common.output import echo_line
+from swimnomad.cli.simulate.report_directory import report_file
+from swimnomad.cli.simulate.run_options import refuse_stdout
 
 if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions
@@ -62,11 +66,12 @@ _PATH = click.Path(path_type=Path, readable=False)
     type=_PATH,
     metavar="DIR",
     help=f"Write {PAGE_NAME} and {JSON_NAME} to DIR and, for a running cluster, {STATE_NAME},"
-    " which has no secrets and which `diagnose DIR` reads again.",
+    " which has no secrets and which `diagnose DIR` reads again. A saved state is never replaced.",
 )
 @option(
     "--scenario",
     type=_PATH,
+    callback=refuse_stdout,
     metavar="FILE",
     help="Write the incident to FILE as a scenario, simulate it and compare the symptoms.",
 )
@@ -116,7 +121,6 @@ def command(
     message, warning or setting.
     """
     from swimnomad.base.api_addresses import is_api_address
-    from swimnomad.base.inputs import check_outputs, files_read
     from swimnomad.cli.simulate.diagnose_output import echo_diagnosis, echo_reproduction
     from swimnomad.tools.diagnose.diagnosis import diagnose
 
@@ -126,46 +130,49 @@ def command(
         paths = (_default_input(),)
     if members is not None and scenario is None:
         raise click.UsageError("--members requires --scenario")
-    check_targets(json_path, scenario, report)
     files = [Path(path) for path in paths if not is_api_address(path)]
-    with files_read() as inputs:
-        if attach is None:
-            with _progress(files) as progress:
-                diagnosis = diagnose(
-                    paths,
-                    product=product,
-                    progress=progress,
-                    since=since,
-                    until=until,
-                    trust_members=trust_members,
-                )
-        else:
-            diagnosis = _diagnose_attached(attach, product, since, until)
-    outputs = output_paths(json_path, scenario, report, JSON_NAME)
-    check_outputs(_protected(inputs, files, diagnosis), outputs)
+    outputs = [
+        Output("--json", json_path, DIAGNOSIS_JSON),
+        Output("--scenario", scenario, SCENARIO),
+        report_file(report and report / PAGE_NAME, DIAGNOSIS_PAGE),
+        report_file(report and report / JSON_NAME, DIAGNOSIS_JSON),
+    ]
+    if attach is not None or len(files) < len(paths):
+        outputs.append(report_file(report and report / STATE_NAME, CLUSTER_STATE))
+    check_outputs(files, outputs)
+    if attach is None:
+        with _progress(files) as progress:
+            diagnosis = diagnose(
+                paths,
+                product=product,
+                progress=progress,
+                since=since,
+                until=until,
+                trust_members=trust_members,
+            )
+    else:
+        diagnosis = _diagnose_attached(attach, product, since, until)
 
     unwritten, is_quiet = Unwritten(), json_path == STDOUT
     if not is_quiet:
         echo_diagnosis(diagnosis, suggests_scenario=scenario is None, all_repairs=all_repairs)
-    if json_path is not None:
-        with unwritten.deferred(json_path):
-            write_json(_json(diagnosis), json_path)
+    document = _json(diagnosis) if json_path or report else ""
+    unwritten.write(json_path, DIAGNOSIS_JSON, document)
+    if report and diagnosis.state and not _was_read(report / STATE_NAME, files):
+        state = diagnosis.state.state.to_json() + b"\n"
+        unwritten.write(report / STATE_NAME, CLUSTER_STATE, state, makes_directory=True)
     reproduction = None if scenario is None else _reproduce(diagnosis, members, scenario)
     if scenario is not None and reproduction is not None:
-        with unwritten.deferred(scenario):
-            scenario.write_text(reproduction.yaml, encoding="utf-8")
+        unwritten.write(scenario, SCENARIO, reproduction.yaml)
         if not is_quiet:
             echo_reproduction(reproduction, scenario)
     if report is not None:
         from swimnomad.tools.diagnose.page import diagnosis_page
 
-        with unwritten.deferred(report):
-            page = diagnosis_page(diagnosis, reproduction)
-            write_report(report, page, JSON_NAME, _json(diagnosis))
-            if diagnosis.state is not None:
-                write_json(diagnosis.state.state.to_json(), report / STATE_NAME)
-            if not is_quiet:
-                click.echo(f"written: {report / PAGE_NAME}")
+        unwritten.write(report / JSON_NAME, DIAGNOSIS_JSON, document, makes_directory=True)
+        page = diagnosis_page(diagnosis, reproduction)
+        if unwritten.write(report / PAGE_NAME, DIAGNOSIS_PAGE, page) and not is_quiet:
+            click.echo(f"written: {report / PAGE_NAME}")
     unwritten.raise_any()
 
 
@@ -239,40 +246,14 @@ def _diagnose_attached(
     )
 
 
-def check_targets(json_path: Path | None, scenario: Path | None, report: Path | None) -> None:
-    """Validate the output paths before a long read."""
-    if scenario == STDOUT:
-        raise click.BadParameter("expected a file, got -", param_hint="--scenario")
-    for name, path in (("--json", json_path), ("--scenario", scenario)):
-        if path is not None and path != STDOUT and path.is_dir():
-            raise click.BadParameter(f"{path} is a directory; expected a file", param_hint=name)
-        if path is not None and not path.parent.is_dir():
-            raise click.BadParameter(f"directory {path.parent} does not exist", param_hint=name)
-    if report is not None and report.exists() and not report.is_dir():
-        raise click.BadParameter(f"{report} is not a directory", param_hint="--report")
+def _was_read(state: Path, files: Sequence[Path]) -> bool:
+    """Return whether a saved state is an input, named directly or by its directory."""
+    named = {file.resolve() for file in files}
+    return state.exists() and not named.isdisjoint({state.resolve(), state.parent.resolve()})
 
 
-def output_paths(
-    json_path: Path | None, scenario: Path | None, report: Path | None, json_name: str
-) -> dict[str, Path | None]:
-    """Return the files that will be written, by the option that names them."""
-    outputs = {"--json": json_path, "--scenario": scenario}
-    if report is not None:
-        outputs |= {"--report": report / PAGE_NAME, f"--report ({json_name})": report / json_name}
-    return outputs
-
-
-def _protected(inputs: set[Path], paths: Sequence[Path], diagnosis: Diagnosis) -> list[Path]:
-    """Return the inputs that were used. A directory may also hold the output of an earlier run."""
-    clusters = [cluster.logs for cluster in diagnosis.clusters]
-    files = [file for logs in clusters for log in logs.logs for file in log.files]
-    files += [file for logs in clusters for node in logs.nodes for file in node.files]
-    used = {path for file in files for path in (Path(file), *Path(file).parents)}
-    return [path for path in inputs if path in paths or path in used]
-
-
-def _json(diagnosis: Diagnosis) -> bytes:
-    return escape_controls(diagnosis.to_json().decode()).encode()
+def _json(diagnosis: Diagnosis) -> str:
+    return escape_controls(diagnosis.to_json().decode()) + "\n"
 
 
 def _reproduce(diagnosis: Diagnosis, members: int | None, path: Path) -> Reproduction | None:
@@ -291,13 +272,6 @@ def _reproduce(diagnosis: Diagnosis, members: int | None, path: Path) -> Reprodu
             problem = str(error)
     echo_line(f"swimnomad: no scenario was written: {problem}", err=True)
     return None
-
-
-def write_report(directory: Path, page: str, json_name: str, document: bytes) -> None:
-    """Write a page and its JSON document to a directory, which is created if necessary."""
-    directory.mkdir(parents=True, exist_ok=True)
-    (directory / PAGE_NAME).write_text(page, encoding="utf-8", newline="\n")
-    write_json(document, directory / json_name)
 
 
 @contextmanager

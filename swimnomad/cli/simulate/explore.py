@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
 from time import perf_counter
 from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.base.inputs import files_read
+from swimnomad.base.output_kinds import JUNIT, SCENARIO
+from swimnomad.base.outputs import Output, check_outputs, unused_path
 from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
 from swimnomad.cli.simulate.hash_seed import fix_hash_seed
 from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option, app_options
-from swimnomad.cli.simulate.run_options import check_parent, junit_option, write_junit
+from swimnomad.cli.simulate.run_options import junit_option, refuse_stdout
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
@@ -70,9 +72,10 @@ RUNS_MAX = 1_000_000
 @option(
     "--out",
     type=click.Path(path_type=Path),
-    callback=check_parent,
+    callback=refuse_stdout,
     metavar="FILE",
-    help="Scenario file to write if a violation is found. [default: SCENARIO-found.yaml]",
+    help="Scenario file to write if a violation is found. It must not exist. [default:"
+    " SCENARIO-found.yaml, with a number if that exists]",
 )
 @junit_option
 @option(
@@ -102,7 +105,7 @@ def command(
     Appends random faults to the steps of SCENARIO, using its cluster and network. Invariants are
     checked after every step of every node. The first run that violates an invariant is replayed,
     shrunk, and saved as a scenario that `run` reproduces. A second violated invariant is saved as
-    FILE-2, and so on.
+    FILE-2, and so on. Numbers that are in use are skipped.
 
     With cluster.app or a Python program, it searches for failed assertions and uncaught exceptions
     in your code instead, for test programs that do not finish, and for member lists that do not
@@ -115,7 +118,7 @@ def command(
     """
     import msgspec
 
-    from swimnomad.base.junit import Case, Suite
+    from swimnomad.base.junit import Case, Suite, junit_xml
     from swimnomad.base.prose import plural
     from swimnomad.tools.explore.search import search
     from swimnomad.tools.explore.shrink import runs_max
@@ -128,13 +131,9 @@ def command(
     if compat is not None:
         nodes = msgspec.structs.replace(scenario.cluster, compat=compat)
         scenario = msgspec.structs.replace(scenario, cluster=nodes)
-    out = out or Path(f"{file.stem}-found.yaml")
-    numbered = re.compile(rf"{re.escape(out.stem)}-\d+{re.escape(out.suffix)}")
-    for target in (
-        out,
-        *(out.with_name(one.name) for one in inputs if numbered.fullmatch(one.name)),
-    ):
-        check_outputs(inputs, {"--out": target, "--junit": junit})
+    base = out or Path(f"{file.stem}-found.yaml")
+    first = out or unused_path(_found_paths(base))
+    check_outputs(inputs, [Output("--out", first, SCENARIO), Output("--junit", junit, JUNIT)])
     stops = scenario.cluster.runs_commands if stops_at_first is None else stops_at_first
     start = perf_counter()
     progress = _progress(runs, runs_max(scenario.cluster))
@@ -151,6 +150,18 @@ def command(
             stops_at_first=stops,
         )
     took = perf_counter() - start
+    words = ["swimnomad", "explore", file.word, "--runs", str(runs), "--seed", str(seed)]
+    words += ["--compat", compat] if compat else []
+    words += [f"--include={name}" for name in include] + [f"--exclude={name}" for name in exclude]
+    words += ["--keep-going"] if stops_at_first is False else []
+    unwritten, failures = Unwritten(), []
+    for place, found in enumerate(report.found):
+        target = out if out and not place else unused_path(_found_paths(base))
+        text = _scenario_text(target, found, shlex.join([*words, *programs.arguments]))
+        unwritten.write(target, SCENARIO, text)
+        details = "\n".join(_lines(target, found))
+        failures.append(Case(found.invariant, "failure", found.shrunk.failure.text, details))
+    # The findings are saved first, because standard output can fail.
     if report.was_interrupted:
         text = f"swimnomad explore: interrupted after {report.runs} of {runs} runs"
         click.echo(text, err=True)
@@ -158,27 +169,23 @@ def command(
         f"{plural(report.runs, 'run')}, {report.cluster_seconds:.0f} s of simulated time in "
         f"{took:.1f} s; {report.cut_short} ended early"
     )
-    words = ["swimnomad", "explore", file.word, "--runs", str(runs), "--seed", str(seed)]
-    words += ["--compat", compat] if compat else []
-    words += [f"--include={name}" for name in include] + [f"--exclude={name}" for name in exclude]
-    words += ["--keep-going"] if stops_at_first is False else []
-    unwritten, failures = Unwritten(), []
-    for place, found in enumerate(report.found, 1):
-        target = out if place == 1 else out.with_stem(f"{out.stem}-{place}")
-        text = "\n".join(_lines(target, found))
-        click.echo(text)
-        failures.append(Case(found.invariant, "failure", found.shrunk.failure.text, text))
-        with unwritten.deferred(target):
-            _write(target, found, shlex.join([*words, *programs.arguments]))
+    for failure in failures:
+        click.echo(failure.details)
     closing = list(closing_lines(report, scenario.cluster))
     for line in closing:
         click.echo(line)
     if junit is not None:
         cases = [*failures, *_other_cases(report, scenario)]
-        with unwritten.deferred(junit):
-            write_junit([Suite(f"explore {file.word}", cases, took, "\n".join(closing))], junit)
+        suite = Suite(f"explore {file.word}", cases, took, "\n".join(closing))
+        unwritten.write(junit, JUNIT, junit_xml([suite]))
     unwritten.raise_any()
     return OPERATION_FAILED if report.found or doubts(report) else 0
+
+
+def _found_paths(first: Path) -> Iterator[Path]:
+    """Yield the possible paths of the scenarios that a search saves."""
+    yield first
+    yield from (first.with_stem(f"{first.stem}-{number}") for number in count(2))
 
 
 def _other_cases(report: SearchReport, scenario: Scenario) -> Iterator[Case]:
@@ -209,10 +216,10 @@ def _permission(shrunk: Shrunk) -> str:
     return " --allow-commands" if shrunk.scenario.cluster.runs_own_code else ""
 
 
-def _write(file: Path, found: Found, search_command: str) -> None:
+def _scenario_text(file: Path, found: Found, search_command: str) -> str:
     import msgspec
 
-    from swimnomad.scenario.files.writing import to_yaml
+    from swimnomad.scenario.files.masking import shareable_yaml
 
     shrunk = found.shrunk
     verb = "Raises" if shrunk.failure.is_exception else "Violates the invariant"
@@ -222,7 +229,7 @@ def _write(file: Path, found: Found, search_command: str) -> None:
         f"{_folded(shrunk.failure.text)}"
     )
     scenario = msgspec.structs.replace(shrunk.scenario, name=file.stem)
-    file.write_text(to_yaml(scenario, comment), encoding="utf-8")
+    return shareable_yaml(scenario, comment)
 
 
 def _folded(text: str) -> str:

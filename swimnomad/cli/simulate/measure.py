@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.base.inputs import check_outputs
+from swimnomad.base.output_kinds import NETWORK
+from swimnomad.base.outputs import STDOUT, Output, check_outputs, write_output
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.addresses import read_agent_url, read_serf_address
-from swimnomad.cli.common.failures import STDOUT, ReadFailed, writing
+from swimnomad.cli.common.failures import ReadFailed, writing
 from swimnomad.cli.common.options import (
     agent_options,
     check_token,
@@ -101,7 +102,7 @@ def _read_agent(value: str) -> str | Address | Path:
     type=click.Path(path_type=Path, dir_okay=False, allow_dash=True),
     default="-",
     metavar="FILE",
-    help="File to write the network description to. [default: standard output]",
+    help="File to write the network description to. It must not exist. [default: standard output]",
 )
 @agent_options
 def command(
@@ -132,7 +133,7 @@ def command(
     files = [*(one for one in agents if isinstance(one, Path)), *pings]
     addresses = tuple(one for one in agents if not isinstance(one, Path))
     inputs = [Path("/dev/stdin") if one == STDOUT else one for one in (*files, *captures)]
-    check_outputs(inputs, {"--output": path})
+    check_outputs(inputs, [Output("--output", path, NETWORK)])
     measurements = study_files(files, interval)
     measurements += [study_capture(read_lines(one), name_of(one)) for one in captures]
     if addresses or not inputs:
@@ -150,7 +151,7 @@ def command(
         click.echo(text, nl=False)
         return
     with writing(path):
-        path.write_text(text, encoding="utf-8")
+        write_output(path, NETWORK, text)
 
 
 def _ask(

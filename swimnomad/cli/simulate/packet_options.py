@@ -11,7 +11,9 @@ from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from swimnomad.cli.common.failures import STDOUT, Unwritten, writing
+from swimnomad.base.output_kinds import PACKET_TRACE
+from swimnomad.base.outputs import STDOUT, OutputFile
+from swimnomad.cli.common.failures import Unwritten
 from swimnomad.cli.common.options import option, option_reader, option_seconds
 from swimnomad.cli.simulate.run_options import output_option
 from swimnomad.errors import UsageError
@@ -116,21 +118,28 @@ def _output(path: Path | None, unwritten: Unwritten) -> Iterator[Callable[[str],
         yield sys.stdout.write
         sys.stdout.flush()
         return
-    with writing(path):
-        file = path.open("w", encoding="ascii", newline="\n")
+    file: OutputFile | None = None
+    with unwritten.deferred(path):
+        file = OutputFile(path, PACKET_TRACE)
 
     def write(text: str) -> None:
-        if file.closed:
+        nonlocal file
+        if file is None:
             return
         with unwritten.deferred(path):
             try:
-                file.write(text)
+                file.write(text.encode("ascii"))
             except OSError:
-                file.close()
+                file.abandon()
+                file = None
                 raise
 
     try:
         yield write
-    finally:
+    except BaseException:
+        if file is not None:
+            file.abandon()
+        raise
+    if file is not None:
         with unwritten.deferred(path):
-            file.close()
+            file.finish()

@@ -11,12 +11,16 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
+from swimnomad.base.output_kinds import PROBE_JSON, PROBE_PAGE, SCENARIO
+from swimnomad.base.outputs import STDOUT, Output, check_outputs
 from swimnomad.cli.common.attaching import attach_options, attached, refuse_with_attach
 from swimnomad.cli.common.escaping import escape_controls
-from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
+from swimnomad.cli.common.failures import Unwritten
 from swimnomad.cli.common.options import option, positive_seconds
 from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
-from swimnomad.cli.simulate.diagnose import PAGE_NAME, check_targets, output_paths, write_report
+from swimnomad.cli.simulate.diagnose import PAGE_NAME
+from swimnomad.cli.simulate.report_directory import report_file
+from swimnomad.cli.simulate.run_options import refuse_stdout
 
 if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions
@@ -87,6 +91,7 @@ class _ProbedPool(NamedTuple):
 @option(
     "--scenario",
     type=_PATH,
+    callback=refuse_stdout,
     metavar="FILE",
     help="Write the cluster and its measured links to FILE, for `run` and `tune --scenario`.",
 )
@@ -118,9 +123,13 @@ def command(
 
     from swimnomad.tools.probe.presentation import probe_page
 
-    check_targets(json_path, scenario, report)
     arguments |= {"peers": not no_peers, "duration": duration or 0.0}
-    outputs = output_paths(json_path, scenario, report, JSON_NAME)
+    outputs = [
+        Output("--json", json_path, PROBE_JSON),
+        Output("--scenario", scenario, SCENARIO),
+        report_file(report and report / PAGE_NAME, PROBE_PAGE),
+        report_file(report and report / JSON_NAME, PROBE_JSON),
+    ]
     if attach is None:
         pools = [_probe_addresses(arguments, outputs)]
     else:
@@ -131,21 +140,17 @@ def command(
     _, result, survey = next((pool for pool in pools if pool.result.findings), pools[0])
 
     unwritten, written = Unwritten(), []
-    document = escape_controls(result.to_json().decode()).encode()
+    document = escape_controls(result.to_json().decode()) + "\n"
     if json_path != STDOUT:
         _echo_pools(pools)
-    if json_path is not None:
-        with unwritten.deferred(json_path):
-            write_json(document, json_path)
+    unwritten.write(json_path, PROBE_JSON, document)
     if scenario is not None and not any(link.acks for link in result.links):
         unwritten.add("no scenario was written: no link between two members could be measured")
-    elif scenario is not None:
-        with unwritten.deferred(scenario):
-            scenario.write_text(result.to_scenario(), encoding="utf-8")
-            written.append(scenario)
+    elif scenario is not None and unwritten.write(scenario, SCENARIO, result.to_scenario()):
+        written.append(scenario)
     if report is not None:
-        with unwritten.deferred(report):
-            write_report(report, probe_page(result, survey), JSON_NAME, document)
+        unwritten.write(report / JSON_NAME, PROBE_JSON, document, makes_directory=True)
+        if unwritten.write(report / PAGE_NAME, PROBE_PAGE, probe_page(result, survey)):
             written.append(report / PAGE_NAME)
     if json_path != STDOUT:
         for path in written:
@@ -155,12 +160,10 @@ def command(
         raise click.exceptions.Exit(1)
 
 
-def _probe_addresses(
-    arguments: Mapping[str, Any], outputs: Mapping[str, Path | None]
-) -> _ProbedPool:
+def _probe_addresses(arguments: Mapping[str, Any], outputs: Sequence[Output]) -> _ProbedPool:
     import trio
 
-    from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.base.inputs import files_read
     from swimnomad.tools.probe.prober import survey_cluster
     from swimnomad.tools.probe.request import read_request
     from swimnomad.tools.probe.result import ProbeResult
@@ -174,11 +177,11 @@ def _probe_addresses(
 
 
 def _probe_attached(
-    attach: AttachOptions, arguments: Mapping[str, Any], outputs: Mapping[str, Path | None]
+    attach: AttachOptions, arguments: Mapping[str, Any], outputs: Sequence[Output]
 ) -> list[_ProbedPool]:
     import trio
 
-    from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.base.inputs import files_read
     from swimnomad.tools.probe.attached import AttachedPool, attached_pools
     from swimnomad.tools.probe.prober import survey_cluster
     from swimnomad.tools.probe.result import ProbeResult

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.output_kinds import REAL_RECORD
+from swimnomad.base.outputs import Output, check_outputs
 from swimnomad.cli.common.addresses import read_serf_address
 from swimnomad.cli.common.attaching import attach_options, attached, refuse_with_attach
 from swimnomad.cli.common.failures import ReadFailed, writing
@@ -20,6 +22,7 @@ from swimnomad.cli.common.options import (
     option_reader,
     positive_seconds,
 )
+from swimnomad.cli.simulate.run_options import refuse_stdout
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -50,8 +53,9 @@ def _read_place(value: str) -> Address | None:
     "-o",
     "path",
     type=click.Path(path_type=Path, dir_okay=False),
+    callback=refuse_stdout,
     metavar="FILE",
-    help="File to write the record to. [default: record-DATE-TIME.jsonl]",
+    help="File to write the record to. It must not exist. [default: record-DATE-TIME.jsonl]",
 )
 @option(
     "--serf",
@@ -112,6 +116,7 @@ def command(
 
     if path is None:
         path = Path(f"record-{datetime.now().astimezone():%Y%m%d-%H%M%S}.jsonl")
+    check_outputs([], [Output("--output", path, REAL_RECORD)])
     recorder = Recorder(path)
     if attach is not None:
         refuse_with_attach("address", "serf", "serf_auth", "consul_token", "token", "alone")

@@ -45,9 +45,4 @@ def write_page_in(directory: Path, *, is_trusted: bool = False) -> None:
     """Generate the HTML report for the record in a directory; see `write_page`."""
     from swimnomad.tools.report.page import write_page
 
-    page = directory / PAGE_NAME
-    try:
-        write_page(directory / RECORD_NAME, page, is_trusted=is_trusted)
-    except OSError:
-        page.unlink(missing_ok=True)  # A truncated page would look like a finished one.
-        raise
+    write_page(directory / RECORD_NAME, directory / PAGE_NAME, is_trusted=is_trusted)

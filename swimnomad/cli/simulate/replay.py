@@ -12,8 +12,10 @@ from pathlib import Path
 
 import click
 
+from swimnomad.base.output_kinds import PACKET_TRACE
+from swimnomad.base.outputs import STDOUT, Output, check_outputs
 from swimnomad.base.version import __version__
-from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, Unwritten
+from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.options import json_option, option
 from swimnomad.cli.simulate.packet_options import PacketOptions, opened_trace, packet_options
 from swimnomad.errors import UsageError
@@ -73,10 +75,9 @@ def command(
 
 
 def _trace(journal: Path, packets: PacketOptions) -> None:
-    from swimnomad.base.inputs import check_outputs
     from swimnomad.journal.ending import JournalEnding
 
-    check_outputs([journal], {"--packet-json": packets.json_path})
+    check_outputs([journal], [Output("--packet-json", packets.json_path, PACKET_TRACE)])
     ending, unwritten = JournalEnding(), Unwritten()
     with opened_trace(packets, unwritten) as trace, _open_journal(journal) as lines:
         trace.feed(ending.watch(lines))

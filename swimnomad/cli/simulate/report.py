@@ -6,9 +6,12 @@ from pathlib import Path
 
 import click
 
+from swimnomad.base.output_kinds import RUN_PAGE
+from swimnomad.base.outputs import Output, check_outputs
 from swimnomad.cli.common.failures import writing
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME
+from swimnomad.cli.simulate.run_options import refuse_stdout
 
 
 @click.command("report")
@@ -18,6 +21,7 @@ from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME
     "-o",
     "output",
     type=click.Path(path_type=Path),
+    callback=refuse_stdout,
     metavar="FILE",
     help=f"File to write the report to. [default: {PAGE_NAME} next to the record]",
 )
@@ -44,14 +48,12 @@ def write_page_of(record: Path, page: Path) -> None:
     """Write the HTML report for a record.
 
     Raises:
-        UsageError: If the record is invalid, or the report would overwrite it.
+        UsageError: If the record is invalid, or the page must not be written.
         FileNotWritten: If the page cannot be written.
     """
-    from swimnomad.errors import UsageError
     from swimnomad.tools.report.page import write_page
 
-    if page.exists() and page.samefile(record):
-        raise UsageError(f"{page} would overwrite the record; choose another file for the report")
+    check_outputs([record], [Output("--output", page, RUN_PAGE)])
     with writing(page):
         write_page(record, page)
 

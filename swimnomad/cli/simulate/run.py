@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.outputs import STDOUT
 from swimnomad.cli.common.attaching import (
     attach_options,
     attached,
@@ -15,15 +16,10 @@ from swimnomad.cli.common.attaching import (
     read_like,
     refuse_with_attach,
 )
-from swimnomad.cli.common.failures import STDOUT
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import engine_options
 from swimnomad.cli.simulate.packet_options import PacketOptions, packet_options
 from swimnomad.cli.simulate.program_options import ProgramChoice, app_options, program_options
-from swimnomad.cli.simulate.recording import PAGE_NAME
-from swimnomad.cli.simulate.report_directory import (
-    INDEX,
-)
 from swimnomad.cli.simulate.run_options import (
     SEED_MAX,
     junit_option,
@@ -106,8 +102,9 @@ if TYPE_CHECKING:
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
     help="Write report.html, record.jsonl, result.json, report.txt and the journal (or the logs and"
-    " journals of real agents) to DIR, replacing earlier runs. With multiple runs, each gets"
-    " a subdirectory and index.html provides an overview.",
+    " journals of real agents) to DIR. Earlier simulations are replaced, and earlier runs on real"
+    " agents are moved to DIR/earlier-N. With multiple runs, each gets a subdirectory and"
+    " index.html provides an overview.",
 )
 @option(
     "--logs",
@@ -259,7 +256,9 @@ def command(
         seeds = seeds or range(one, one + 1)
         status = runs.run_many(seeds, jobs) if is_many else runs.run_one(one)
     if open_browser and report is not None:
+        from swimnomad.cli.simulate.recording import PAGE_NAME
         from swimnomad.cli.simulate.report import open_page
+        from swimnomad.cli.simulate.report_directory import INDEX
 
         open_page(report / (INDEX if is_many else PAGE_NAME))
     return status

@@ -9,14 +9,13 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.cli.common.failures import STDOUT
+from swimnomad.base.outputs import STDOUT
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.scenario.spec.quantities import LARGE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable
 
-    from swimnomad.base.junit import Suite
     from swimnomad.scenario.steps.base.kinds import Scenario
     from swimnomad.tools.sweep.grid import Setting
 
@@ -70,42 +69,22 @@ skip_idle_option = option(
 )
 
 
-def _checked_parent(path: Path) -> Path:
-    """Validate an output path up front, so that a long run does not end in a write error."""
-    if path == STDOUT:
-        return path
-    if not path.parent.is_dir():
-        raise click.BadParameter(f"{path}: directory {path.parent} does not exist")
-    if path.is_dir():
-        raise click.BadParameter(f"{path} is a directory; expected a file")
-    return path
-
-
-check_parent = option_reader(_checked_parent)
-output_option = partial(
-    option, type=click.Path(path_type=Path), metavar="FILE", callback=check_parent
-)
+output_option = partial(option, type=click.Path(path_type=Path, readable=False), metavar="FILE")
 
 
 @option_reader
-def _check_junit_path(path: Path) -> Path:
+def refuse_stdout(path: Path) -> Path:
+    """Check that an output is not `-`."""
     if path == STDOUT:
         raise click.BadParameter("expected a file, not standard output")
-    return _checked_parent(path)
+    return path
 
 
 junit_option = output_option(
     "--junit",
-    callback=_check_junit_path,
+    callback=refuse_stdout,
     help="Write a JUnit XML report for CI to FILE, with a test case for each check.",
 )
-
-
-def write_junit(suites: Sequence[Suite], path: Path) -> None:
-    """Write the report of `--junit`."""
-    from swimnomad.base.junit import junit_xml
-
-    path.write_bytes(junit_xml(suites))
 
 
 def echo_model_limits(scenarios: Iterable[Scenario]) -> None:

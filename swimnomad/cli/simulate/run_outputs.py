@@ -1,28 +1,30 @@
-"""Writes the files that `run` is asked for: JSON, journals and reports."""
+"""Writes the files that `run` is asked for: JSON, journals and reports.
+
+The modules for `--report` are imported only with that option, which keeps a plain run quick.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+import io
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.base.inputs import check_outputs
-from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
-from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME
-from swimnomad.cli.simulate.report_directory import (
-    AGENTS,
-    INDEX,
-    JOURNAL,
-    RESULT,
-    RUN_FILES,
-    TEXT,
-    clear_report,
-    journals_in,
+from swimnomad.base.output_kinds import (
+    AGENT_JOURNAL,
+    JUNIT,
+    OVERVIEW_PAGE,
+    PACKET_TRACE,
+    RUN_JSON,
+    RUN_TEXT,
+    SIMULATED_JOURNAL,
+    SIMULATED_RECORD,
 )
-from swimnomad.cli.simulate.run_options import write_junit
+from swimnomad.base.outputs import STDOUT, Output, check_outputs, is_output, write_output
+from swimnomad.cli.common.failures import Unwritten
 from swimnomad.cli.simulate.scenario_file import ScenarioFile
 from swimnomad.errors import DISK_FULL, error_text
 
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.run_reports import RunReports
     from swimnomad.scenario.results.result import Result
+    from swimnomad.scenario.steps.base.kinds import Scenario
 
 LARGE_JOURNAL_BYTES = 1_000_000
 """Total journal size above which `--report` prints a notice."""
@@ -68,23 +71,45 @@ class RunOutputs:
         return self.packets.json_path if self.packets else None
 
     def check(self, inputs: Collection[Path]) -> None:
-        """Raise `UsageError` if one of the named files would overwrite an input."""
-        named = {"--json": self.json_path, "--journal": self.journal, "--junit": self.junit}
-        check_outputs(inputs, {**named, "--packet-json": self._trace_path})
+        """Raise `UsageError` if one of the named files cannot be written."""
+        named = [
+            Output("--json", self.json_path, RUN_JSON),
+            Output("--journal", self.journal, SIMULATED_JOURNAL),
+            Output("--junit", self.junit, JUNIT),
+            Output("--packet-json", self._trace_path, PACKET_TRACE),
+        ]
+        check_outputs(inputs, named)
 
-    def start_one(self, inputs: Collection[Path]) -> Path | None:
+    def omit_journals_with_keys(self, scenarios: Iterable[Scenario]) -> None:
+        """Keep a scenario's own gossip key out of the report. A replay needs it in the journal."""
+        if self.report is None or self.journal is not None or not self.has_journals:
+            return
+        from swimnomad.scenario.files.masking import without_keys
+
+        if any(without_keys(scenario) != scenario for scenario in scenarios):
+            self.has_journals = False
+            text = "The report has no journal, which would contain the gossip key; see --journal."
+            click.echo(text, err=True)
+
+    def start_one(self, inputs: Collection[Path], backend: str, scenario: Scenario) -> Path | None:
         """Prepare and return the report directory of a single run, if there is one."""
-        if self.report is not None:
-            clear_report(self.report, inputs, RUN_FILES)
+        if self.report is None:
+            return None
+        from swimnomad.cli.simulate.report_directory import clear_report
+
+        clear_report(self.report, inputs, self._run_files(self.report, backend, scenario))
         return self._create_directory(self.report)
 
     def finish_one(self, directory: Path | None, result: Result) -> None:
         """Write the files of a single run."""
-        if directory is not None:
-            self._save(directory, result)
-            if (directory / PAGE_NAME).exists():
-                self._print_paths("report", directory / PAGE_NAME)
         self.write_json(result.to_json())
+        if directory is None:
+            return
+        from swimnomad.cli.simulate.recording import PAGE_NAME
+
+        self._save(directory, result)
+        if (directory / PAGE_NAME).exists():
+            self._print_paths("report", directory / PAGE_NAME)
 
     def start_many(
         self,
@@ -96,17 +121,42 @@ class RunOutputs:
         """Prepare the report directory of several runs. `repeat` returns the command of one."""
         if self.report is None:
             return
+        from swimnomad.cli.simulate.report_directory import clear_report, report_file
         from swimnomad.cli.simulate.run_reports import RunReports
 
+        reports = self._reports = RunReports(self.report, backend, cases, repeat, self.unwritten)
+        outputs = [report_file(path, OVERVIEW_PAGE) for path in reports.overviews()]
+        for case in cases:
+            for seed in case.seeds:
+                if (directory := reports.directory_of(case.file, seed)).exists():
+                    outputs += self._run_files(directory, backend, case.scenario)
         stems = [case.file.stem for case in cases] if len(cases) > 1 else []
-        clear_report(self.report, inputs, [INDEX], stems)
-        self._reports = RunReports(self.report, backend, cases, repeat, self.unwritten)
+        clear_report(self.report, inputs, outputs, stems)
+
+    def _run_files(self, directory: Path, backend: str, scenario: Scenario) -> list[Output]:
+        from swimnomad.cli.simulate.report_directory import run_files
+        from swimnomad.scenario.spec.capabilities import capabilities
+
+        features = capabilities(backend)
+        agents = () if features.is_simulated else scenario.cluster.node_regions
+        has_journal = features.has_journal and self.has_journals and self.journal is None
+        return list(run_files(directory, agents, has_journal=has_journal))
 
     def journal_in(self, directory: Path | None) -> Path | None:
         """Return the path of the journal of a run with this report directory, if it is saved."""
         if self.journal is not None or directory is None:
             return self.journal
+        from swimnomad.cli.simulate.report_directory import JOURNAL
+
         return directory / JOURNAL if self.has_journals else None
+
+    def agents_in(self, directory: Path | None) -> Path | None:
+        """Return where a run with this report directory saves the files of real agents."""
+        if directory is None:
+            return None
+        from swimnomad.cli.simulate.report_directory import AGENTS
+
+        return directory / AGENTS
 
     def add_run(self, case: Case, result: Result) -> None:
         """Write the files of one of several runs."""
@@ -116,21 +166,22 @@ class RunOutputs:
 
     def _save(self, directory: Path, result: Result) -> None:
         """Write a finished run's report files and remove unwanted journals."""
+        from swimnomad.cli.simulate.report_directory import JOURNAL, RESULT, TEXT, agent_files
+
         with self.unwritten.deferred(directory):
-            for journal in journals_in(directory):
-                if self.has_journals:
-                    self._journal_bytes += journal.stat().st_size
-                elif journal.parent.name == AGENTS:
+            journals = [path for path in agent_files(directory) if is_output(path, AGENT_JOURNAL)]
+            if not self.has_journals:
+                for journal in journals:
                     journal.unlink()
-            _write_report(directory, result)
+            else:
+                saved = filter(Path.is_file, [directory / JOURNAL, *journals])
+                self._journal_bytes += sum(journal.stat().st_size for journal in saved)
+        self.unwritten.write(directory / RESULT, RUN_JSON, result.to_json() + b"\n")
+        self.unwritten.write(directory / TEXT, RUN_TEXT, _report_text(result))
 
     def write_json(self, data: bytes) -> None:
         """Write the results to `--json`, if it was given."""
-        if self.json_path == STDOUT:
-            write_json(data, STDOUT)
-        elif self.json_path is not None:
-            with self.unwritten.deferred(self.json_path):
-                write_json(data, self.json_path)
+        self.unwritten.write(self.json_path, RUN_JSON, data + b"\n")
 
     def write_junit(
         self,
@@ -150,21 +201,21 @@ class RunOutputs:
             suites.append(
                 junit.Suite("swimnomad run", [junit.Case("all runs finish", "error", text)])
             )
-        with self.unwritten.deferred(self.junit):
-            write_junit(suites, self.junit)
+        self.unwritten.write(self.junit, JUNIT, junit.junit_xml(suites))
 
     def create_directory_of(self, file: ScenarioFile, seed: int) -> Path | None:
         """Create and return the report directory for one of several runs."""
         reports = self._reports
         return None if reports is None else self._create_directory(reports.directory_of(file, seed))
 
-    def _create_directory(self, directory: Path | None) -> Path | None:
-        """Create the directory of a run; return None if there is none or the disk is full."""
-        if directory is None:
-            return None
+    def _create_directory(self, directory: Path) -> Path | None:
+        """Create the directory of a run; return None if the disk is full."""
+        from swimnomad.cli.simulate.recording import RECORD_NAME
+
         try:
             directory.mkdir(parents=True, exist_ok=True)
-            (directory / RECORD_NAME).touch()  # A run fails if it cannot create its record.
+            # A run fails if it cannot create its record.
+            write_output(directory / RECORD_NAME, SIMULATED_RECORD, b"")
         except OSError as error:
             if error.errno not in DISK_FULL:
                 raise click.UsageError(f"--report: {directory}: {error_text(error)}") from None
@@ -191,12 +242,12 @@ class RunOutputs:
             click.echo(f"journal size: {size} (omit with --no-journal)", err=True)
 
 
-def _write_report(directory: Path, result: Result) -> None:
+def _report_text(result: Result) -> str:
     from rich.console import Console
 
     from swimnomad.cli.common.output import PIPE_WIDTH
     from swimnomad.scenario.results.terminal import print_report
 
-    (directory / RESULT).write_bytes(result.to_json() + b"\n")
-    with (directory / TEXT).open("w", encoding="utf-8") as file:
-        print_report(result, Console(file=file, width=PIPE_WIDTH), verbose=True)
+    text = io.StringIO()
+    print_report(result, Console(file=text, width=PIPE_WIDTH), verbose=True)
+    return text.getvalue()

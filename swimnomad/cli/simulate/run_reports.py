@@ -8,10 +8,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from swimnomad.cli.common.failures import Unwritten, writing
+from swimnomad.base.output_kinds import OVERVIEW_PAGE, REAL_RECORD, SIMULATED_RECORD
+from swimnomad.base.outputs import is_output
+from swimnomad.cli.common.failures import Unwritten
 from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME, write_page_in
-from swimnomad.cli.simulate.report_directory import INDEX, TEXT
+from swimnomad.cli.simulate.report_directory import INDEX, TEXT, seed_name
 from swimnomad.errors import UsageError
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.overview import RunSet, overview_page, run_address, scenarios_page
 from swimnomad.tools.report.worst_runs import WorstRuns
 
@@ -44,7 +47,12 @@ class RunReports:
 
     def directory_of(self, file: ScenarioFile, seed: int) -> Path:
         """Return the directory of one run."""
-        return self._above(file) / _name_of(seed)
+        return self._above(file) / seed_name(seed)
+
+    def overviews(self) -> set[Path]:
+        """Return the overview pages that will be written."""
+        several = (self._above(case.file) for case in self.cases if len(case.seeds) > 1)
+        return {directory / INDEX for directory in (self.directory, *several)}
 
     def _above(self, file: ScenarioFile) -> Path:
         return self.directory / file.stem if len(self.cases) > 1 else self.directory
@@ -65,21 +73,24 @@ class RunReports:
             runs = self._run_set(case)
             sets.append(runs)
             if len(case.seeds) > 1 or len(self.cases) == 1:
-                self._write(self._above(case.file) / INDEX, overview_page(runs))
+                index = self._above(case.file) / INDEX
+                self.unwritten.write(index, OVERVIEW_PAGE, overview_page(runs))
                 addresses.append(run_address(case.file.stem, INDEX))
             else:
                 (seed,) = case.results
                 addresses.append(run_address(case.file.stem, runs.address_of(seed)))
         if len(self.cases) > 1 and sets:
-            self._write(self.directory / INDEX, scenarios_page(sets, addresses))
-        return self.directory / INDEX if sets else None
+            page = scenarios_page(sets, addresses)
+            self.unwritten.write(self.directory / INDEX, OVERVIEW_PAGE, page)
+        return self.directory / INDEX if sets and (self.directory / INDEX).exists() else None
 
     def _write_pages(self) -> None:
         """Generate a report for every remaining record, including those of interrupted runs."""
+        kind = SIMULATED_RECORD if capabilities(self.backend).is_simulated else REAL_RECORD
         for case in self.cases:
-            for record in self._above(case.file).glob(f"{_name_of('*')}/{RECORD_NAME}"):
+            for record in self._above(case.file).glob(f"{seed_name('*')}/{RECORD_NAME}"):
                 page = record.with_name(PAGE_NAME)
-                if not page.exists():
+                if is_output(record, kind) and not page.exists():
                     # UsageError: the run was interrupted before its first line was written.
                     with suppress(UsageError), self.unwritten.deferred(page):
                         write_page_in(record.parent)
@@ -99,15 +110,7 @@ class RunReports:
         )
 
     def _address_of(self, file: ScenarioFile, seed: int) -> str:
-        return f"{_name_of(seed)}/{PAGE_NAME if self._has_page(file, seed) else TEXT}"
+        return f"{seed_name(seed)}/{PAGE_NAME if self._has_page(file, seed) else TEXT}"
 
     def _has_page(self, file: ScenarioFile, seed: int) -> bool:
         return (self.directory_of(file, seed) / PAGE_NAME).exists()
-
-    def _write(self, path: Path, text: str) -> None:
-        with writing(path):
-            path.write_text(text, encoding="utf-8")
-
-
-def _name_of(seed: int | str) -> str:
-    return f"seed-{seed}"

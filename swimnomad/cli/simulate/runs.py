@@ -18,8 +18,6 @@ from swimnomad.cli.simulate.engine_options import opened_engine
 from swimnomad.cli.simulate.hash_seed import fix_hash_seed
 from swimnomad.cli.simulate.packet_options import opened_trace
 from swimnomad.cli.simulate.program_options import ProgramChoice
-from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME, recorded, write_page_in
-from swimnomad.cli.simulate.report_directory import AGENTS
 from swimnomad.cli.simulate.run_options import echo_model_limits
 from swimnomad.cli.simulate.run_outputs import RunOutputs
 from swimnomad.cli.simulate.scenario_file import ScenarioFile
@@ -77,6 +75,12 @@ class Runs:
             }
         fix_hash_seed(self.scenarios.values(), self._inputs)
         self.outputs.check(self._inputs)
+        if self.backend == "sim":
+            self.outputs.omit_journals_with_keys(self.scenarios.values())
+        if self.logs is not None:
+            from swimnomad.scenario.backends.sim.log_files import earlier_logs
+
+            earlier_logs(self.logs)
         if self.skip_idle:
             for file, scenario in self.scenarios.items():
                 self.scenarios[file] = replace(scenario, skip_idle=True)
@@ -98,7 +102,8 @@ class Runs:
         if self.backend == "sim":
             for advice in advice_before_run(scenario):
                 click.echo(advice, err=True)
-        directory, packets = self.outputs.start_one(self._inputs), self.outputs.packets
+        directory = self.outputs.start_one(self._inputs, self.backend, scenario)
+        packets = self.outputs.packets
         is_streamed = self.narrate or (packets is not None and packets.uses_stdout)
         if packets is not None and scenario.skip_idle:
             click.echo("The trace omits the packets of the idle time that is skipped.", err=True)
@@ -209,6 +214,7 @@ class Runs:
     def _run_on_cluster(self, scenario: Scenario, seed: int, directory: Path | None) -> Result:
         """Execute a single run on the Dask cluster."""
         from swimnomad.cli.common.progress import run_progress
+        from swimnomad.cli.simulate.recording import PAGE_NAME, write_page_in
         from swimnomad.tools.batch.many import run_jobs
 
         with opened_engine(None, self.cluster) as engine, run_progress(1):
@@ -222,6 +228,7 @@ class Runs:
 
     def _job(self, scenario: Scenario, seed: int, directory: Path | None) -> Job:
         """Return the engine job for one run."""
+        from swimnomad.cli.simulate.recording import RECORD_NAME
         from swimnomad.tools.batch.many import Job
         from swimnomad.tools.report.recorder import Recorder
 
@@ -235,7 +242,7 @@ class Runs:
             on=self.backend,
             running=self.running,
             allow_commands=True,  # Checked when the scenario was loaded.
-            keep_in=directory and directory / AGENTS,
+            keep_in=self.outputs.agents_in(directory),
             base=self.base,
             # Hashing the journal slows a run down, so do it only if the hash is shown or stored.
             has_journal=self.verbose or self.outputs.needs_journal,
@@ -268,6 +275,8 @@ class Runs:
             observers.append((DemoNarrator if self.base else Narrator)(console()))
         recording: AbstractContextManager[RunObserver | None] = nullcontext()
         if directory is not None:
+            from swimnomad.cli.simulate.recording import recorded
+
             recording = recorded(directory, self.outputs.unwritten)
         packets = self.outputs.packets
         tracing = (
@@ -318,5 +327,5 @@ class Runs:
         words += ["--skip-idle"] if self.skip_idle else []
         words += ["--check-repeatable"] if self.checks_repeatable else []
         for setting in self.settings:
-            words += ["--set", f"{setting.key}={setting.values[0]}"]
+            words += ["--set", setting.argument]
         return shlex.join([*words, "--seed", str(seed)])

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.output_kinds import SCENARIO
+from swimnomad.base.outputs import Output, check_outputs, has_content, write_output
 from swimnomad.cli.common.failures import writing
 from swimnomad.cli.common.options import json_option
 from swimnomad.cli.simulate.scenario_file import complete_name
@@ -110,26 +112,13 @@ def copy(shipped: Path, file: Path | None) -> None:
     wanted = {file: head + shipped.read_bytes()}
     beside = {SCHEMA_NAME: schema_path(), **traces_of(shipped)}
     wanted |= {file.parent / name: path.read_bytes() for name, path in beside.items()}
-    if file.exists():
-        raise UsageError(f"{file} already exists; choose another file name")
-    missing = {path: data for path, data in wanted.items() if not _is_there(path, data)}
+    missing = {
+        path: data for path, data in wanted.items() if path == file or not has_content(path, data)
+    }
+    check_outputs([], [Output("FILE", path, SCENARIO, makes_directory=True) for path in missing])
     for path, data in missing.items():
         with writing(path):
             path.parent.mkdir(parents=True, exist_ok=True)
-            with path.open("xb") as target:
-                target.write(data)
+            write_output(path, SCENARIO, data)
     click.echo(f"written: {', '.join(map(str, missing))}")
     click.echo(f"run it:  swimnomad run {shlex.quote(str(file))}")
-
-
-def _is_there(path: Path, data: bytes) -> bool:
-    """Return whether `path` already exists and contains `data`.
-
-    Raises:
-        UsageError: If it exists with different contents.
-    """
-    if not path.exists():
-        return False
-    if path.is_file() and path.read_bytes() == data:
-        return True
-    raise UsageError(f"{path} exists with different contents; remove it or use another directory")

@@ -11,10 +11,12 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.base.inputs import files_read
+from swimnomad.base.output_kinds import OVERVIEW_PAGE
+from swimnomad.base.outputs import check_outputs
 from swimnomad.base.prose import plural
 from swimnomad.cli.common.attaching import echo_notes, like_option, read_like
-from swimnomad.cli.common.failures import OPERATION_FAILED, make_directory
+from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.engine_options import (
     cache_option,
@@ -24,7 +26,7 @@ from swimnomad.cli.simulate.engine_options import (
 )
 from swimnomad.cli.simulate.hash_seed import fix_hash_seed
 from swimnomad.cli.simulate.program_options import ProgramChoice, allow_commands_option, app_options
-from swimnomad.cli.simulate.report_directory import INDEX, clear_report
+from swimnomad.cli.simulate.report_directory import INDEX, clear_report, report_file
 from swimnomad.cli.simulate.run_options import (
     echo_model_limits,
     output_option,
@@ -141,7 +143,7 @@ def command(
         store = open_store(cache_dir, "sweep")
         sweep = Sweep(grid, seeds, store, "" if allow_commands or app else "add --allow-commands")
     fix_hash_seed(sweep.scenarios, inputs)
-    check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
+    check_outputs(inputs, files.outputs)
     echo_notes(max(sweep.scenarios, key=lambda scenario: len(scenario.notes)))
     echo_model_limits(sweep.scenarios)
     if which:
@@ -149,21 +151,23 @@ def command(
     for hint in speed_hints(sweep.scenarios, len(seeds)) if grid.on == "sim" else ():
         click.echo(hint, err=True)
     if report is not None:
-        make_directory(report, "--report")
-        clear_report(report, inputs, [INDEX], keeps_single_run=True)
-    is_complete = False
+        index = report_file(report / INDEX, OVERVIEW_PAGE)
+        clear_report(report, inputs, [index], keeps_single_run=True)
+    is_complete, unwritten = False, Unwritten()
     try:
         with opened_engine(jobs, cluster) as engine:
             is_complete = _run(sweep, engine, sweep.store, confirm=not yes)
     finally:  # Write even if a run crashed: the other results are still useful.
-        files.write(sweep.outcomes)
+        files.write(sweep.outcomes, unwritten)
     if report is not None:
         words = ["swimnomad", "sweep", file.word, "--seeds", f"{seeds[0]}..{seeds[-1]}"]
         words += ["--like", like] if like else []
         words += ["--on", on] if on != "auto" else []
         words += ["--skip-idle"] if skip_idle else []
         words += programs.arguments
-        _report(sweep, report, jobs, words, is_complete=is_complete, open_browser=open_browser)
+        with unwritten.deferred(report):
+            _report(sweep, report, jobs, words, is_complete=is_complete, open_browser=open_browser)
+    unwritten.raise_any()
     return 0 if is_complete and sweep.outcomes.have_all_passed else OPERATION_FAILED
 
 
@@ -180,7 +184,7 @@ def _report(
     from swimnomad.cli.simulate.sweep_output import write_report
 
     for setting in sweep.grid.settings:
-        words += ["--set", f"{setting.key}={','.join(setting.values)}"]
+        words += ["--set", setting.argument]
     # Run reports need extra runs, so skip them after Ctrl-C.
     index = write_report(directory, sweep, jobs, shlex.join(words), has_pages=is_complete)
     if index is not None:

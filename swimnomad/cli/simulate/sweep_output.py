@@ -8,13 +8,16 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
+from swimnomad.base.output_kinds import OVERVIEW_PAGE, SWEEP_CSV, SWEEP_JSON, SWEEP_PARQUET
+from swimnomad.base.outputs import STDOUT, Output, write_output
 from swimnomad.base.texts import printable
-from swimnomad.cli.common.failures import STDOUT, write_json, writing
+from swimnomad.cli.common.failures import Unwritten, writing
 from swimnomad.cli.common.progress import run_progress
 from swimnomad.cli.simulate.report_directory import INDEX
 from swimnomad.errors import UsageError
@@ -64,21 +67,26 @@ class SweepFiles:
         self._json, self._csv, self._parquet = json, csv, parquet
         self._has_runs = each_run
 
-    def write(self, outcomes: Outcomes) -> None:
-        """Print the results so far and write them to the output files.
+    @property
+    def outputs(self) -> list[Output]:
+        """The files, to be checked before the sweep starts."""
+        return [
+            Output("--json", self._json, SWEEP_JSON),
+            Output("--csv", self._csv, SWEEP_CSV),
+            Output("--parquet", self._parquet, SWEEP_PARQUET),
+        ]
 
-        Raises:
-            FileNotWritten: If a file cannot be written.
-        """
+    def write(self, outcomes: Outcomes, unwritten: Unwritten) -> None:
+        """Print the results so far and write them to the output files."""
         table = outcomes.table()
         if STDOUT not in (self._json, self._csv) and table.combinations:
             _print_table(table, outcomes.grid)
         if self._json is not None:
-            write_json(table.to_json(), self._json)
+            unwritten.write(self._json, SWEEP_JSON, table.to_json() + b"\n")
         if self._csv is not None:
-            _write_csv(self._csv, self._rows(outcomes, table))
+            unwritten.write(self._csv, SWEEP_CSV, _csv(self._rows(outcomes, table)))
         if self._parquet is not None:
-            _write_parquet(self._parquet, self._rows(outcomes, table))
+            unwritten.write(self._parquet, SWEEP_PARQUET, _parquet(self._rows(outcomes, table)))
 
     def _rows(self, outcomes: Outcomes, table: SweepTable) -> Iterator[Row]:
         return outcomes.rows() if self._has_runs else summary_rows(table)
@@ -171,23 +179,15 @@ def _percent(found: Estimate) -> str:
     return f"{found.low or 0:.0%} … {found.high or 0:.0%}"
 
 
-def _write_csv(path: Path, rows: Iterator[Row]) -> None:
-    if path == STDOUT:
-        text = io.StringIO(newline="")
-        _write_rows(text, rows)
-        click.echo(text.getvalue(), nl=False)
-        return
-    with writing(path), path.open("w", encoding="utf-8", newline="") as file:
-        _write_rows(file, rows)
-
-
-def _write_rows(file: io.TextIOBase, rows: Iterator[Row]) -> None:
+def _csv(rows: Iterator[Row]) -> str:
+    file = io.StringIO(newline="")
     writer = None
     for row in rows:
         if writer is None:
             writer = csv.DictWriter(file, list(row), lineterminator="\n")
             writer.writerow({name: _escape_formula(name) for name in row})
         writer.writerow({name: _escape_formula(value) for name, value in row.items()})
+    return file.getvalue()
 
 
 def _escape_formula(value: CellValue) -> CellValue:
@@ -209,7 +209,7 @@ def _check_parquet(path: Path) -> None:
         raise UsageError(text) from None
 
 
-def _write_parquet(path: Path, rows: Iterator[Row]) -> None:
+def _parquet(rows: Iterator[Row]) -> bytes:
     import pyarrow
     from pyarrow import parquet
 
@@ -220,8 +220,9 @@ def _write_parquet(path: Path, rows: Iterator[Row]) -> None:
     schema = pyarrow.schema(
         [(name, types.get(type(value), pyarrow.float64())) for name, value in first.items()]
     )
-    with writing(path):
-        parquet.write_table(pyarrow.Table.from_pylist(listed, schema), path)
+    file = io.BytesIO()
+    parquet.write_table(pyarrow.Table.from_pylist(listed, schema), file)
+    return file.getvalue()
 
 
 def write_report(
@@ -239,6 +240,7 @@ def write_report(
     table, grid = sweep.outcomes.table(), sweep.grid
     if not table.combinations:
         return None
+    directory.mkdir(parents=True, exist_ok=True)
     index = directory / INDEX
     pages: Mapping[int, str] = {}
     try:
@@ -250,14 +252,16 @@ def write_report(
         headings = dict(zip((one.key for one in grid.settings), grid.headings, strict=True))
         with writing(index):
             text = sweep_page(table, headings, pages, command, sweep.scenarios[0].description)
-            index.write_text(text, encoding="utf-8")
+            write_output(index, OVERVIEW_PAGE, text)
     return index
 
 
 def _write_pages(slowest: SlowestRuns, table: SweepTable, grid: Grid, jobs: int | None) -> None:
     runs = {}
+    shown = product(*(setting.values for setting in table.settings))
+    unmasked = dict(zip(shown, grid, strict=True))
     for number, one in enumerate(table.combinations[:PAGES_MAX]):
-        values = tuple(one.settings.values())
+        values = unmasked[tuple(one.settings.values())]
         about = f"{grid.describe(values)}\nslowest of {one.runs} runs: --seed {one.slowest_seed}"
         about += "" if grid.on == "sim" else f" --on {grid.on}"
         runs[number] = grid.scenario(values), one.slowest_seed, about

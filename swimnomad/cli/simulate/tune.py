@@ -12,15 +12,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.base.inputs import files_read
+from swimnomad.base.output_kinds import SCENARIO, TUNE_JSON, TUNE_PAGE
+from swimnomad.base.outputs import STDOUT, Output, check_outputs
 from swimnomad.cli.common.attaching import like_option, read_like
-from swimnomad.cli.common.failures import (
-    OPERATION_FAILED,
-    STDOUT,
-    make_directory,
-    write_json,
-    writing,
-)
+from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.options import option, positive_seconds
 from swimnomad.cli.simulate.engine_options import (
     cache_option,
@@ -115,7 +111,8 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
     "--save",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Save the recommended and baseline settings to DIR as scenarios for `run`.",
+    help="Save the recommended and baseline settings to DIR as scenarios for `run`. Existing"
+    " scenarios are never replaced.",
 )
 @option(
     "--report",
@@ -176,7 +173,7 @@ def command(
     from swimnomad.cli.simulate.tune_files import (
         check_real,
         compare_settings,
-        save_scenarios,
+        save_advice,
         saved_path,
     )
     from swimnomad.scenario.steps.rollout import rollout_of
@@ -195,18 +192,22 @@ def command(
     page = report and report / PAGE_NAME
     if form in FORMATS and not targets.product.startswith(FORMATS[form]):
         raise click.UsageError(f"--format {form} does not match the product {targets.product}")
-    for name in ("recommended", targets.baseline):
+    is_rollout = targets.scenario is not None and rollout_of(targets.scenario) is not None
+    outputs = [
+        Output("--json", json_path, TUNE_JSON),
+        Output("--report", page, TUNE_PAGE, makes_directory=True),
+    ]
+    for name in ("recommended", "current" if is_rollout else targets.baseline):
         kept = save and saved_path(save, name)
-        check_outputs(inputs, {"--json": json_path, "--save": kept, "--report": page})
+        outputs.append(Output("--save", kept, SCENARIO, makes_directory=True))
+    check_outputs(inputs, outputs)
     if targets.scenario is not None:
         echo_model_limits([targets.scenario])
-    if targets.scenario is not None and rollout_of(targets.scenario):
+    if targets.scenario is not None and is_rollout:
         from swimnomad.cli.simulate.tune_rollout import tune_rollout
 
         if file or given or check or binary or on == "model":
             raise click.UsageError("a rollout takes no other targets, no --check and no --on model")
-        make_directory(save, "--save")
-        make_directory(report, "--report")
         cluster_now = targets.cluster(targets.current, targets.members)
         with opened_engine(jobs, cluster) as engine:
             return tune_rollout(
@@ -223,8 +224,6 @@ def command(
     if binary and check != "hosts":
         raise click.UsageError("--binary requires --check hosts")
     programs = None if check is None else check_real(targets, check, binary)
-    make_directory(save, "--save")
-    make_directory(report, "--report")
     store = open_store(cache_dir, "tune")
     with (
         opened_engine(jobs, cluster) as engine,
@@ -236,15 +235,14 @@ def command(
         )
     if json_path != STDOUT:
         _print(advice, has_all_formats=form == "all")
-    if json_path is not None:
-        write_json(advice.to_json(), json_path)
-    if page is not None:
-        with writing(page):
-            page.write_text(advice_page(advice), encoding="utf-8", newline="\n")
+    unwritten = Unwritten()
+    unwritten.write(json_path, TUNE_JSON, advice.to_json() + b"\n")
+    if page and unwritten.write(page, TUNE_PAGE, advice_page(advice), makes_directory=True):
         click.echo(f"\nwritten: {page}", err=True)
     if save is not None:
-        save_scenarios(advice, save)
+        save_advice(advice, save, unwritten)
     differs = check and programs and compare_settings(advice, check, seed, programs)
+    unwritten.raise_any()
     return OPERATION_FAILED if advice.recommended.unmet or differs else 0
 
 

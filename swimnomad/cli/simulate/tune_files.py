@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.cli.common.failures import writing
+from swimnomad.base.output_kinds import SCENARIO
+from swimnomad.base.outputs import write_output
+from swimnomad.cli.common.failures import Unwritten, writing
 from swimnomad.cli.simulate.program_options import ProgramChoice
 
 if TYPE_CHECKING:
@@ -70,15 +72,12 @@ def saved_path(directory: Path, name: str) -> Path:
     return directory / f"{name.replace(' ', '-')}.yaml"
 
 
-def save_scenarios(advice: Advice, directory: Path) -> None:
+def save_advice(advice: Advice, directory: Path, unwritten: Unwritten) -> None:
     """Write scenarios that fail with the current settings, and pass with any recommended ones."""
     from swimnomad.tools.tune.saving import saved_scenarios
 
-    earlier = saved_path(directory, "recommended")
-    with writing(earlier):  # It must not outlast a search that recommends nothing.
-        earlier.unlink(missing_ok=True)
     scenarios, do_differ = (_plain(advice), True) if advice.keep else saved_scenarios(advice)
-    click.echo(f"\nsaved: {' '.join(map(str, write_scenarios(scenarios, directory)))}", err=True)
+    save_scenarios(scenarios, directory, unwritten)
     if not do_differ:
         click.echo("note: no run was found in which only the recommended settings pass", err=True)
 
@@ -94,18 +93,23 @@ def _plain(advice: Advice) -> list[Scenario]:
     return [demonstration(name, targets, timings) for name, timings in shown.items()]
 
 
-def write_scenarios(scenarios: Sequence[Scenario], directory: Path) -> list[Path]:
-    """Write each scenario to the file for its name, and return the paths."""
+def save_scenarios(scenarios: Sequence[Scenario], directory: Path, unwritten: Unwritten) -> None:
+    """Write each scenario to the file for its name, and print the paths."""
+    saved = []
+    for scenario in scenarios:
+        file = saved_path(directory, scenario.name)
+        if unwritten.write(file, SCENARIO, _text(scenario, file), makes_directory=True):
+            saved.append(str(file))
+    if saved:
+        click.echo(f"\nsaved: {' '.join(saved)}", err=True)
+
+
+def _text(scenario: Scenario, file: Path) -> str:
     from msgspec.structs import replace
 
-    from swimnomad.scenario.files.writing import to_yaml
+    from swimnomad.scenario.files.masking import shareable_yaml
 
-    files = [saved_path(directory, one.name) for one in scenarios]
-    for file, one in zip(files, scenarios, strict=True):
-        with writing(file):
-            text = to_yaml(replace(one, name=file.stem), f"Settings: {one.name}.")
-            file.write_text(text, encoding="utf-8")
-    return files
+    return shareable_yaml(replace(scenario, name=file.stem), f"Settings: {scenario.name}.")
 
 
 def compare_settings(advice: Advice, backend: str, seed: int, programs: ProgramChoice) -> bool:
@@ -118,7 +122,10 @@ def compare_settings(advice: Advice, backend: str, seed: int, programs: ProgramC
     click.echo(f"\nChecking on {backend} with {title}.", err=True)
     differs = False
     with TemporaryDirectory() as directory:
-        for file in write_scenarios(_plain(advice), Path(directory)):
+        for scenario in _plain(advice):
+            file = saved_path(Path(directory), scenario.name)
+            with writing(file):
+                write_output(file, SCENARIO, _text(scenario, file))
             click.echo()
             differs |= compare_file(file, backend, SIM_RUNS, seed, programs)
     return differs

@@ -7,10 +7,12 @@ from pathlib import Path
 import click
 import msgspec
 
-from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json, writing
+from swimnomad.base.output_kinds import TUNE_JSON, TUNE_PAGE
+from swimnomad.base.outputs import STDOUT
+from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.common.output import echo_table, echo_wrapped
 from swimnomad.cli.simulate.batch_progress import batch_progress
-from swimnomad.cli.simulate.tune_files import write_scenarios
+from swimnomad.cli.simulate.tune_files import save_scenarios
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.forecast import run_cost, show_estimate
 from swimnomad.scenario.steps.base.kinds import Scenario
@@ -50,11 +52,10 @@ def tune_rollout(
     advice = advise(scenario, choice, changes)
     if json_path != STDOUT:
         _print(scenario, advice)
-    if json_path is not None:
-        write_json(msgspec.json.encode(advice), json_path)
-    if page is not None:
-        with writing(page):
-            page.write_text(rollout_page(product, advice), encoding="utf-8", newline="\n")
+    unwritten = Unwritten()
+    unwritten.write(json_path, TUNE_JSON, msgspec.json.encode(advice) + b"\n")
+    html = rollout_page(product, advice) if page else ""
+    if unwritten.write(page, TUNE_PAGE, html, makes_directory=True):
         click.echo(f"\nwritten: {page}", err=True)
     if save is not None:
         trials = {"current": choice.current, "recommended": choice.recommended}
@@ -65,7 +66,8 @@ def tune_rollout(
             )
             for name, trial in trials.items()
         ]
-        click.echo(f"\nsaved: {' '.join(map(str, write_scenarios(scenarios, save)))}", err=True)
+        save_scenarios(scenarios, save, unwritten)
+    unwritten.raise_any()
     return 0 if advice.is_safe else OPERATION_FAILED
 
 

@@ -3,6 +3,8 @@
 Each step is flushed to the kernel before its effects are executed, so everything an agent has sent
 is in its journal even if it is killed. There is no fsync, so a power failure can lose the tail.
 
+The journal of a crash must survive the restart, so an earlier journal is renamed.
+
 A full disk must not stop the agent: the journal ends and an error is logged.
 """
 
@@ -15,6 +17,8 @@ from pathlib import Path
 import trio
 
 from swimnomad.base.names import Address
+from swimnomad.base.output_kinds import AGENT_JOURNAL
+from swimnomad.base.outputs import is_output, numbered, unused_path
 from swimnomad.errors import UsageError, error_text
 from swimnomad.journal.recipe import recipe_of
 from swimnomad.journal.writer import Journal
@@ -32,6 +36,13 @@ ENCRYPTED_JOURNAL = (
 def fresh_seed() -> str:
     """Return an unpredictable random seed, which makes a core's journal replayable."""
     return os.urandom(SEED_BYTES).hex()
+
+
+def _set_aside(journal: Path) -> None:
+    """Rename the journal of an earlier process to `NAME-1`, or to the next free number."""
+    if is_output(journal, AGENT_JOURNAL):
+        file = journal.resolve()
+        file.rename(unused_path(numbered(file)))
 
 
 class LiveJournal:
@@ -54,7 +65,8 @@ class LiveJournal:
         path = config.gossip.journal
         self._name, self._log = config.member_name, log
         try:
-            self._journal: Journal | None = Journal(seed, Path(path))
+            _set_aside(Path(path))
+            self._journal: Journal | None = Journal(seed, Path(path), kind=AGENT_JOURNAL)
         except OSError as error:
             raise UsageError(f"journal {path}: cannot be written: {error_text(error)}") from None
         recipe = recipe_of(core, seed)

@@ -41,7 +41,7 @@ class ClusterSpec(Value, frozen=True):
         elects: Set `bootstrap_expect` per label, so that the servers elect a leader. Unless `flags`
             overrides it, failed servers stay in the Raft configuration until a force-leave.
         serf_rpc: Enable Serf RPC on each server.
-        has_journals: Write a journal next to each server's log, overwritten on restart.
+        has_journals: Write a journal next to each server's log.
         clients: Number of client nodes; their addresses follow the servers'.
         open_acls: With `elects`, enable ACLs without enforcing them, so that `write` steps work.
         awaits_leader: With `elects`, the cluster is ready only once every server has a leader.

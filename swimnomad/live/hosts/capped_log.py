@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import logging
 from collections.abc import AsyncIterable, AsyncIterator
-from contextlib import suppress
 from pathlib import Path
 
 import trio
 
-from swimnomad.base.redaction import redact_known
 from swimnomad.errors import error_text
 
 logger = logging.getLogger(__name__)
@@ -69,12 +67,6 @@ class CappedLog:
             if not self._has_failed:
                 logger.warning("cannot write %s: %s", self.path, error_text(error))
             self._has_failed = True
-
-    def mask_secrets(self) -> None:
-        """Mask the known secrets in the whole file. A single write may hold only part of one."""
-        with suppress(OSError):  # `write` has reported that the file cannot be used.
-            text = redact_known(self.path.read_bytes().decode(errors="surrogateescape"))
-            self.path.write_bytes(text.encode(errors="surrogateescape"))
 
     def _shortened(self, content: bytes) -> bytes:
         """Keep a quarter of the limit from each end, in whole lines where possible."""

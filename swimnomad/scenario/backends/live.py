@@ -23,7 +23,6 @@ from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
 from swimnomad.scenario.backends.agents.kept_files import (
     journals_in,
     note_added,
-    number_journal,
     run_folder,
 )
 from swimnomad.scenario.facts.stream import EventStream
@@ -109,7 +108,6 @@ class ProcessFleet(Fleet):
 
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         node = self._place.roster.nodes[name]
-        number_journal(self._directory_of(name))
         self._place.cluster.launch(
             node.agent_name, wipe=wipe, label=settings.label, joins=settings.joins
         )

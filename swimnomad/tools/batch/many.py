@@ -14,7 +14,9 @@ from tempfile import TemporaryDirectory
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
-from swimnomad.errors import DISK_FULL, OperationError, error_text
+from swimnomad.base.output_kinds import SIMULATED_JOURNAL, SIMULATED_RECORD, OutputKind
+from swimnomad.base.outputs import write_output
+from swimnomad.errors import OperationError, error_text
 from swimnomad.protocol.cluster_events import RunObserver, ignore
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
@@ -68,8 +70,8 @@ def run_jobs(
             job = under_way.pop(number)
             for message in (
                 *answer.unwritten,
-                *_write(job.options.journal_path, answer.journal),
-                *_write(job.record_path, answer.record),
+                *_write(job.options.journal_path, SIMULATED_JOURNAL, answer.journal),
+                *_write(job.record_path, SIMULATED_RECORD, answer.record),
             ):
                 if on_unwritten is None:
                     raise OperationError(message, may_have_happened=False)
@@ -119,14 +121,12 @@ def _read(path: Path | None) -> bytes | None:
     return path.read_bytes() if path is not None and path.exists() else None
 
 
-def _write(path: Path | None, data: bytes | None) -> list[str]:
+def _write(path: Path | None, kind: OutputKind, data: bytes | None) -> list[str]:
     """Write a file from a remote worker; return the error message if that fails."""
     if path is None or data is None:
         return []
     try:
-        path.write_bytes(data)
+        write_output(path, kind, data)
     except OSError as error:
-        if error.errno in DISK_FULL and path.is_file():
-            path.unlink()  # Free the space for the smaller files.
         return [f"{path} cannot be written: {error_text(error)}"]
     return []

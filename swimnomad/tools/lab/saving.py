@@ -18,8 +18,8 @@ from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.files.loader import check_scenario
+from swimnomad.scenario.files.masking import shareable_yaml
 from swimnomad.scenario.files.programs import without_programs
-from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.results.app_failures import lacks_member_lists
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, simulated_run
@@ -70,7 +70,7 @@ async def save(stage: Stage, name: str = "") -> str:
     for action in stage.actions:
         if action.problem and action.ended > action.at:  # it failed midway, which would abort a run
             comment += f"\nOmitted because it failed: {printable(action.step.planned_text())}"
-    return to_yaml(msgspec.structs.replace(scenario, expect=tuple(kept)), comment)
+    return shareable_yaml(msgspec.structs.replace(scenario, expect=tuple(kept)), comment)
 
 
 async def _passing(

@@ -18,6 +18,8 @@ from pathlib import Path
 
 import msgspec
 
+from swimnomad.base.output_kinds import RUN_PAGE
+from swimnomad.base.outputs import write_output
 from swimnomad.base.texts import printable
 from swimnomad.base.web import COMMON_STYLE, FOLDER
 from swimnomad.scenario.facts.messages import WARNING_TEXTS
@@ -74,7 +76,7 @@ def write_page(record: Path, page: Path, *, is_trusted: bool = False) -> None:
         OSError: If the report cannot be written.
     """
     text = _page_unchecked(record) if is_trusted else None
-    page.write_text(text or make_page(read_record(record)), encoding="utf-8", newline="\n")
+    write_output(page, RUN_PAGE, text or make_page(read_record(record)))
 
 
 def _page_unchecked(record: Path) -> str | None:

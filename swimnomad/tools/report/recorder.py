@@ -15,7 +15,7 @@ import msgspec
 
 from swimnomad.base.texts import printable
 from swimnomad.base.version import __version__
-from swimnomad.errors import OperationError
+from swimnomad.errors import OperationError, error_text
 from swimnomad.protocol.cluster_events import (
     ClaimRefuted,
     ErrorOccurred,
@@ -402,8 +402,7 @@ class Recorder(LineMaker):
             is_simulated = capabilities(header.backend).is_simulated
             self._take = self._writer.add if is_simulated else self._writer.write
         except OSError as error:
-            why = (error.strerror or str(error)).lower()
-            text = f"the record {self.path} cannot be written: {why}"
+            text = f"the record {self.path} cannot be written: {error_text(error)}"
             raise OperationError(text, may_have_happened=False) from None
 
     def stop(self, now: float, result: dict[str, object] | None = None) -> None:

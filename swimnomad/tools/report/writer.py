@@ -5,6 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from time import monotonic  # noqa: TID251 - affects only when lines are flushed, not their content
 
+from swimnomad.base.output_kinds import REAL_RECORD, SIMULATED_RECORD
+from swimnomad.base.outputs import OutputFile
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.record import Ending, Header, RecordLine, encode_line, encode_lines
 
 FLUSH_INTERVAL = 1.0
@@ -27,7 +30,9 @@ class RecordWriter:
         self.path = path
         self.problem: OSError | None = None
         """The write error that left the record incomplete, if any."""
-        self._file = path.open("wb")
+        is_simulated = capabilities(header.backend).is_simulated
+        self._file = OutputFile(path, SIMULATED_RECORD if is_simulated else REAL_RECORD)
+        self._is_closed = False
         self._pending: list[RecordLine] = []
         self.add = self._pending.append
         self._flush_at = monotonic() + FLUSH_INTERVAL
@@ -47,15 +52,19 @@ class RecordWriter:
 
     def close(self, ending: Ending | None = None) -> None:
         """Close the record. Omitting `ending` marks the run as interrupted."""
-        if self._file.closed:
+        if self._is_closed:
             return
+        self._is_closed = True
         self._write_pending()
         if ending is not None:
             self._write(encode_line(ending) + b"\n")
+        if self.problem is not None:
+            self._file.abandon()
+            return
         try:
-            self._file.close()
+            self._file.finish()
         except OSError as error:
-            self.problem = self.problem or error
+            self.problem = error
 
     def _write_pending(self) -> None:
         data = encode_lines(self._pending)

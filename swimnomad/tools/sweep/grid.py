@@ -19,6 +19,7 @@ import yaml
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
+from swimnomad.base.redaction import redact_variable
 from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import compose, is_empty, plain_bool
 from swimnomad.errors import ConfigError, UsageError
@@ -55,6 +56,20 @@ class Setting(Value, frozen=True):
 
     key: str
     values: tuple[str, ...]
+
+    @property
+    def masked(self) -> Setting:
+        """The setting as it is shown and saved. A value with a secret is told apart by a number."""
+        values = []
+        for number, value in enumerate(self.values, 1):
+            shown = redact_variable(self.key, value)
+            values.append(f"{shown}#{number}" if shown != value and len(self.values) > 1 else shown)
+        return type(self)(self.key, tuple(values))
+
+    @property
+    def argument(self) -> str:
+        """The value of `--set` in a command that is shown or saved."""
+        return f"{self.key}={','.join(self.masked.values)}"
 
     @property
     def numbers(self) -> list[float] | None:
@@ -218,7 +233,7 @@ class Grid:
     def describe(self, values: Sequence[str]) -> str:
         """Format a combination in command-line syntax."""
         pairs = zip(self.settings, values, strict=True)
-        return ", ".join(f"{setting.key}={value}" for setting, value in pairs)
+        return ", ".join(Setting(setting.key, (value,)).argument for setting, value in pairs)
 
     @property
     def headings(self) -> tuple[str, ...]:

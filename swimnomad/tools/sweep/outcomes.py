@@ -6,6 +6,7 @@ import math
 from array import array
 from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping, Sequence
+from itertools import product
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -193,7 +194,9 @@ class Outcomes:
 
         self.grid = grid
         self.seeds = seeds
-        self.combinations = list(grid)
+        self.settings = tuple(setting.masked for setting in grid.settings)
+        self.combinations = list(product(*(setting.values for setting in self.settings)))
+        """The values of each combination as they are shown, with secrets masked."""
         self.scenario_name = ""
         self._skipped: set[SkippedTime] = set()
         """The distinct outcomes of `skip-idle`, without their amounts."""
@@ -266,7 +269,7 @@ class Outcomes:
         return SweepTable(
             self.scenario_name,
             (self.seeds[0], self.seeds[-1]),
-            self.grid.settings,
+            self.settings,
             tuple(found),
             self.grid.on,
             skipping,
@@ -297,7 +300,7 @@ class Outcomes:
 
     def name(self, place: int, axes: Container[int] | None = None) -> str:
         """Return a combination's display name, which has the settings that vary among `axes`."""
-        settings, values = self.grid.settings, self.combinations[place]
+        settings, values = self.settings, self.combinations[place]
         varied = [axis for axis, setting in enumerate(settings) if len(setting.values) > 1]
         shown = (axis for axis in varied or range(len(settings)) if axes is None or axis in axes)
         return " ".join(f"{self.grid.headings[axis]}={values[axis]}" for axis in shown)
@@ -305,10 +308,10 @@ class Outcomes:
     def _variants(self, places: Sequence[int]) -> list[Variant]:
         numbers = {
             axis: dict(zip(setting.values, setting.numbers or (), strict=True))
-            for axis, setting in enumerate(self.grid.settings)
+            for axis, setting in enumerate(self.settings)
             if setting.is_condition
         }
-        others = [axis for axis in range(len(self.grid.settings)) if axis not in numbers]
+        others = [axis for axis in range(len(self.settings)) if axis not in numbers]
         variants = []
         for place in places:
             values = self.combinations[place]
@@ -335,7 +338,7 @@ class Outcomes:
             before, after = first[is_paired, column], runs[is_paired, column]
             if change := is_changed(before.tolist(), after.tolist()):
                 changes[name] = change
-        keys = (setting.key for setting in self.grid.settings)
+        keys = (setting.key for setting in self.settings)
         return Combination(
             settings=dict(zip(keys, self.combinations[place], strict=True)),
             runs=count,
@@ -373,9 +376,7 @@ class Outcomes:
 
         names = self.measured
         for place, values in enumerate(self.combinations):
-            settings = dict(
-                zip((setting.key for setting in self.grid.settings), values, strict=True)
-            )
+            settings = dict(zip((setting.key for setting in self.settings), values, strict=True))
             runs = self._numbers[place]
             for seed in np.flatnonzero(~np.isnan(runs[:, 0])):
                 numbers = {name: _plain(name, float(runs[seed, _column(name)])) for name in names}

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
-import shutil
 from collections.abc import Generator, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from swimnomad.base.names import Value
+from swimnomad.base.output_kinds import RUN_PAGE, SCENARIO
+from swimnomad.base.outputs import is_output, write_output
 from swimnomad.errors import OperationError, error_text
-from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.files.masking import shareable_yaml
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.running.isolation import isolated
 from swimnomad.scenario.steps.base.kinds import Scenario
@@ -22,7 +24,7 @@ from swimnomad.tools.sweep.store import run_digest
 
 PAGES_MAX = 200
 """Maximum number of per-run reports, each of which can be 3 MB."""
-FOLDER, PAGE, SCENARIO = "runs", "report.html", "scenario.yaml"
+FOLDER, PAGE, SCENARIO_NAME = "runs", "report.html", "scenario.yaml"
 _OURS = re.compile(r"[0-9a-f]{16}-\d+")
 
 
@@ -70,7 +72,7 @@ class SlowestRuns:
         self._remove_others(set(names.values()))
         missing = []
         for number, name in names.items():
-            if (self._directory / name / PAGE).exists():
+            if is_output(self._directory / name / PAGE, RUN_PAGE):
                 self.pages[number] = f"{FOLDER}/{name}/{PAGE}"
                 yield number
             else:
@@ -86,10 +88,12 @@ class SlowestRuns:
                 yield number
 
     def _remove_others(self, names: set[str]) -> None:
-        """Remove the reports of earlier sweeps that are no longer linked."""
-        for directory in self._directory.glob("*-*"):
-            if _OURS.fullmatch(directory.name) and directory.name not in names:
-                shutil.rmtree(directory, ignore_errors=True)
+        """Remove the pages that are no longer linked. Scenarios stay, as they may be edited."""
+        for page in self._directory.glob(f"*-*/{PAGE}"):
+            if _OURS.fullmatch(page.parent.name) and page.parent.name not in names:
+                with suppress(OSError):
+                    if is_output(page, RUN_PAGE):
+                        page.unlink()
 
 
 def write_run(run: RecordedRun) -> None:
@@ -102,19 +106,20 @@ def write_run(run: RecordedRun) -> None:
 
 
 def _write_run(run: RecordedRun) -> None:
-    record, part = run.directory / "record.jsonl", run.directory / f"{PAGE}.part"
+    scenario = run.directory / SCENARIO_NAME
     try:
         run.directory.mkdir(parents=True, exist_ok=True)
-        (run.directory / SCENARIO).write_text(to_yaml(run.scenario, run.about), encoding="utf-8")
-        recorder = Recorder(record)
-        options = RunOptions(on=run.on, has_journal=False, watched_by=recorder, allow_commands=True)
-        run_scenario(run.scenario, run.seed, options)
-        if recorder.problem is not None:
-            raise recorder.problem
-        # An existing report is assumed to be complete, so it must appear atomically.
-        write_page(record, part, is_trusted=True)
-        part.replace(run.directory / PAGE)
-        record.unlink()
+        if not scenario.exists():
+            write_output(scenario, SCENARIO, shareable_yaml(run.scenario, run.about))
+        with TemporaryDirectory(prefix=".record-", dir=run.directory) as temporary:
+            recorder = Recorder(Path(temporary, "record.jsonl"))
+            options = RunOptions(
+                on=run.on, has_journal=False, watched_by=recorder, allow_commands=True
+            )
+            run_scenario(run.scenario, run.seed, options)
+            if recorder.problem is not None:
+                raise recorder.problem
+            write_page(recorder.path, run.directory / PAGE, is_trusted=True)
     except OSError as error:
         text = f"cannot write to {run.directory}: {error_text(error)}"
         raise OperationError(text, may_have_happened=False) from None

@@ -23,10 +23,10 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.products.catalog import product_named
 from swimnomad.products.configuration.settings import ProductConfig, read_configuration
 from swimnomad.products.product import Product, Profile
-from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.scenario.files.like import Likeness
 from swimnomad.scenario.files.loader import check_scenario, load_tree, read_tree
+from swimnomad.scenario.files.masking import without_keys
 from swimnomad.scenario.files.network_file import read_network
 from swimnomad.scenario.files.programs import for_simulator
 from swimnomad.scenario.files.reading import Reader
@@ -35,7 +35,6 @@ from swimnomad.scenario.spec.quantities import LARGE, Share
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration
 from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.scenario.steps.base.kinds import Scenario
-from swimnomad.scenario.steps.loops import map_steps
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.timings import TUNED, Timings
 
@@ -358,7 +357,7 @@ def _for_scenario(path: Path, found: dict[str, Any], like: Likeness | None) -> T
     for key in sorted(found.keys() - {*TARGETS, "current"}):
         raise UsageError(f"--{key} cannot be combined with --scenario; set it in {path}")
     scenario, file = _load_scenario(path, like)
-    scenario = _without_keys(scenario)
+    scenario = without_keys(scenario)  # `--json` would copy them.
     cluster, notes = scenario.cluster, list(scenario.notes)
     members, profile = sum(cluster.sizes.values()), cluster.profile
     if not MEMBERS_MIN <= members <= MEMBERS_MAX:
@@ -404,21 +403,6 @@ def _load_scenario(path: Path, like: Likeness | None) -> tuple[Scenario, str]:
         return load_tree(tree, path, on, like=like), "" if like else str(path)
     check_scenario(scenario, on)
     return scenario, ""
-
-
-def _without_keys(scenario: Scenario) -> Scenario:
-    """Replace gossip keys, which `--json` and `--save` would copy. Equal keys stay equal."""
-    cluster = scenario.cluster
-    stand_ins: dict[bytes, object] = {cluster.key_of(True): True}
-
-    def replaced(part: Any) -> Any:  # noqa: ANN401 - the cluster, or any step
-        if not isinstance(key := getattr(part, "overrides", {}).get("encrypt"), str):
-            return part
-        other = stand_ins.setdefault(cluster.key_of(key), encode_key(b"%032d" % len(stand_ins)))
-        return msgspec.structs.replace(part, overrides={**part.overrides, "encrypt": other})
-
-    steps = tuple(map_steps(scenario.steps, replaced))
-    return msgspec.structs.replace(scenario, cluster=replaced(cluster), steps=steps)
 
 
 def _defaults(product: Product, profile: Profile | None) -> ProductConfig:

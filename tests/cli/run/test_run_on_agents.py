@@ -59,7 +59,7 @@ def test_live_run_shows_its_steps_and_keeps_agent_files(
     assert -1 < told[0] < told[1]
     assert not re.search(r"starting|step \d", out)  # Progress goes only to the terminal.
 
-    names = [path.name for path in (folder / "agents").iterdir()]
+    names = [path.name for path in (folder / "agents").glob("node-*")]
     wanted = {f"node-{number}.{kind}" for number in (1, 2, 3) for kind in ("log", "journal")}
     # node-3's first process has a journal only if it wrote something before the kill.
     assert wanted <= set(names) <= wanted | {"node-3.journal-1"}

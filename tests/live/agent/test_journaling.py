@@ -94,6 +94,17 @@ async def test_journaling_is_rejected_with_gossip_encryption(tmp_path: Path) -> 
             pass
 
 
+async def test_restart_keeps_the_earlier_journals(tmp_path: Path) -> None:
+    path, journals = tmp_path / "s1.journal", []
+    with trio.fail_after(LIMIT):
+        for _ in range(3):
+            async with open_agent(journaled("s1", path)):
+                pass
+            journals.append(path.read_text())
+    names = ("s1.journal-1", "s1.journal-2", "s1.journal")
+    assert [(tmp_path / name).read_text() for name in names] == journals
+
+
 async def test_unwritable_journal_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "missing" / "s1.jsonl"
     with pytest.raises(UsageError, match="cannot be written: no such file or directory"):

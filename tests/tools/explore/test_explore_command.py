@@ -37,6 +37,17 @@ def test_each_violation_produces_a_file_and_a_repro_command(
     assert "revival at node-" in capsys.readouterr().out
 
 
+@pytest.mark.slow
+def test_earlier_finding_is_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("swimnomad.tools.explore.shrink.RUNS_MAX", 1)
+    monkeypatch.chdir(tmp_path)
+    Path("explore-base-found.yaml").write_text("# edited")
+    assert main(["explore", str(BASE), *FEW, "--compat", "upstream"]) == 1
+    assert Path("explore-base-found.yaml").read_text() == "# edited"
+    assert "run explore-base-found-2.yaml" in Path("explore-base-found-2.yaml").read_text()
+    assert Path("explore-base-found-3.yaml").exists()
+
+
 def test_search_without_violations_prints_progress_and_writes_no_files(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -173,3 +173,10 @@ def test_json_keeps_released_fields(cluster, monkeypatch, capsys):
     today = json.loads(capsys.readouterr().out)
     for release in (FOURTH, FIFTH, SIXTH, SEVENTH):
         assert lost_fields(release / "probe.json", today) == set()
+
+
+def test_report_replaces_an_earlier_one(cluster, monkeypatch, tmp_path):
+    cluster.probe()
+    monkeypatch.setattr(trio, "run", lambda *_: cluster.observed)
+    for _ in range(2):
+        assert main(["probe", cluster.hosts["n1"], "--report", str(tmp_path)]) == 0

@@ -5,8 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.cli.common.failures import Unwritten
 from swimnomad.cli.simulate import tune
-from swimnomad.cli.simulate.tune_files import save_scenarios
+from swimnomad.cli.simulate.tune_files import save_advice
 from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.tune.advice import advice_of
@@ -26,7 +27,7 @@ def searched(targets, effort=SMALL):
 
 
 def outcomes_of_saved(advice, directory):
-    save_scenarios(advice, directory)
+    save_advice(advice, directory, Unwritten())
     return {file.stem: run_file(file).passed for file in directory.glob("*.yaml")}
 
 
@@ -47,8 +48,7 @@ def test_unconfirmed_candidate_is_named_but_not_saved(tmp_path):
     search.run()
     advice = advice_of(search)
     assert "one candidate has passed so far: retransmit_mult 8, suspicion" in advice.conclusion[1]
-    (tmp_path / "recommended.yaml").write_text("# from an earlier search")
-    save_scenarios(advice, tmp_path)
+    save_advice(advice, tmp_path, Unwritten())
     assert [file.name for file in tmp_path.iterdir()] == ["defaults.yaml"]
 
 
@@ -59,7 +59,7 @@ def test_largest_price_comes_first_and_unchanged_figures_are_omitted(tmp_path):
     assert unknown.startswith("The bandwidth target is unknown")
     assert first_price.startswith("The longest stall that the cluster tolerates falls")
     assert "Detecting a crash" not in " ".join(advice.conclusion)
-    save_scenarios(advice, tmp_path)
+    save_advice(advice, tmp_path, Unwritten())
     outcomes = {file.stem: run_file(file).outcome for file in tmp_path.glob("*.yaml")}
     assert outcomes == {"defaults": "failed", "recommended": "unknown"}
 

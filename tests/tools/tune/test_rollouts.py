@@ -8,6 +8,8 @@ import pytest
 import yaml
 from msgspec.structs import replace
 
+from swimnomad.base.output_kinds import TUNE_JSON, TUNE_PAGE
+from swimnomad.base.outputs import is_output
 from swimnomad.clusters.state.namespace import (
     HelmRelease,
     JoinService,
@@ -233,11 +235,13 @@ def test_saved_scenarios_show_the_shorter_outage(capsys, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("swimnomad.tools.tune.rollout_search.RUNS", 4)
     (tmp_path / "hasty.yaml").write_text(f"{CLUSTER}steps: [rollout: {{downtime: 8s}}]")
-    outputs = ("--save", "saved", "--report", "out", "--jobs", "1")
+    outputs = ("--save", "saved", "--report", "out", "--json", "out.json", "--jobs", "1")
     outcome = CommandLine(capsys, monkeypatch)("tune", "--scenario", "hasty.yaml", *outputs)
     assert outcome.status == 0, outcome
     assert "leave_on_terminate = true" in outcome.out
     assert "leave_on_terminate = true" in (tmp_path / "out/report.html").read_text()
+    assert is_output(tmp_path / "out/report.html", TUNE_PAGE)
+    assert is_output(tmp_path / "out.json", TUNE_JSON)
     current, recommended = (
         run_scenario(load_scenario(tmp_path / f"saved/{name}.yaml")).write_outage_s
         for name in ("current", "recommended")

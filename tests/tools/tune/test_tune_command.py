@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.base.output_kinds import TUNE_PAGE
+from swimnomad.base.outputs import is_output
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.tools.tune.saving import MEMBERS_MAX, demonstration
@@ -40,6 +42,7 @@ def assert_report_marks_both_settings(directory: Path) -> None:
     page = (directory / "report.html").read_text(encoding="utf-8")
     assert "The recommended settings meet all targets" in page
     assert "<pre>gossip_lan {" in page
+    assert is_output(directory / "report.html", TUNE_PAGE)
     assert page.count("<svg") == 1
     assert page.count('<circle class="current"') == page.count('<circle class="recommended"') == 1
     assert page.count("<circle") > 3

@@ -1,21 +1,28 @@
-"""Preserves the logs and journals of local agent processes after a run."""
+"""Preserves the logs and journals of real agents after a run, with the logs' secrets masked."""
 
 from __future__ import annotations
 
+import json
 import logging
 import shutil
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from swimnomad.base.output_kinds import AGENT_FILE_LIST, AGENT_JOURNAL, AGENT_LOG
+from swimnomad.base.outputs import OutputFile, is_output, write_output
+from swimnomad.base.redaction import KnownSecrets, redact_bytes
+from swimnomad.errors import error_text
 from swimnomad.live.cluster.spec import JOURNAL
 from swimnomad.live.runtime.interrupts import interrupts_deferred
 from swimnomad.live.runtime.lifeline import cleaned_up_if_killed
 
 logger = logging.getLogger(__name__)
-_ADDED = "added"
+_ADDED, _VARIABLES = "added", "variables"
+_LIST, _LIST_HEADING = ".saved", "# Saved by swimnomad:"
+"""The file that names the saved files, since a log does not show who has saved it."""
 
 
 def node_folder(directory: Path, number: int) -> Path:
@@ -29,12 +36,10 @@ def note_added(directory: Path, name: str) -> None:
         names.write(f"{name}\n")
 
 
-def number_journal(folder: Path) -> None:
-    """Add a numeric suffix to a dead agent's journal, so that a restart does not overwrite it."""
-    journal = folder / JOURNAL
-    if journal.exists():
-        life = len(list(folder.glob(f"{JOURNAL}*")))
-        journal.rename(folder / f"{JOURNAL}-{life}")
+def note_variables(folder: Path, variables: Mapping[str, str]) -> None:
+    """Record the variables of a node's program, so that their secrets are masked in its log."""
+    with (folder / _VARIABLES).open("a", encoding="ascii") as lines:
+        lines.write(f"{json.dumps(variables)}\n")
 
 
 def journals_in(folder: Path) -> list[Path]:
@@ -79,15 +84,56 @@ def _clean_up(
 
 
 def _keep(directory: Path, names: Sequence[str], keep_in: Path) -> None:
+    if (added := directory / _ADDED).exists():
+        names = [*names, *added.read_text(encoding="utf-8").splitlines()]
+    files: dict[str, Path] = {}
+    variables: list[bytes] = []
+    for number, name in enumerate(names):
+        node = node_folder(directory, number)
+        files |= {f"{name}.{path.name}": path for path in (*node.glob("log"), *journals_in(node))}
+        if (node / _VARIABLES).exists():
+            variables += (node / _VARIABLES).read_bytes().splitlines()
+    with ExitStack() as known:
+        for line in set(variables):
+            known.enter_context(KnownSecrets(json.loads(line)))
+        keep_files(files, keep_in)
+
+
+def keep_files(files: Mapping[str, Path], keep_in: Path) -> None:
+    """Copy logs and journals to a directory. A failure is logged, as the result is still valid.
+
+    Args:
+        files: The source of each file, by its new name. The names of logs end in `.log`.
+        keep_in: The directory, which is created if it is missing.
+    """
+    problems = []
     try:
         keep_in.mkdir(parents=True, exist_ok=True)
-        if (added := directory / _ADDED).exists():
-            names = [*names, *added.read_text(encoding="utf-8").splitlines()]
-        for number, name in enumerate(names):
-            node = node_folder(directory, number)
-            for path in (*node.glob("log"), *journals_in(node)):
-                # `copy` preserves the mode, which keeps a journal private to its owner.
-                shutil.copy(path, keep_in / f"{name}.{path.name}")
-    except OSError as error:  # The run's result is still valid.
-        why = (error.strerror or str(error)).lower()
-        logger.warning("cannot save all agent logs in %s: %s", keep_in, why)
+        # List the files first, so that a killed process leaves none that counts as the user's.
+        names = [name for name in files if not (keep_in / name).exists()]
+        write_output(keep_in / _LIST, AGENT_FILE_LIST, "\n".join([_LIST_HEADING, *names, ""]))
+    except OSError as error:
+        problems.append(error)
+    for name, source in files.items():
+        try:
+            _copy(source, keep_in / name)
+        except OSError as error:
+            problems.append(error)
+    if problems:
+        logger.warning("cannot save all agent logs in %s: %s", keep_in, error_text(problems[0]))
+
+
+def _copy(source: Path, target: Path) -> None:
+    is_log = target.suffix == ".log"
+    kind = AGENT_LOG if is_log else AGENT_JOURNAL
+    with source.open("rb") as lines, OutputFile(target, kind) as file:
+        for line in lines:
+            file.write(redact_bytes(line) if is_log else line)
+
+
+def saved_files(keep_in: Path) -> list[Path]:
+    """Return the files that `keep_files` has written to a directory."""
+    if not is_output(keep_in / _LIST, AGENT_FILE_LIST):
+        return []
+    names = {_LIST, *(keep_in / _LIST).read_text(encoding="utf-8").splitlines()[1:]}
+    return [path for path in keep_in.iterdir() if path.name in names]

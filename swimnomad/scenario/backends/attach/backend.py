@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import httpx
 import trio  # noqa: TID251 - real agents run in real time
@@ -38,6 +39,7 @@ from swimnomad.protocol.cluster_events import (
 from swimnomad.protocol.cluster_views import OutsideReport
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet
+from swimnomad.scenario.backends.agents.kept_files import keep_files
 from swimnomad.scenario.backends.agents.token_calls import ask_for_keys, ask_for_tokens
 from swimnomad.scenario.backends.attach.added import AddedMembers
 from swimnomad.scenario.backends.attach.other_runs import OtherRuns
@@ -61,11 +63,12 @@ def attached_agents(
     """Yield the function that creates a backend, and then save the nodes' logs in `keep_in`."""
     yield partial(AttachedBackend, running, logs_waits=logs_waits)
     if keep_in is not None:
-        try:
-            keep_in.mkdir(parents=True, exist_ok=True)
-            run_interruptible(partial(running.place.save_logs, keep_in, is_whole=False))
-        except OSError as error:  # The run's result is still valid.
-            logger.warning("cannot save all agent logs in %s: %s", keep_in, error_text(error))
+        with TemporaryDirectory(prefix="swimnomad-") as temporary:
+            try:
+                run_interruptible(partial(running.place.save_logs, Path(temporary), is_whole=False))
+            except OSError as error:  # The run's result is still valid.
+                logger.warning("cannot save all agent logs in %s: %s", keep_in, error_text(error))
+            keep_files({path.name: path for path in Path(temporary).iterdir()}, keep_in)
 
 
 def with_comparison(result: Result, comparison: Comparison) -> Result:

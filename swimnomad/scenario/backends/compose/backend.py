@@ -29,6 +29,7 @@ from swimnomad.live.runtime.nurseries import run_shielded
 from swimnomad.products.program import OWN_AGENT
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
+from swimnomad.scenario.backends.agents.kept_files import keep_files
 from swimnomad.scenario.backends.compose.leftovers import (
     own_mark,
     remove_killed_run,
@@ -91,6 +92,8 @@ class ComposeFleet(Fleet):
     ) -> None:
         self._client, self._nursery, self._docker = client, nursery, docker
         self._project, self._directory, self._keep_in = project, directory, keep_in
+        self._kept = directory / "kept"
+        """Collects the logs and journals, which are copied to `keep_in` at the end."""
         self._place: ContainerPlace | None = None
         self._nodes: dict[str, AttachedNode] = {}
         self._plan: dict[str, ComposeNode] = {}
@@ -154,12 +157,14 @@ class ComposeFleet(Fleet):
     async def _down(self) -> None:
         try:
             if self._place is not None and self._keep_in is not None:
-                await trio.Path(self._keep_in).mkdir(parents=True, exist_ok=True)
+                await trio.Path(self._kept).mkdir(exist_ok=True)
                 with suppress(OperationError):  # Some containers may not exist.
                     await engine.stop([node.container for node in self._nodes.values()], STOP_TIME)
-                await self.save_logs(self._keep_in)
+                await self.save_logs(self._kept)
                 for name in self._nodes:
                     await self._keep_journal(name, f"{name}.journal")
+                files = {path.name: Path(path) for path in await trio.Path(self._kept).iterdir()}
+                await trio.to_thread.run_sync(keep_files, files, self._keep_in)
         finally:
             if self._place is not None:
                 await trio.to_thread.run_sync(self._place.close)
@@ -169,8 +174,8 @@ class ComposeFleet(Fleet):
         """Copy the journal of an agent's current or most recent process."""
         if self._keep_in is None or not self._project.has_journals:
             return
-        await trio.Path(self._keep_in).mkdir(parents=True, exist_ok=True)
-        kept = self._keep_in / file
+        await trio.Path(self._kept).mkdir(exist_ok=True)
+        kept = self._kept / file
         with suppress(OperationError):  # An agent that never started has no journal.
             await engine.copy_file(self._nodes[name].container, JOURNAL, kept)
             if kept.stat().st_size:  # It is empty if the agent was killed before the first flush.
@@ -196,7 +201,7 @@ class ComposeFleet(Fleet):
             if wipe:  # The volume has the name of its container.
                 await engine.remove_volume(self._nodes[name].container)
             await self._create(after, has_new_network=False)
-        # The new process would overwrite the journal.
+        # Only the latest journal is copied at the end.
         await self._number_journal(name)
         await self.faults.start(name)
         self._numbered.discard(name)

@@ -30,7 +30,6 @@ from swimnomad.scenario.backends.agents.kept_files import (
     journals_in,
     node_folder,
     note_added,
-    number_journal,
 )
 from swimnomad.scenario.backends.hosts.node import HostNode
 from swimnomad.scenario.files.programs import may_leave, programs_of, requirements_of
@@ -236,7 +235,6 @@ class HostsFleet(Fleet):
         node = self.nodes[name]
         # The runner installs the link faults of a new process again.
         await trio.to_thread.run_sync(self._net.clear_faults, node.host)
-        number_journal(node.directory)
         if wipe:
             shutil.rmtree(node.directory / "data", ignore_errors=True)
         product = settings.program.definition

@@ -46,6 +46,7 @@ from swimnomad.products.logs.lines import without_colours
 from swimnomad.products.program import Program, node_values
 from swimnomad.products.serf_agent import SERF_AGENT
 from swimnomad.protocol.cluster_events import QueueName
+from swimnomad.scenario.backends.agents.kept_files import note_variables
 from swimnomad.scenario.backends.hosts import serf_calls
 
 LEAVE_TIME = 30.0
@@ -163,8 +164,10 @@ class HostNode(ProgramNode):
             self.name, self._first_number, self.host, self.port, setup.data, setup.seeds, peers
         )
         self._values = {**values, "binary": start[0]}
-        self._secrets.append(KnownSecrets(program.environment(self._values)))
+        variables = program.environment(self._values)
+        self._secrets.append(KnownSecrets(variables))
         setup.data.mkdir(parents=True, exist_ok=True)
+        note_variables(self.directory, variables)
         if program.launcher:
             launch = program.launcher.launch(setup)
             for path, text in launch.files.items():
@@ -208,8 +211,6 @@ class HostNode(ProgramNode):
             if not self._is_stopping:
                 self._report_exit(status)
         finally:
-            if self._secrets[-1].pieces:
-                self._log.mask_secrets()
             ended.set()
             if process.stdin is not None:
                 await trio.aclose_forcefully(process.stdin)

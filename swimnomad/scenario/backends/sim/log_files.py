@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from swimnomad.base.output_kinds import SIMULATED_LOG
+from swimnomad.base.outputs import OutputFile, is_output
 from swimnomad.errors import UsageError, error_text
-from swimnomad.scenario.backends.sim.node_logs import APP_BANNER, BANNER, NodeLogs
+from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 
 BUFFERED_LINES_MAX = 100_000
 """Lines are written in batches, because a cluster may have more nodes than open files allowed."""
-BANNER_BYTES_MAX = 100
-"""Number of bytes that are read to tell whether a simulation has written a log."""
 
 
 @contextmanager
@@ -24,34 +24,32 @@ def logs_in(directory: Path, on_unwritten: Callable[[str], None]) -> Iterator[No
     Raises:
         UsageError: If the directory cannot be created, or holds logs that are not simulated.
     """
-    _prepare(directory)
-    files = _LogFiles(directory, on_unwritten)
-    try:
-        yield NodeLogs(files.add)
-    finally:
-        files.flush()
-
-
-def _prepare(directory: Path) -> None:
+    earlier = earlier_logs(directory)
     try:
         directory.mkdir(parents=True, exist_ok=True)
-        earlier = sorted(directory.glob("*.log"))
-        for path in earlier:
-            if not _is_simulated(path):
-                raise UsageError(
-                    f"--logs: {path} is not from a simulation; choose a directory without logs"
-                )
         for path in earlier:
             path.unlink()
     except OSError as error:
         raise UsageError(f"--logs: {directory}: {error_text(error)}") from None
+    files = _LogFiles(directory, on_unwritten)
+    try:
+        yield NodeLogs(files.add)
+    finally:
+        files.finish()
 
 
-def _is_simulated(path: Path) -> bool:
-    if not path.is_file():
-        return False
-    with path.open("rb") as file:
-        return file.readline(BANNER_BYTES_MAX).rstrip() in (BANNER.encode(), APP_BANNER.encode())
+def earlier_logs(directory: Path) -> list[Path]:
+    """Return the logs in a directory, or raise `UsageError` if one is not from a simulation."""
+    try:
+        earlier = sorted(directory.glob("*.log"))
+        for path in earlier:
+            if not is_output(path, SIMULATED_LOG):
+                raise UsageError(
+                    f"--logs: {path} is not from a simulation; choose a directory without logs"
+                )
+    except OSError as error:
+        raise UsageError(f"--logs: {directory}: {error_text(error)}") from None
+    return earlier
 
 
 class _LogFiles:
@@ -59,6 +57,7 @@ class _LogFiles:
         self._directory = directory
         self._on_unwritten = on_unwritten
         self._lines: dict[str, list[str]] = {}
+        self._files: dict[Path, OutputFile] = {}
         self._count = 0
         self._has_failed = False
 
@@ -74,9 +73,23 @@ class _LogFiles:
             if self._has_failed:
                 return
             path = self._directory / f"{node}.log"
-            try:
-                with path.open("a", encoding="utf-8") as file:
-                    file.writelines(f"{line}\n" for line in lines)
-            except OSError as error:
-                self._has_failed = True
+            with self._writing(path):
+                if path not in self._files:
+                    self._files[path] = OutputFile(path, SIMULATED_LOG)
+                self._files[path].write("".join(f"{line}\n" for line in lines).encode())
+                self._files[path].release()
+
+    def finish(self) -> None:
+        self.flush()
+        for path, file in self._files.items():
+            with self._writing(path):
+                file.finish()
+
+    @contextmanager
+    def _writing(self, path: Path) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            if not self._has_failed:
                 self._on_unwritten(f"{path} cannot be written: {error_text(error)}")
+            self._has_failed = True

@@ -13,7 +13,7 @@ from functools import partial
 
 from swimnomad.base.faults import Transport
 from swimnomad.base.names import Address, Value
-from swimnomad.base.redaction import redact
+from swimnomad.base.redaction import redact_bytes
 from swimnomad.base.texts import printable
 from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.scenario.facts.events import AppMessage, AppMessagesCaptured
@@ -55,7 +55,7 @@ def describe_content(head: bytes, way: Way) -> str:
         if head[0] in _TLS_RECORDS and head[1:3] in _TLS_VERSIONS:
             return f"(TLS {_TLS_RECORDS[head[0]]})"
     # Escape invalid bytes only after redacting, because a backslash would end a secret.
-    masked = redact(head.decode(errors="surrogateescape")).encode(errors="surrogateescape")
+    masked = redact_bytes(head)
     text = printable(masked.decode(errors="backslashreplace")[: TEXT_MAX + 1])
     return text if len(text) <= TEXT_MAX else text[: TEXT_MAX - 1] + "…"
 

@@ -236,6 +236,13 @@ async def test_profile_request_is_denied_by_target_agent() -> None:
     assert await refusal(closed, host) == "Permission denied"
 
 
+async def test_served_command_line_is_masked(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tests.agent_world.COMMAND_LINE", ("agent", "--encrypt", "made-up"))
+    _, (one,) = await region_of(None)
+    taken = await one.agent.ask(AgentProfile(region="global", kind="cmdline"))
+    assert taken.payload == b"agent\0--encrypt\0<redacted>"
+
+
 async def test_profile_is_returned_or_reported_as_unknown() -> None:
     """rpc-25"""
     _, (one,) = await region_of(None)

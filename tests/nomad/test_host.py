@@ -20,11 +20,22 @@ def test_only_secrets_are_redacted() -> None:
         "my_token_lower",
         "AWS_ACCESS_KEY_ID",
         "GOOGLE_APPLICATION_CREDENTIALS",
+        "DB_PASSWORD",
+        "MYSQL_PWD",
+        "SERVICE_API_KEY",
+        "CONSUL_HTTP_AUTH",
+        "SWIMNOMAD_GOSSIP_KEY",
+        "SENTRY_DSN",
     )
-    shown = {"PATH": "/usr/bin:/bin", "DB_PASSWORD": "a=b", "aws_access_key_id": "x", "EMPTY": ""}
+    shown = {"PATH": "/usr/bin:/bin", "PWD": "/srv", "OLDPWD": "/", "OPTIONS": "a=b", "EMPTY": ""}
     environment = {**dict.fromkeys(hidden, "s3cret"), **shown}
     facts = msgspec.structs.replace(FACTS, environment=environment)
     assert describe_host(facts).environment == {**dict.fromkeys(hidden, "<redacted>"), **shown}
+
+
+def test_secret_inside_a_value_is_redacted() -> None:
+    facts = msgspec.structs.replace(FACTS, environment={"DATABASE_URL": "postgres://u:s3cret@db/x"})
+    assert describe_host(facts).environment == {"DATABASE_URL": "postgres://<redacted>@db/x"}
 
 
 def test_disk_sizes_are_whole_mib() -> None:

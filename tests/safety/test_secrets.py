@@ -7,10 +7,16 @@ import json
 from pathlib import Path
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 
+from swimnomad import Simulation
 from swimnomad.clusters.program_node import TAIL_WIDTH, ProgramNode
 from swimnomad.live.logs.log_tail import last_lines
+from swimnomad.scenario.backends.agents.kept_files import node_folder, note_variables, run_folder
+from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.files.masking import shareable_yaml
+from swimnomad.tools.lab.settings import describe_settings
 from tests.cli.cli_support import CommandLine, fake_agent, reply
 
 TOKEN = "00000000-1111-2222-3333-444444444444"
@@ -131,10 +137,12 @@ def test_probe_masks_credentials_in_a_join_address(swimnomad):
 def test_report_of_a_run_omits_the_gossip_key(swimnomad):
     text = f"cluster: {{nodes: 3, overrides: {{encrypt: {KEY}}}}}\nduration: 1s"
     Path("s.yaml").write_text(text, encoding="utf-8")
-    outcome = swimnomad("run", "s.yaml", "--report", "out", "--no-journal", "--verbose")
+    outcome = swimnomad("run", "s.yaml", "--report", "out", "--verbose")
     assert outcome.status == 0, outcome
     files = [path for path in Path("out").rglob("*") if path.is_file()]
-    assert [path.name for path in files if KEY.encode() in path.read_bytes()] == []
+    for form in (KEY, base64.b64decode(KEY).hex()):
+        assert [path.name for path in files if form.encode() in path.read_bytes()] == []
+    assert "The report has no journal" in outcome.err
     assert_no_secret(outcome.out, outcome.err)
 
 
@@ -144,3 +152,67 @@ def test_monitor_masks_the_log_of_an_agent(swimnomad):
         shown = swimnomad("monitor", "--address", agent.address).out
     assert shown.startswith(LINES[0])
     assert_no_secret(shown)
+
+
+def assert_no_secret_is_saved(directory):
+    files = [path for path in Path(directory).rglob("*") if path.is_file()]
+    assert files
+    assert_no_secret(*(path.read_text(errors="replace") for path in files))
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "sweep s.yaml --set network.loss=1%",
+        f"sweep s.yaml --set cluster.overrides.encrypt={KEY},{KEY[:-2]}E= --csv out/csv",
+        f"run s.yaml --set cluster.overrides.encrypt={KEY} --junit out/junit",
+    ],
+    ids=["file", "sweep --set", "run --set"],
+)
+def test_report_of_several_runs_omits_the_gossip_key(swimnomad, command):
+    text = f"cluster: {{nodes: 2, overrides: {{encrypt: {KEY}}}}}\nduration: 1s"
+    Path("s.yaml").write_text(text, encoding="utf-8")
+    Path("out").mkdir()
+    common = ("--seeds", "1..1", "--jobs", "1", "--report", "out", "--json", "out/json")
+    outcome = swimnomad(*command.split(), *common)
+    assert outcome.status == 0, outcome
+    assert_no_secret_is_saved("out")
+
+
+def test_saved_scenario_has_no_secrets_of_its_program(tmp_path):
+    program = {
+        "command": ["python", "app.py", "--token", TOKEN, f"--password={PASSWORD}", "-n", "3"],
+        "env": {"DB_PASSWORD": PASSWORD, "DB": f"postgres://u:{PASSWORD}@db", "LOCK_KEY": "lease"},
+        "members": {"url": f"http://{{address}}/members?token={TOKEN}"},
+    }
+    (tmp_path / "app.py").touch()
+    (tmp_path / "s.yaml").write_text(json.dumps({"cluster": {"nodes": 2, "program": program}}))
+    text = shareable_yaml(load_scenario(tmp_path / "s.yaml", "hosts"), f"Found with token={TOKEN}")
+    assert_no_secret(text)
+    assert "# Secrets were replaced" in text
+    (tmp_path / "s.yaml").write_text(text)
+    saved = load_scenario(tmp_path / "s.yaml", "hosts").cluster.program
+    assert (saved.command[-2:], saved.env["LOCK_KEY"]) == (("-n", "3"), "lease")
+
+
+def test_script_and_lab_omit_the_gossip_key(tmp_path):
+    with Simulation(nodes=2, overrides={"encrypt": KEY}) as sim:
+        sim.save(tmp_path / "saved.yaml")
+    assert_no_secret_is_saved(tmp_path)
+    cluster = load_scenario(tmp_path / "saved.yaml").cluster
+    assert cluster.encrypt
+    cluster = msgspec.structs.replace(cluster, overrides={"encrypt": KEY})
+    assert_no_secret(str(describe_settings(cluster, 1, can_go_back=True)))
+
+
+@pytest.mark.live
+def test_saved_logs_of_real_agents_are_masked(tmp_path):
+    with run_folder(["n1"], tmp_path / "agents", stop_agents=id) as directory:
+        node = node_folder(directory, 0)
+        node.mkdir(parents=True)
+        note_variables(node, {"DB_PASSWORD": "only-in-env"})
+        (node / "log").write_bytes("\n".join([*LINES, "using only-in-env"]).encode() + b" \xff")
+    assert_no_secret_is_saved(tmp_path)
+    saved = (tmp_path / "agents/n1.log").read_bytes()
+    assert saved.startswith(LINES[0].encode())
+    assert saved.endswith(b"using <redacted> \xff")

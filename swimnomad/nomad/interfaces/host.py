@@ -11,7 +11,7 @@ import ipaddress
 from collections.abc import Mapping
 
 from swimnomad.base.names import Value
-from swimnomad.base.redaction import REDACTED
+from swimnomad.base.redaction import redact_environment
 from swimnomad.nomad.api.agents import DiskUse, HostData
 
 SKIPPED_FILE_SYSTEMS = frozenset(
@@ -37,8 +37,6 @@ SKIPPED_FILE_SYSTEMS = frozenset(
 )
 """File system types that are not disks. Querying their size could trigger an automount."""
 
-_SECRET_NAMES = ("AWS_ACCESS_KEY_ID", "GOOGLE_APPLICATION_CREDENTIALS")
-"""The variables that Nomad redacts although their names contain neither TOKEN nor SECRET."""
 _MIB = 1024 * 1024
 
 
@@ -72,7 +70,7 @@ def describe_host(facts: HostFacts) -> HostData:
         network=tuple(describe_interface(*interface) for interface in facts.interfaces),
         resolv_conf=facts.resolv_conf,
         hosts=facts.hosts,
-        environment={name: _masked(name, text) for name, text in facts.environment.items()},
+        environment=redact_environment(facts.environment),
         disk={
             disk.path: DiskUse(
                 disk.total_bytes // _MIB, (disk.total_bytes - disk.available_bytes) // _MIB
@@ -80,13 +78,6 @@ def describe_host(facts: HostFacts) -> HostData:
             for disk in facts.file_systems
         },
     )
-
-
-def _masked(name: str, value: str) -> str:
-    upper = name.upper()
-    if name in _SECRET_NAMES or "TOKEN" in upper or "SECRET" in upper:
-        return REDACTED
-    return value
 
 
 def describe_interface(address: str, prefix: int) -> dict[str, str]:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from swimnomad.base.redaction import redact_arguments
 from swimnomad.nomad.api.agents import AgentProfile, Profile
 from swimnomad.nomad.interfaces.failures import coded
 from swimnomad.nomad.process.services import Profiler, Services
@@ -47,7 +48,8 @@ async def take_profile(request: AgentProfile, agent_id: str, services: Services)
     seconds = max(request.seconds, 1)
     match request.kind:
         case "cmdline":
-            payload = "\0".join(services.command_line()).encode("utf-8", "surrogateescape")
+            words = redact_arguments(services.command_line())
+            payload = "\0".join(words).encode("utf-8", "surrogateescape")
             return Profile(agent_id, payload, _TEXT)
         case "cpu":
             found = await services.profiler.cpu(seconds)

@@ -75,7 +75,11 @@ def describe_settings(cluster: ScenarioCluster, seed: int, *, can_go_back: bool)
         "profile": cluster.profile,
         "profiles": list(dict.fromkeys([*product.profiles, cluster.profile])),
         "seed": seed,
-        "overrides": {name: _written(name, value) for name, value in cluster.overrides.items()},
+        "overrides": {
+            name: _written(name, value)
+            for name, value in cluster.overrides.items()
+            if name != "encrypt"  # It may be a key. A change of the others keeps it.
+        },
         "adjustable": [
             {
                 "name": name,

@@ -13,7 +13,7 @@ from weakref import WeakSet
 
 REDACTED = "<redacted>"
 
-_WORDS = ("pass", "token", "secret", "credential", "encrypt", "auth", "key", "bearer")
+_WORDS = ("pass", "token", "secret", "credential", "encrypt", "auth", "key", "bearer", "cookie")
 _NAMED = re.compile(
     r"""(?:
       (?: (?P<password>pass(?:word|wd|phrase)) | token | secret(?:[_-]?id)? | credentials?
@@ -41,6 +41,8 @@ _HEADER = re.compile(
     re.VERBOSE | re.IGNORECASE,
 )
 """A credential in an HTTP header, which is masked however short or plain it is."""
+_COOKIE = re.compile(r'\bcookie:[ \t]*+(?P<secret>[\w.-]++=[^\r\n\\"]*)', re.IGNORECASE)
+"""All cookies in a header, since any of them may be a session."""
 _USER = re.compile(r'://(?P<secret>(?:[^\s"/:\[]*+:(?!\d++[^\w@])[^\s"@]{1,256}+)?[^\s"/,]*)(?=@)')
 """The credentials in a URL. The password may contain slashes, as those of S3 do."""
 _KEY = re.compile(r"(?<![\w+/])(?P<secret>[A-Za-z\d+/]{22}==|[A-Za-z\d+/]{43}=)(?![\w=])")
@@ -53,7 +55,7 @@ _SECRET_VARIABLE = re.compile(
     ) [_\d]* = (?!(?:true|false|none)$)""",
     re.VERBOSE | re.IGNORECASE,
 )
-_SUSPECT_NAME = re.compile("|".join((*_WORDS, "_pwd?$", "cookie", "dsn", "webhook")), re.I)
+_SUSPECT_NAME = re.compile("|".join((*_WORDS, "_pwd?$", "dsn", "webhook")), re.I)
 """Part of the name of a variable that may hold a secret. `PWD` is the shell's directory."""
 _SECRET_LENGTH_MIN = 4
 _PIECE = re.compile(r".{4,67}$|.{64}", re.MULTILINE)
@@ -95,7 +97,8 @@ def redact(text: str) -> str:
     text = _USER.sub(_masked, text)
     # The two conditions spare most log lines the slow patterns.
     if any(map(text.lower().__contains__, _WORDS)):
-        text = _HEADER.sub(_masked, _NAMED.sub(_masked, text))
+        for pattern in (_NAMED, _HEADER, _COOKIE):
+            text = pattern.sub(_masked, text)
     text = _KEY.sub(_masked, text) if _PADDING.search(text) else text
     # This comes last, since a secret such as `password` would hide the name of another.
     return _without_known(text) if _known else text

@@ -16,6 +16,8 @@ SECRETS = [
     ("url=/v1/kv/app?token=§ from=10.0.0.9:5555", TOKEN),
     ("url=/v1/kv/app?token=§&stale=1", TOKEN),
     ("failed (token=§), retrying", "abc"),
+    ("Cookie: §", "theme=dark; session=abc"),
+    ("Set-Cookie: §", "id=abc; HttpOnly"),
     ('error="bad request: token=§"', "abc"),
     ('Failed to install key: key=§ error="timeout"', KEY),
     ("key=§", "EXAMPLE+EXAMPLE/EXAMPLE1EXAMPLEA"),

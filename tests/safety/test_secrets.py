@@ -146,6 +146,21 @@ def test_report_of_a_run_omits_the_gossip_key(swimnomad):
     assert_no_secret(outcome.out, outcome.err)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("keys", [[KEY], []], ids=["own key", "no key"])
+def test_report_omits_a_journal_with_the_key_of_an_app(swimnomad, keys):
+    Path(f"keyed_{len(keys)}.py").write_text(
+        "import asyncio, swimnomad\n"
+        "async def main(name):\n"
+        f"    async with swimnomad.join(['node-1'], name=name, keys={keys}):\n"
+        "        await asyncio.sleep(60)\n"
+    )
+    Path("s.yaml").write_text("cluster: {nodes: 2}\nduration: 1s", encoding="utf-8")
+    outcome = swimnomad("run", "s.yaml", "--app", f"keyed_{len(keys)}:main", "--report", "out")
+    assert outcome.status == 0, outcome
+    assert Path("out/journal").exists() == (not keys)
+
+
 def test_monitor_masks_the_log_of_an_agent(swimnomad):
     data = base64.b64encode("\n".join([*LINES, ""]).encode()).decode()
     with fake_agent({"GET /v1/agent/monitor": reply({"Data": data})}) as agent:

@@ -6,7 +6,7 @@ The modules for `--report` are imported only with that option, which keeps a pla
 from __future__ import annotations
 
 import io
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 
 LARGE_JOURNAL_BYTES = 1_000_000
 """Total journal size above which `--report` prints a notice."""
+KEY_NOTICE = "The report has no journal, which would contain a gossip key; see --journal."
 
 
 @dataclass
@@ -55,6 +56,8 @@ class RunOutputs:
     _reports: RunReports | None = field(default=None, init=False)
     """The report directory, if there are several runs."""
     _journal_bytes: int = field(default=0, init=False)
+    _has_apps: bool = field(default=False, init=False)
+    """Whether an `app` may pass its own keys to `join`, which only the journal shows."""
 
     @property
     def is_quiet(self) -> bool:
@@ -80,7 +83,7 @@ class RunOutputs:
         ]
         check_outputs(inputs, named)
 
-    def omit_journals_with_keys(self, scenarios: Iterable[Scenario]) -> None:
+    def omit_journals_with_keys(self, scenarios: Collection[Scenario]) -> None:
         """Keep a scenario's own gossip key out of the report. A replay needs it in the journal."""
         if self.report is None or self.journal is not None or not self.has_journals:
             return
@@ -88,8 +91,8 @@ class RunOutputs:
 
         if any(without_keys(scenario) != scenario for scenario in scenarios):
             self.has_journals = False
-            text = "The report has no journal, which would contain the gossip key; see --journal."
-            click.echo(text, err=True)
+            click.echo(KEY_NOTICE, err=True)
+        self._has_apps = any(scenario.cluster.app for scenario in scenarios)
 
     def start_one(self, inputs: Collection[Path], backend: str, scenario: Scenario) -> Path | None:
         """Prepare and return the report directory of a single run, if there is one."""
@@ -169,6 +172,9 @@ class RunOutputs:
         from swimnomad.cli.simulate.report_directory import JOURNAL, RESULT, TEXT, agent_files
 
         with self.unwritten.deferred(directory):
+            if self._has_apps and _has_own_key(directory / JOURNAL):
+                (directory / JOURNAL).unlink()
+                click.echo(KEY_NOTICE, err=True)
             journals = [path for path in agent_files(directory) if is_output(path, AGENT_JOURNAL)]
             if not self.has_journals:
                 for journal in journals:
@@ -240,6 +246,17 @@ class RunOutputs:
         if self._journal_bytes >= LARGE_JOURNAL_BYTES:
             size = decimal(self._journal_bytes, precision=0)
             click.echo(f"journal size: {size} (omit with --no-journal)", err=True)
+
+
+def _has_own_key(journal: Path) -> bool:
+    """Return whether a node in a simulation's journal has booted with a key that is not public."""
+    from swimnomad.scenario.spec.cluster import FIRST_KEY
+
+    if not is_output(journal, SIMULATED_JOURNAL):
+        return False
+    public = f'"keys":["{FIRST_KEY.hex()}"]'.encode()
+    with journal.open("rb") as lines:
+        return any(b'"keys":["' in line and public not in line for line in lines)
 
 
 def _report_text(result: Result) -> str:

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.base.inputs import files_read
+from swimnomad.base.output_kinds import SIMULATED_LOG
+from swimnomad.base.outputs import Output, check_outputs
 from swimnomad.cli.common.attaching import described, echo_cluster, echo_notes
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.simulate.engine_options import opened_engine
@@ -81,6 +83,8 @@ class Runs:
             from swimnomad.scenario.backends.sim.log_files import earlier_logs
 
             earlier_logs(self.logs)
+            any_log = Output("--logs", self.logs / "NODE.log", SIMULATED_LOG, makes_directory=True)
+            check_outputs([], [any_log])
         if self.skip_idle:
             for file, scenario in self.scenarios.items():
                 self.scenarios[file] = replace(scenario, skip_idle=True)

@@ -109,7 +109,7 @@ def test_invalid_record_is_rejected(swimnomad: CommandLine, record: Path) -> Non
     before = record.read_bytes()
     outcome = swimnomad("report", str(record), "-o", str(record))
     assert outcome.status == 2
-    assert "choose another file" in outcome.err
+    assert "would overwrite the input file" in outcome.err
     assert record.read_bytes() == before
 
     record.write_text('{"swimnomad-record": 99}\n')

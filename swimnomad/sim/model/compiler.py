@@ -1,18 +1,25 @@
 """Compiles the model's loops with Numba, or runs them as they are.
 
 The machine code is cached in the user's cache directory, so the installation can be read-only.
-Numba notices only changes in the file of the outermost function, so the name of the directory is a
-hash of all the source that the code depends on.
+Numba notices only changes in the file of the outermost function, so the cache's name is a hash of
+all the source that the code depends on.
+
+Numba trusts its cache files, and crashes on damaged ones. It also needs to write where it reads.
+The cache is therefore a ZIP archive, whose checksums are verified while it is unpacked into a
+temporary directory.
 """
 
 from __future__ import annotations
 
 import hashlib
 import os
+import shutil
 import sys
 import tempfile
+import zipfile
+import zlib
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
 from pathlib import Path
 
@@ -33,50 +40,88 @@ def compiled_loops() -> Compiled | None:
 @cache
 def _compile() -> Compiled | None:
     try:
-        import numba
+        import numba  # noqa: F401 - only to find out whether it is there
     except ImportError as error:
         _say(
             f"warning: the model runs uncompiled, because Numba cannot be imported ({error}). The"
             " results are the same, but take hundreds of times longer; run `pip install numba`"
         )
         return None
-    with _locked_directory() as directory:
-        if directory is None or not any(directory.rglob("*.nbc")):
-            later = "later runs use a cache" if directory else "no cache directory is writable"
+    directory = Path(os.environ.get("NUMBA_CACHE_DIR") or cache_directory()) / "model"
+    archive = directory / f"{_digest()}.zip"
+    with _locked(archive) as is_writable, _unpacked(archive) as files:
+        if files is None or not any(files.iterdir()):
+            is_cached = is_writable and files is not None
+            later = "later runs use a cache" if is_cached else "no cache directory is writable"
             _say(f"compiling the model, which takes up to a minute; {later}")
-        usual, numba.config.CACHE_DIR = numba.config.CACHE_DIR, str(directory or "")
-        try:
-            return _main_loop(is_cached=directory is not None)
-        finally:
-            numba.config.CACHE_DIR = usual
+        compiled, is_new = _main_loop(files)
+        if is_new and files is not None:
+            _pack(files, archive)
+        return compiled
 
 
-def _main_loop(*, is_cached: bool) -> Compiled:
-    from numba import njit
+def _main_loop(files: Path | None) -> tuple[Compiled, bool]:
+    """Return the main loop, and whether Numba had to compile it."""
+    import numba
 
     from swimnomad.sim.model.loops import entry
 
-    compiled: Compiled = njit("boolean(int64, float64)", cache=is_cached)(entry.advance_at)
-    return compiled
+    usual, numba.config.CACHE_DIR = numba.config.CACHE_DIR, str(files or "")
+    try:
+        loop = numba.njit(cache=files is not None)(entry.advance_at)
+        with suppress(OSError):  # Numba keeps the code before it tries to save it.
+            loop.compile("boolean(int64, float64)")
+    finally:
+        numba.config.CACHE_DIR = usual
+    loop.disable_compile()
+    return loop, bool(loop.stats.cache_misses)
 
 
 @contextmanager
-def _locked_directory() -> Iterator[Path | None]:
-    """Yield the cache directory, or None if there is none. Parallel runs wait for the first."""
-    directory = Path(os.environ.get("NUMBA_CACHE_DIR") or cache_directory()) / "model" / _digest()
+def _locked(archive: Path) -> Iterator[bool]:
+    """Make parallel runs wait for the first, if possible. Yield whether the cache is writable."""
+    with ExitStack() as stack:
+        lock = None
+        with suppress(OSError):
+            archive.parent.mkdir(parents=True, exist_ok=True)
+            lock = stack.enter_context(archive.with_suffix(".lock").open("w"))
+            if sys.platform != "win32":
+                import fcntl
+
+                fcntl.flock(lock, fcntl.LOCK_EX)
+        yield lock is not None
+
+
+@contextmanager
+def _unpacked(archive: Path) -> Iterator[Path | None]:
+    """Yield a directory with the cache's files, which is empty unless all of them are intact."""
     try:
-        directory.mkdir(parents=True, exist_ok=True)
-        tempfile.TemporaryFile(dir=directory).close()
-        lock = (directory / "lock").open("w")
+        temporary = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)
     except OSError:
         yield None
         return
-    with lock:
-        if sys.platform != "win32":
-            import fcntl
+    with temporary as name:
+        try:
+            with zipfile.ZipFile(archive) as packed:
+                packed.extractall(name)
+        except (OSError, EOFError, ValueError, RuntimeError, zipfile.BadZipFile, zlib.error):
+            for child in Path(name).iterdir():
+                shutil.rmtree(child)
+        yield Path(name)
 
-            fcntl.flock(lock, fcntl.LOCK_EX)
-        yield directory
+
+def _pack(files: Path, archive: Path) -> None:
+    """Replace the cache if that is possible. A run does not need it."""
+    draft = archive.with_suffix(f".{os.getpid()}")
+    with suppress(OSError):
+        try:
+            if any(files.rglob("*.nbc")):
+                with zipfile.ZipFile(draft, "w") as packed:
+                    for path in files.rglob("*.nb[ci]"):
+                        packed.write(path, path.relative_to(files))
+                draft.replace(archive)
+        finally:
+            draft.unlink(missing_ok=True)
 
 
 def _digest() -> str:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -71,7 +73,59 @@ def test_first_use_says_that_it_compiles_and_the_second_uses_the_cache(tmp_path)
     )
     assert first.stderr.startswith("compiling the model")
     assert second.stderr == ""
-    assert len(list((tmp_path / "swimnomad" / "model").rglob("*.nbc"))) == 1
+    assert len(list((tmp_path / "swimnomad" / "model").glob("*.zip"))) == 1
+
+
+CODE = b"machine code" * 1000
+
+
+@pytest.fixture
+def compile_once(tmp_path, monkeypatch):
+    """Return a function that loads a stand-in for the loops, and says whether it had to compile."""
+    compiled = []
+
+    def main_loop(files):
+        path = files / "loops" / "entry.nbc"
+        compiled.append(not path.exists())
+        if compiled[-1]:
+            path.parent.mkdir()
+            path.write_bytes(CODE)
+        assert path.read_bytes() == CODE
+        return print, compiled[-1]
+
+    monkeypatch.setenv("NUMBA_CACHE_DIR", str(tmp_path))
+    monkeypatch.setitem(sys.modules, "numba", SimpleNamespace(__version__="1"))
+    monkeypatch.setattr(compiler, "_main_loop", main_loop)
+    return lambda: compiler._compile.__wrapped__() and compiled[-1]
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [lambda _: b"", lambda data: data[:5000], lambda data: data[:500] + bytes(4096) + data[4596:]],
+    ids=["empty", "cut", "zeros"],
+)
+def test_damaged_cache_is_compiled_again(compile_once, tmp_path, damage):
+    assert [compile_once(), compile_once()] == [True, False]
+    (archive,) = tmp_path.rglob("*.zip")
+    archive.write_bytes(damage(archive.read_bytes()))
+    assert [compile_once(), compile_once()] == [True, False]
+
+
+def fail(*_, **__):
+    raise OSError("refused")
+
+
+def test_filled_cache_is_used_without_write_access(compile_once, monkeypatch):
+    compile_once()
+    monkeypatch.setattr(Path, "mkdir", fail)
+    assert not compile_once()
+
+
+@pytest.mark.parametrize("call", ["fcntl.flock", "zipfile.ZipFile.write"])
+def test_failing_lock_or_full_disk_does_not_stop_a_run(compile_once, tmp_path, monkeypatch, call):
+    monkeypatch.setattr(call, fail)
+    assert compile_once()
+    assert {path.suffix for path in (tmp_path / "model").iterdir()} <= {".lock", ".zip"}
 
 
 @pytest.mark.slow

@@ -154,6 +154,7 @@ def test_loss_does_not_affect_tcp_by_default(on):
             "steps: [{stall: {for: 1ms, every: 2ms}}]\nduration: 1h",
             "expected at most 100000 steps including repetitions, got 1800000",
         ),
+        ("steps: [{churn: {every: 1ms, down: 1ms, for: 7d}}]", "repetitions, got 604800000"),
         ("cluster: {nodes: 3, zones: {a: 3}}", "cluster.nodes"),
         ("cluster: {zones: {a: 3}, regions: {b: 3}}", "cannot be combined with regions"),
         (

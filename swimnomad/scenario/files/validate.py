@@ -295,7 +295,7 @@ class Validator(Survey):
                 nodes = len(self.matching(args.target)) or len(self.names)
                 total += 1 + math.ceil(nodes / max(args.batch, 1)) * self._count(args.steps)
             else:
-                total += args.injections(self.scenario.duration)
+                total += args.injections(self.scenario.duration) * args.rounds
         return total
 
     def _inner_steps(self, steps: Sequence[TimedStep], key: str, *, is_once: bool) -> Problems:

@@ -296,6 +296,10 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
     data: Literal["same", "empty"] = "same"
 
     @property
+    def rounds(self) -> int:
+        return int(self.lasting / self.every + ROUNDING) if self.every else 0
+
+    @property
     def span(self) -> float:
         """Seconds until the last node is back."""
         return self.lasting + self.down
@@ -311,7 +315,7 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         start = run.backend.now
         depart = partial(self._depart, run.for_step(run.step), title)  # `of ID` keeps all `names`.
         # Multiply rather than add: accumulated rounding errors could drop the last round.
-        for turn in range(1, int(self.lasting / self.every + ROUNDING) + 1):
+        for turn in range(1, self.rounds + 1):
             run.agenda.add(start + turn * self.every, title, depart, is_background=True)
         return names
 

@@ -156,6 +156,11 @@ class StepKind(Value, frozen=True, rename=_key):
         return getattr(self, "times", None) or max(math.ceil(remaining / self.period - ROUNDING), 1)
 
     @property
+    def rounds(self) -> int:
+        """The number of actions that one injection schedules."""
+        return 1
+
+    @property
     def span(self) -> float:
         """Seconds until all effects of one injection have expired."""
         return self.length

@@ -98,7 +98,7 @@ class FailureEvents:
         if event.ended.outcome != "refuted" or self._nodes.is_apart(observer, member):
             return replace(event, is_close_call=False)
         accusation = self._accusation(now, observer, member, None)
-        causes = self._faults.possible_causes(accusation, now)
+        causes = self._faults.possible_causes(accusation, now, observer, member)
         if any(fault.kind.ends_process and fault.is_on(member) for fault in causes):
             return replace(event, is_close_call=False)
         cause = self._faults.blame(accusation, now, observer, member).cause(now)

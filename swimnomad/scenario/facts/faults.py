@@ -7,9 +7,9 @@ cause only if it was in effect between that probe and the event.
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
 import msgspec
@@ -132,6 +132,12 @@ class Fault:
     """The links on which it blocks some traffic, if it is not a partition."""
     lingers_until: float = -math.inf
     """The time after `end` until which its node may still be unreachable."""
+    number: int = 0
+    """Its index in `FaultLog.all`."""
+
+    def lasts_until(self, time: float) -> bool:
+        """Return whether the fault has been in effect at `time` or later."""
+        return self.end >= time or self.lingers_until >= time
 
     def separates(self, one: str, other: str) -> bool:
         """Return whether this is a partition between the two nodes."""
@@ -200,26 +206,62 @@ class Blame(NamedTuple):
         return fault.kind.word, self.node, start, fault.end <= now
 
 
+class _Timeline:
+    """Faults in the order of their starts. Those of the last `window` seconds are found quickly."""
+
+    def __init__(self, window: float) -> None:
+        self.faults: list[Fault] = []
+        self._window = window
+        self._recent: list[Fault] = []
+        """The faults that were in effect at `_recent_since` or later."""
+        self._recent_since, self._recent_max = -math.inf, 0
+
+    def since(self, time: float) -> list[Fault]:
+        faults = self._recent if time >= self._recent_since else self.faults
+        return [fault for fault in faults if fault.lasts_until(time)]
+
+    def add(self, fault: Fault) -> None:
+        self.faults.append(fault)
+        self._recent.append(fault)
+        # Pruning only when the list has doubled keeps a mass failure linear.
+        if len(self._recent) > self._recent_max:
+            start = max(fault.start - self._window, self._recent_since)
+            self._recent, self._recent_since = self.since(start), start
+            self._recent_max = 2 * len(self._recent)
+
+
 class FaultLog:
     """All faults of a run, in the order in which they started."""
 
     def __init__(self, timing: ProbeTiming) -> None:
         self.timing = timing
-        self.all: list[Fault] = []
         self.of_process: dict[str, Fault] = {}
         """The pause, kill or leave of each node that is not running."""
         self.member_changes: list[MembersChanged] = []
         self.origin = 0.0
         """The time from which the scenario's `at` counts."""
         self._restarting: dict[str, Fault] = {}
-        self._recent: list[Fault] = []
-        """The faults that were in effect at `_recent_since` or later."""
-        self._recent_since, self._recent_max = -math.inf, 0
+        self._by_time = _Timeline(2 * timing.grace)
+        self.all = self._by_time.faults
+        self._of_node: dict[str, list[Fault]] = {}
+        """The pauses, kills and leaves of each node."""
+        self._others = _Timeline(2 * timing.grace)
+        """The faults that are not in `_of_node`."""
 
     def since(self, time: float) -> list[Fault]:
         """Return the faults that have been in effect at `time` or later."""
-        faults = self._recent if time >= self._recent_since else self.all
-        return [fault for fault in faults if fault.end >= time or fault.lingers_until >= time]
+        return self._by_time.since(time)
+
+    def involving(self, nodes: Iterable[str | None], time: float) -> list[Fault]:
+        """Like `since`, but without the pauses, kills and leaves of any other nodes."""
+        found = self._others.since(time)
+        for node in set(nodes):
+            for fault in reversed(self._of_node.get(node or "", ())):
+                if fault.lasts_until(time):
+                    found.append(fault)
+                if fault.start + self.timing.grace < time:
+                    break  # An earlier one lingers at most that long into this one.
+        return sorted(found, key=attrgetter("number"))
 
     def recent(self, now: float) -> list[Fault]:
         """Return the faults that are active, or ended less than the grace period ago."""
@@ -234,11 +276,13 @@ class FaultLog:
         """Return the accusation of a probe that has just failed, on a node with this health."""
         return Accusation(now - (score + 1) * self.timing.interval - self.timing.timeout, accuser)
 
-    def possible_causes(self, accusation: Accusation, now: float) -> list[Fault]:
+    def possible_causes(
+        self, accusation: Accusation, now: float, observer: str, subject: str
+    ) -> list[Fault]:
         """Return the faults that can have affected an accusation, or its refutation."""
         return [
             fault
-            for fault in self.since(accusation.since)
+            for fault in self.involving((subject, observer, accusation.accuser), accusation.since)
             if fault.kind.affects_gossip and not fault.is_too_short(now, self.timing)
         ]
 
@@ -246,7 +290,7 @@ class FaultLog:
         """Return whether a fault has kept the accuser or the observer from hearing the subject."""
         return any(
             fault.silences(subject, accusation.accuser) or fault.silences(subject, observer)
-            for fault in self.possible_causes(accusation, now)
+            for fault in self.possible_causes(accusation, now, observer, subject)
         )
 
     def blame(self, accusation: Accusation, now: float, observer: str, subject: str) -> Blame:
@@ -257,7 +301,7 @@ class FaultLog:
         """
         peers = (accusation.accuser or observer, observer)
         ranked: list[tuple[int, Fault, Blame]] = []
-        for fault in self.possible_causes(accusation, now):
+        for fault in self.possible_causes(accusation, now, observer, subject):
             is_active = now < fault.end
             if fault.separates(observer, subject):
                 rank, blame = 2, Blame(fault, across_partition=True)
@@ -285,7 +329,7 @@ class FaultLog:
     @on(FaultInjected, "nodes")
     def _on_injected(self, event: FaultInjected) -> None:
         time, kind, *fields = msgspec.structs.astuple(event)
-        self._add(Fault(kind, time, *fields))
+        self._others.add(self._add(Fault(kind, time, *fields)))
 
     @on(FaultWidened)
     def _on_widened(self, event: FaultWidened) -> None:
@@ -308,7 +352,7 @@ class FaultLog:
                 self._restarting[name], ended.lingers_until = ended, math.inf
         if event.life in _FAULT_OF_LIFE:
             self.of_process[name] = Fault(_FAULT_OF_LIFE[event.life], now, (name,))
-            self._add(self.of_process[name])
+            self._of_node.setdefault(name, []).append(self._add(self.of_process[name]))
 
     @on(RestartFinished)
     def _on_restarted(self, event: RestartFinished) -> None:
@@ -323,11 +367,7 @@ class FaultLog:
     def _on_ready(self, event: ClusterReady) -> None:
         self.origin = event.origin
 
-    def _add(self, fault: Fault) -> None:
-        self.all.append(fault)
-        self._recent.append(fault)
-        # Pruning only when the list has doubled keeps a mass failure linear.
-        if len(self._recent) > self._recent_max:
-            start = max(fault.start - 2 * self.timing.grace, self._recent_since)
-            self._recent, self._recent_since = self.since(start), start
-            self._recent_max = 2 * len(self._recent)
+    def _add(self, fault: Fault) -> Fault:
+        fault.number = len(self.all)
+        self._by_time.add(fault)
+        return fault

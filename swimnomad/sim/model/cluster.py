@@ -162,9 +162,9 @@ class ModelCluster:
         """Start the graceful leave of members. They keep running until they are killed."""
         self._command(layout.LEAVE, members)
 
-    def have_left(self, members: Ints) -> bool:
-        """Return whether these members have finished their leaves."""
-        return bool((self.members["leave_phase"][members] == layout.HAS_LEFT).all())
+    def has_left(self, member: int) -> bool:
+        """Return whether a member has finished its leave."""
+        return self.tables.pool.members[member].leave_phase == layout.HAS_LEFT
 
     def send_event(self, member: int, number: int, size: int) -> None:
         """Broadcast the user event with this number, which takes `size` bytes of a packet."""

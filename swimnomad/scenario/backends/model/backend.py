@@ -173,14 +173,21 @@ class ModelBackend(Backend):
 
     async def leave(self, names: Sequence[str]) -> None:
         """Make nodes leave gracefully, then stop them as a real agent would."""
-        members = np.array(self._numbers(names))
-        self.cluster.leave(members.tolist())
-        limit = self.now + OPERATION_TIMEOUT * self._spec.scale
-        await VirtualAlarm().wait(limit, lambda: not self.cluster.have_left(members))
-        is_late = self.cluster.members["leave_phase"][members] != layout.HAS_LEFT
-        self.cluster.kill(members.tolist())
-        if is_late.any():
-            text = f"leave at {names[is_late.argmax()]} timed out after {OPERATION_TIMEOUT:g} s"
+        members = self._numbers(names)
+        leaving = members[::-1]
+
+        def is_any_leaving() -> bool:
+            # Each waiting leave is asked whenever one ends, so this must be cheap.
+            while leaving and self.cluster.has_left(leaving[-1]):
+                leaving.pop()
+            return bool(leaving)
+
+        self.cluster.leave(members)
+        await VirtualAlarm().wait(self.now + OPERATION_TIMEOUT * self._spec.scale, is_any_leaving)
+        is_late = is_any_leaving()
+        self.cluster.kill(members)
+        if is_late:
+            text = f"leave at {names[-len(leaving)]} timed out after {OPERATION_TIMEOUT:g} s"
             raise OperationError(text, may_have_happened=True)
 
     async def kill(self, name: str) -> None:

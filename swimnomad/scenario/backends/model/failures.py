@@ -130,7 +130,7 @@ class ModelFailures:
     def _verdict(self, now: float, observer: int, subject: int, incarnation: int) -> _Verdict:
         if (case := self._cases.get((subject, incarnation))) is None:
             accusation = self._accusation(now, subject, incarnation)
-            faults = self._faults.since(accusation.since)
+            faults = self._faults.involving((), accusation.since)
             groups = (side for fault in faults for side in fault.links or ())
             sides = [side.mask for side in groups if isinstance(side, MaskedNames)]
             case = self._cases[subject, incarnation] = _Case(accusation, sides)

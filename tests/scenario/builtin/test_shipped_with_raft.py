@@ -38,12 +38,12 @@ NO_CLEANUP = {
 }
 """Scenarios that need failed members to stay listed, so dead server cleanup is disabled."""
 DIVERGENT = {
-    "two-clusters-labels": "Raft ignores labels: a moved machine is still a peer of the old"
-    " cluster, whose leader replicates to the empty server",
-    "two-clusters-merge": "both clusters elect a leader before gossip merges them; Raft"
-    " cannot merge two logs",
+    "two-clusters-labels": "Raft ignores labels: with protocol 2, a moved machine is still a peer"
+    " of the old cluster, whose leader replicates to the empty server",
+    "two-clusters-merge": "Raft cannot merge two logs, so the scenario is refused",
+    "mass-restart": "four of six servers lose their data, so the region stays down",
 }
-"""Scenarios in which Raft peers and gossip members may differ permanently, as in Nomad."""
+"""Scenarios in which Raft peers and gossip members may differ permanently."""
 UNHEALABLE = {
     "crash-during-loss": "burst loss lasts to the end and stalls TCP for seconds, so leaders"
     " repeatedly lose their lease",
@@ -99,7 +99,7 @@ def test_raft_peers_can_differ_permanently_from_gossip_members() -> None:
     (path,) = [path for path in FILES if path.stem == "two-clusters-labels"]
     scenario = with_servers(path)
     # The old cluster needs a leader, which must reach the machine before the new one does.
-    cluster = msgspec.structs.replace(scenario.cluster, start="ready")
+    cluster = msgspec.structs.replace(scenario.cluster, start="ready", raft_protocol="2")
     scenario = msgspec.structs.replace(scenario, cluster=cluster)
 
     def peers(seed: int) -> CheckResult:

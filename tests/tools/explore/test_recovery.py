@@ -53,7 +53,6 @@ UNDONE = {
     undone_fixes.upgraded_server_keeps_its_address_id: 7,
     undone_fixes.address_conflict_removes_a_voter: 17,
     undone_fixes.uncommitted_cluster_id_counts: 163,
-    undone_fixes.bootstrap_configurations_stay_different: 470,
     undone_fixes.moved_server_votes_twice: 18,
 }
 """A run that finds each earlier bug. The test starts there."""

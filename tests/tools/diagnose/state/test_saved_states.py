@@ -15,7 +15,7 @@ from swimnomad.products.state.views import Gap, NodeView
 from swimnomad.tools.diagnose.diagnosis import diagnose
 from swimnomad.tools.diagnose.page import diagnosis_page
 from swimnomad.tools.diagnose.state.assessment import assess
-from tests.tools.diagnose.state.saved import SAVED, edited, peers_files, saved
+from tests.tools.diagnose.state.saved import SAVED, edited, peers_files, reported, saved
 
 
 @pytest.mark.parametrize("name", [name for name in STATES if STATES[name].has_repair])
@@ -126,6 +126,13 @@ def test_trouble_that_does_not_last_is_unknown_and_gets_no_repair(order, words):
     assert "failed-members" not in [finding.cause for finding in assessment.findings]
     assert not assessment.is_healthy
     assert any(doubt.startswith(words) and "c7 and c8" in doubt for doubt in assessment.doubts)
+
+
+def test_own_servers_that_lost_their_data_do_not_count_towards_the_quorum():
+    (finding,) = reported("swimnomad-two-emptied").findings
+    assert (finding.cause, finding.nodes) == ("no-quorum", ("s2", "s3"))
+    (content,) = peers_files(finding)
+    assert [peer["address"] for peer in json.loads(content)] == ["127.0.0.1:4647"]
 
 
 def test_outage_is_not_reported_as_ended_if_the_nodes_stop_responding():

@@ -210,6 +210,10 @@ class TooFewWithData(Leaderless):
 
     def advice(self) -> Iterator[str]:
         yield "The region stays down by design: an election could erase acknowledged writes."
+        yield (
+            f"Writes that only {named(self.nodes)} had stored are missing from any repair. If their"
+            " latest data directories still exist, start them with those instead."
+        )
         yield from self._restart_advice()
 
 

@@ -168,8 +168,9 @@ async def test_cross_site_page_cannot_write(
                 assert await tab.evaluate(WRITE % ("", "cors")) == 403
                 # A page of that site cannot read the agent's response either.
                 assert await tab.evaluate(WRITE % (own, "no-cors")) == 0
-    failures = [getattr(record, "pairs", {}).get("code") for record in caplog.records]
-    assert failures.count(403) == 2
+    requests = [getattr(record, "pairs", {}) for record in caplog.records]
+    writes = [request for request in requests if request.get("method") == "POST"]
+    assert [request.get("code") for request in writes].count(403) == 2
 
 
 async def test_ui_of_a_simulated_node_without_raft_lists_its_members(tmp_path):
@@ -182,27 +183,31 @@ async def test_ui_of_a_simulated_node_without_raft_lists_its_members(tmp_path):
             await tab.until(STATUS % ("s3", "alive"))
 
 
-async def test_page_of_another_site_reads_no_secrets_and_starts_no_trace(tmp_path):
-    def like_compose(config):
-        return msgspec.structs.replace(
-            config, enable_debug=True, acl=AclConfig(True, enforced=False)
-        )
-
-    status = "fetch('/v1/%s', {referrerPolicy: '%s'}).then((response) => response.status)"
+async def test_page_of_another_site_reads_nothing(tmp_path):
+    status = "fetch('/v1/%s', %s).then((response) => response.status)"
+    disguises = ("{}", "{referrerPolicy: 'no-referrer', headers: {'Accept-Language': ''}}")
     with trio.fail_after(LIMIT):
-        async with local_cluster(1, config=like_compose) as cluster:
+        async with local_cluster(1) as cluster:
             own, (host, port) = cluster["s1"].http_url, cluster["s1"].http
             rebinding = f"--host-resolver-rules=MAP site.example {host}", "--no-proxy-server"
             async with open_tab(
                 f"http://site.example:{port}/v1/regions", tmp_path, *rebinding
             ) as tab:
+                await tab.until_shown("allowed_origins")
+                for path in ("agent/members", "agent/keyring/list", "operator/snapshot"):
+                    for options in disguises:
+                        assert await tab.evaluate(status % (path, options)) == 403
+                await tab.open(f"{own}/v1/regions")
                 await tab.until_shown("global")
-                for path in ("acl/tokens", "agent/host", "event/stream", "operator/snapshot"):
-                    for policy in ("origin", "no-referrer"):
-                        assert await tab.evaluate(status % (path, policy)) == 403
-                trace = f"fetch('{own}/v1/agent/trace?seconds=3600', {{mode: 'no-cors'}})"
-                assert await tab.evaluate(f"{trace}.then((response) => response.type)") == "opaque"
-                await tab.open(f"{own}/v1/agent/host")
-                await tab.until_shown("Environment")
             async with httpx.AsyncClient(trust_env=False, headers={"Host": "s1.example"}) as client:
-                assert (await client.get(f"{own}/v1/agent/host")).status_code == 200
+                assert (await client.get(f"{own}/v1/agent/members")).status_code == 200
+
+
+async def test_own_page_works_at_a_service_name(tmp_path):
+    """Over plain HTTP beyond loopback, the browser sends no `Sec-Fetch-Site`."""
+    with trio.fail_after(LIMIT):
+        async with local_cluster(1) as cluster:
+            host, port = cluster["s1"].http
+            flags = f"--host-resolver-rules=MAP s1 {host}", "--no-proxy-server"
+            async with open_tab(f"http://s1:{port}/", tmp_path, *flags) as tab:
+                await tab.until(STATUS % ("s1", "alive"))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import random
 from pathlib import Path
+from typing import Any
 
 import msgspec
 import pytest
@@ -17,7 +18,7 @@ from swimnomad.nomad.api.agents import AgentHost, AgentMonitor, AgentProfile
 from swimnomad.nomad.api.status import StatusPing
 from swimnomad.nomad.client.node import ClientNode
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.config.blocks import ClientConfig
+from swimnomad.nomad.config.blocks import ClientConfig, HttpConfig
 from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
 from swimnomad.nomad.state.commands import RegisterNode
 from tests.agent_world import NAMES, AgentWorld
@@ -32,10 +33,10 @@ VECTORS = Path(__file__).parent.parent / "vectors" / "nomad-rpc.json"
 SERVER = "127.0.61.1:4647"
 
 
-def client_in(world: AgentWorld, *servers: str, debug: bool = True) -> Agent:
+def client_in(world: AgentWorld, *servers: str, debug: bool = True, **fields: Any) -> Agent:
     """Return a client-only agent for the first node."""
     config = AgentConfig(
-        name="c1", client=ClientConfig(enabled=True, servers=servers), enable_debug=debug
+        name="c1", client=ClientConfig(enabled=True, servers=servers), enable_debug=debug, **fields
     )
     services = world.start(config).services
     core = ClientNode(node(), config.region, random.Random(0))
@@ -81,8 +82,8 @@ async def test_client_reports_host_stats() -> None:
         ]
 
 
-async def test_host_stats_allow_any_origin() -> None:
-    app = create_app(client_in(AgentWorld()))
+async def test_host_stats_have_cors_headers_for_an_allowed_origin() -> None:
+    app = create_app(client_in(AgentWorld(), http=HttpConfig(("http://example.com",))))
     page = {"origin": "http://example.com"}
     answer = await call(app, "GET", "/v1/client/stats", headers=page)
     assert answer.status == 200

@@ -1,8 +1,8 @@
 """The HTTP API of one agent as an ASGI application.
 
-Every request follows the same path: clean the URL path, check the method and any blocking-query
-parameters, call the handler, encode its result, compress it if the client accepts that, and send it
-with the common headers.
+Every request follows the same path: check its origin, clean the URL path, check the method and any
+blocking-query parameters, call the handler, encode its result, compress it if the client accepts
+that, and send it with the common headers.
 """
 
 from __future__ import annotations
@@ -36,12 +36,7 @@ from swimnomad.live.http.calls import (
 )
 from swimnomad.live.http.dialect import encode_json
 from swimnomad.live.http.endpoint import GET, HttpEndpoint
-from swimnomad.live.http.foreign_pages import (
-    check_origin_of,
-    check_sensitive_read,
-    cors_headers,
-    preflight,
-)
+from swimnomad.live.http.foreign_pages import check_origin_of, cors_headers, preflight
 from swimnomad.live.http.page import page_answer
 from swimnomad.live.http.routes import ENDPOINTS, FOR_DEBUGGING, REFUSED, SUBTREES
 from swimnomad.live.http.sending import (
@@ -99,8 +94,29 @@ def create_app(agent: Agent | None) -> Starlette:
     # Bypass Starlette's two exception middlewares, which cost a tenth of a short request.
     # `EndpointApp` converts exceptions to Nomad's responses; Hypercorn logs any that escape and
     # responds with status 500.
-    app.middleware_stack = _with_go_header_case(app.router)
+    app.middleware_stack = _with_go_header_case(_without_foreign_pages(app.router, agent))
     return app
+
+
+def _without_foreign_pages(app: ASGIApp, agent: Agent | None) -> ASGIApp:
+    """Refuse other sites' pages before routing, so that no route can lack the check."""
+
+    async def serve(scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "http":
+            allowed = (agent or scope[AGENT]).config.http.allowed_origins
+            headers = {
+                name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]
+            }
+            try:
+                check_origin_of(scope["path"], headers, allowed)
+            except RequestFailed as error:
+                answer = failure_answer(error)
+                _log_failure(scope, answer.status, str(error))
+                await send_answer(scope, send, answer, {})
+                return
+        await app(scope, receive, send)
+
+    return serve
 
 
 def _with_go_header_case(app: ASGIApp) -> ASGIApp:
@@ -209,8 +225,6 @@ class EndpointApp:
         self, agent: Agent, scope: Scope, receive: Receive, query: QueryParameters
     ) -> HttpAnswer | AnswerStream:
         method = scope["method"]
-        check_origin_of(method, scope["headers"], agent.config.http.allowed_origins)
-        check_sensitive_read(scope["path"], scope["headers"], agent.config)
         if method not in self._endpoint.methods:
             raise RequestFailed("Invalid method", status=405)
         if self._endpoint.checks_blocking:

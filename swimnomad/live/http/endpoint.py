@@ -26,7 +26,7 @@ class HttpEndpoint(NamedTuple):
 
     Attributes:
         checks_blocking: Validate the `wait` and `index` parameters.
-        is_for_pages: Allow CORS from any origin, because Nomad's web UI queries clients directly.
+        is_for_pages: Add CORS headers, because Nomad's web UI queries clients directly.
         takes_time: Cancel the handler if the client disconnects.
         upload: Rules for a large request body; without them, bodies must be small.
         right: The required ACL permission. The handler checks it if it depends on the request.

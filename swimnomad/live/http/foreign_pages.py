@@ -1,4 +1,4 @@
-"""Requests from other sites' web pages: CSRF protection and CORS.
+"""Refuses the requests of other sites' web pages, and gives allowed origins their CORS headers.
 
 An operator's browser can reach agents that outsiders cannot, and any page can make it send a
 request. Browsers identify where a request comes from. Other programs do not, so a request without
@@ -10,6 +10,7 @@ these headers is always accepted.
   other names are trusted only over HTTPS, where the agent's certificate has to match.
 * Over plain HTTP, a read has neither header. Such a browser is recognized by `Accept-Language`
   without any `Sec-Fetch-` header, since a page can neither remove the former nor add the latter.
+  `Referer` then names the origin. A page that hides it is refused.
 
 Source: Go 1.26, net/http/csrf.go, CrossOriginProtection, which does not handle DNS rebinding.
 """
@@ -17,99 +18,58 @@ Source: Go 1.26, net/http/csrf.go, CrossOriginProtection, which does not handle 
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 
 from swimnomad.base.texts import printable
 from swimnomad.live.http.calls import HttpAnswer
-from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.origins import ANY_ORIGIN
 from swimnomad.nomad.interfaces.failures import RequestFailed
 
-SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
-"""HTTP methods that do not change state."""
 _SHOWN_MAX = 200
-_SENSITIVE_PATHS = (
-    *("/v1/agent/host", "/v1/agent/keyring/", "/v1/operator/snapshot"),
-    *("/v1/agent/pprof/", "/v1/agent/profile", "/v1/agent/trace", "/debug/pprof/"),
-)
-"""The prefixes of the reads that return secrets, or keep the agent busy."""
-_TOKEN_PATHS = ("/v1/acl/token", "/v1/event/stream")
-
 _METHODS = ("GET", "HEAD", "OPTIONS")
 _ALLOWED = {"access-control-allow-origin": "*", "access-control-allow-credentials": "true"}
 _VARY = "Accept-Encoding, Origin"
 
 
-def check_origin_of(
-    method: str, headers: Iterable[tuple[bytes, bytes]], allowed: Collection[str]
-) -> None:
-    """Reject a cross-site write request.
+def check_origin_of(path: str, headers: Mapping[str, str], allowed: Collection[str]) -> None:
+    """Reject a request that another site's page has caused.
 
     Args:
-        method: The request method.
+        path: The request's path.
         headers: The request headers, with lower-case names.
         allowed: The `http.allowed_origins` setting.
 
     Raises:
         RequestFailed: With status 403, naming the setting.
     """
-    if method in SAFE_METHODS:
+    if not _is_browser(headers):
         return
-    found = {
-        name: value.decode("latin-1")
-        for name, value in headers
-        if name in (b"origin", b"sec-fetch-site", b"host")
-    }
-    origin = found.get(b"origin", "")
-    site = found.get(b"sec-fetch-site", "")
-    if site in ("same-origin", "none") or (not site and not origin):
-        return
-    if not site and _is_own(origin, found.get(b"host", "")):
-        return
-    _require_allowed("write", origin, allowed)
-
-
-def check_sensitive_read(
-    path: str, headers: Iterable[tuple[bytes, bytes]], config: AgentConfig
-) -> None:
-    """Reject another site's read of secrets or profiles, unless it needs a token anyway.
-
-    This applies only to agents that are opened for tests, such as those of the Compose cluster.
-    Other agents may be behind a domain name, and answer all reads, as Nomad does.
-
-    Raises:
-        RequestFailed: With status 403, naming the setting.
-    """
-    acl = config.acl
-    if acl.enforced and not config.gossip.allow_faults:
-        return
-    is_sensitive = path.startswith(_SENSITIVE_PATHS) or (
-        acl.enabled and path.startswith(_TOKEN_PATHS)
-    )
-    # Go's own pprof endpoints never ask for a token.
-    if not is_sensitive or (acl.enabled and acl.enforced and path.startswith("/v1/")):
-        return
-    found = {name: value.decode("latin-1") for name, value in headers}
-    site, host = found.get(b"sec-fetch-site", ""), found.get(b"host", "")
-    is_browser = site or (b"accept-language" in found and b"sec-fetch-mode" not in found)
-    if not is_browser or site in ("same-origin", "none"):
-        return
-    origin = found.get(b"origin") or "/".join(found.get(b"referer", "").split("/")[:3])
-    if not (site or origin) and b"upgrade-insecure-requests" in found:
-        origin = f"http://{host}"  # The user has typed the URL.
-    if site or not _is_own(origin, host):
-        _require_allowed("read", origin, config.http.allowed_origins)
-
-
-def _require_allowed(action: str, origin: str, allowed: Collection[str]) -> None:
-    if ANY_ORIGIN in allowed or origin in allowed:
+    site, host = headers.get("sec-fetch-site", ""), headers.get("host", "")
+    origin = headers.get("origin") or "/".join(headers.get("referer", "").split("/")[:3])
+    # Any site may link to the agent's own page, whose files hold no data.
+    is_page = path == "/" or path.startswith("/ui/")
+    if site:
+        is_own = is_page or site in ("same-origin", "none")
+    else:
+        is_typed_url = not origin and "upgrade-insecure-requests" in headers
+        if is_page or is_typed_url:
+            origin = f"http://{host}"
+        is_own = _is_own(origin, host)
+    if is_own or ANY_ORIGIN in allowed or origin in allowed:
         return
     shown = printable(origin)[:_SHOWN_MAX] or "another site"
     raise RequestFailed(
-        f"cross-origin {action} from {shown} is not allowed; to allow it, add the origin to"
+        f"cross-origin request from {shown} is not allowed; to allow it, add the origin to"
         " allowed_origins in the http block of the agent's configuration",
         status=403,
     )
+
+
+def _is_browser(headers: Mapping[str, str]) -> bool:
+    if "sec-fetch-site" in headers or "origin" in headers:
+        return True
+    # Node's `fetch` sends both of these.
+    return "accept-language" in headers and "sec-fetch-mode" not in headers
 
 
 def _is_own(origin: str, host: str) -> bool:

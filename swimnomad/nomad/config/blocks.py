@@ -254,8 +254,8 @@ class RpcConfig(Value, frozen=True):
 class HttpConfig(Value, frozen=True):
     """The `http` block (a swimnomad extension).
 
-    `allowed_origins` lists the web origins, such as `https://tools.example:8443`, that may send
-    cross-origin write requests to the HTTP API. `*` allows any origin.
+    `allowed_origins` lists the web origins, such as `https://tools.example:8443`, whose pages may
+    use the HTTP API. `*` allows any origin.
     """
 
     allowed_origins: tuple[str, ...] = ()

@@ -54,7 +54,9 @@ def recorded_config(name: str, folder: Path, *, dev: bool = False) -> AgentConfi
     """Return the configuration of a recorded agent."""
     path = folder / f"{name}.hcl"
     path.write_text(VECTORS["agents"][name].replace("<data_dir>", "/var/lib/nomad"))
-    return load_config([str(path)], RECORDED_DEFAULTS, dev=dev).config
+    # Unlike our agent by default, Nomad answers the pages of all sites.
+    flags = {**RECORDED_DEFAULTS, "http.allowed_origins": ("*",)}
+    return load_config([str(path)], flags, dev=dev).config
 
 
 async def start_setup(setup: str, folder: Path, *, joined: bool = True) -> Agents:

@@ -1,11 +1,12 @@
-"""Cross-site pages cannot write through an agent; non-browser clients are unaffected."""
+"""An agent refuses the pages of other sites; non-browser clients are unaffected."""
 
 from __future__ import annotations
 
 import msgspec
 import pytest
 
-from swimnomad.nomad.config.blocks import AclConfig, HttpConfig
+from swimnomad.live.http.routes import ENDPOINTS
+from swimnomad.nomad.config.blocks import HttpConfig
 from tests.live.http.asgi_client import call
 from tests.live.http.http_support import Served, alone, server
 
@@ -54,11 +55,10 @@ async def test_non_browser_and_same_origin_writes_are_allowed(headers: dict[str,
         {"origin": "http://", "host": ""},
     ],
 )
-async def test_cross_origin_writes_are_rejected(headers: dict[str, str]) -> None:
+async def test_cross_origin_requests_are_rejected(headers: dict[str, str]) -> None:
     site = served()
-    for method in ("PUT", "POST", "DELETE", "PATCH"):
+    for method in ("GET", "PUT", "POST", "DELETE", "PATCH", "OPTIONS"):
         assert await status_of(site, method, **headers) == 403
-    assert await status_of(site, "GET", **headers) == 405  # reads are not checked
     assert await status_of(served("*"), **headers) == 200
 
 
@@ -72,30 +72,53 @@ async def test_rejection_message_mentions_allowed_origins() -> None:
     headers = {"origin": "https://evil.example"}
     response = await call(served().app, "PUT", WRITE, headers=headers)
     assert response.text == (
-        "cross-origin write from https://evil.example is not allowed; to allow it, add the"
+        "cross-origin request from https://evil.example is not allowed; to allow it, add the"
         " origin to allowed_origins in the http block of the agent's configuration"
     )
 
 
+BROWSER = {"accept-language": "en"}
+NAVIGATION = BROWSER | {"upgrade-insecure-requests": "1"}
+
+
+async def test_page_behind_a_domain_name_reads_no_path_unless_it_is_allowed() -> None:
+    headers = BROWSER | {"host": "other.example:4646", "referer": "http://other.example:4646/"}
+    site = served()
+    paths = {endpoint.path.partition("{")[0] for endpoint in ENDPOINTS}
+    for path in sorted({*paths, "/", "/ui/", "/debug/pprof/cmdline"}):
+        assert (await call(site.app, "GET", path, headers=headers)).status == 403, path
+    allowing = served("http://other.example:4646")
+    for path in ("/ui/", "/v1/agent/members"):
+        assert (await call(allowing.app, "GET", path, headers=headers)).status == 200
+
+
 @pytest.mark.parametrize(
-    ("acl", "allow_faults", "allowed", "status"),
+    ("headers", "status"),
     [
-        (AclConfig(), False, (), 200),
-        (AclConfig(), True, (), 403),
-        (AclConfig(True, enforced=False), False, (), 403),
-        (AclConfig(True, enforced=False), True, ("http://nomad.example",), 200),
+        ({"host": "s1.example"}, 200),  # curl, Prometheus or Nomad's command
+        ({"host": "s1.example", "accept-language": "*", "sec-fetch-mode": "cors"}, 200),  # Node
+        (BROWSER | {"host": "10.0.0.1", "referer": "http://10.0.0.1/ui/"}, 200),
+        (BROWSER | {"host": "s1:4646", "referer": "http://s1:4646/ui/"}, 200),
+        (NAVIGATION | {"host": "10.0.0.1"}, 200),
+        (NAVIGATION | {"host": "other.example"}, 403),
+        (BROWSER | {"host": "other.example"}, 403),
+        (BROWSER | {"host": "10.0.0.1"}, 403),
+        (BROWSER | {"host": "10.0.0.1", "referer": "http://other.example/"}, 403),
+        (NAVIGATION | {"host": "127.0.0.1", "sec-fetch-site": "cross-site"}, 403),
     ],
 )
-async def test_only_test_agents_refuse_a_browser_behind_a_domain_name(
-    acl, allow_faults, allowed, status
-):
-    config = server(1)
-    gossip = msgspec.structs.replace(config.gossip, allow_faults=allow_faults)
-    config = msgspec.structs.replace(
-        config, enable_debug=True, acl=acl, gossip=gossip, http=HttpConfig(allowed)
-    )
-    site, path = alone(config), "/debug/pprof/cmdline"
-    curl = {"host": "nomad.example"}
-    browser = curl | {"accept-language": "en", "referer": "http://nomad.example/ui/"}
-    assert (await call(site.app, "GET", path, headers=browser)).status == status
-    assert (await call(site.app, "GET", path, headers=curl)).status == 200
+async def test_read_needs_a_program_or_the_own_page(headers: dict[str, str], status: int) -> None:
+    response = await call(served().app, "GET", "/v1/agent/members", headers=headers)
+    assert response.status == status
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {"host": "127.0.0.1", "sec-fetch-site": "cross-site"},
+        {"host": "10.0.0.1", "referer": "http://wiki.example/"},
+    ],
+)
+async def test_another_site_can_link_to_the_page(headers: dict[str, str]) -> None:
+    response = await call(served().app, "GET", "/ui/", headers=NAVIGATION | headers)
+    assert (response.status, response.headers["referrer-policy"]) == (200, "same-origin")

@@ -27,7 +27,8 @@ _HEADERS: Final = {
         "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
         "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
     ),
-    "referrer-policy": "no-referrer",
+    # Over plain HTTP, the agent recognizes its own page's reads by their `Referer`.
+    "referrer-policy": "same-origin",
     "x-content-type-options": "nosniff",
 }
 

@@ -131,3 +131,10 @@ def test_unsupported_options_and_sizes_are_refused(monkeypatch):
     monkeypatch.setattr(description, "free_bytes", lambda: 300e6)
     with pytest.raises(UsageError, match=r"5,005 nodes need about .* MB .*; use fewer nodes"):
         description.check_description(description.describe(None, {"clients": 5000}, "sim"), "sim")
+
+
+@pytest.mark.nomad_cluster(1, on="sim", elects=False)
+def test_simulated_node_refuses_the_page_of_another_site(nomad_cluster, http):
+    url, name = f"{nomad_cluster.http_url()}/v1/agent/members", {"Host": "other.example"}
+    assert http.get(url, headers=name).status_code == 200
+    assert http.get(url, headers=name | {"Accept-Language": "en"}).status_code == 403

@@ -129,6 +129,15 @@ def ip_of_host(host: str) -> bytes:
         raise UsageError(f"{host!r} is not an IP address") from None
 
 
+def is_loopback(host: str) -> bool:
+    """Return whether a host is a loopback address or `localhost`. No name is resolved."""
+    try:
+        address = ipaddress.ip_address(host)
+    except ValueError:
+        return host == "localhost"
+    return (getattr(address, "ipv4_mapped", None) or address).is_loopback
+
+
 @lru_cache(maxsize=MEMBERS_CACHED)
 def address_at(ip: bytes, port: int) -> Address:
     """Return the `Address` for a packed IP address and a port; see `host_of_ip`."""

@@ -12,7 +12,6 @@ Source: Nomad v1.0.4, command/agent/agent.go, convertServerConfig.
 
 from __future__ import annotations
 
-import ipaddress
 import socket
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -20,7 +19,7 @@ from typing import NamedTuple
 import msgspec
 import trio
 
-from swimnomad.base.names import Address
+from swimnomad.base.names import Address, is_loopback
 from swimnomad.errors import UsageError
 from swimnomad.live.logs.log import Level, LogWriter
 from swimnomad.live.runtime.nurseries import plain_nursery
@@ -83,8 +82,8 @@ async def settle_addresses(config: AgentConfig, log: LogWriter) -> AgentConfig:
         log(Level.INFO, "agent", "looked up host name", name=name, address=address)
     settled = _with_private_address(_with_addresses(config, found))
     for name, service, is_advertised in hosts:
-        is_reachable = is_advertised and not _is_loopback(settled.bind(service).host)
-        if is_reachable and _is_loopback(found[name]):  # Debian's /etc/hosts: 127.0.1.1
+        is_reachable = is_advertised and not is_loopback(settled.bind(service).host)
+        if is_reachable and is_loopback(found[name]):  # Debian's /etc/hosts: 127.0.1.1
             log(Level.WARN, "agent", LOOPBACK, name=name, address=found[name])
     return settled
 
@@ -156,10 +155,6 @@ def _reason(error: OSError) -> str:
     if error.errno in (socket.EAI_NONAME, socket.EAI_NODATA):
         return "no such host"
     return error.strerror or str(error)
-
-
-def _is_loopback(host: str) -> bool:
-    return ipaddress.ip_address(host).is_loopback
 
 
 def _with_addresses(config: AgentConfig, found: dict[str, str]) -> AgentConfig:

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import ipaddress
 import socket
 from typing import TYPE_CHECKING
 
 import trio
 
-from swimnomad.base.names import Address, Stream, address_of
+from swimnomad.base.names import Address, Stream, address_of, is_loopback
 from swimnomad.errors import error_text
 from swimnomad.live.gossip.connection import Connection, StreamLimits
 from swimnomad.live.gossip.counters import AcceptFailed, EndpointCounters, StreamRefused
@@ -47,7 +46,7 @@ class StreamTable:
         self._inbound_numbers = 0
         # memberlist lets the kernel pick the source address. On loopback that hides the caller,
         # and fault rules match by host, so only there do we bind the source explicitly.
-        self._loopback_source = local.host if _is_loopback(local.host) else None
+        self._loopback_source = local.host if is_loopback(local.host) else None
 
     def __len__(self) -> int:
         return len(self._known)
@@ -68,7 +67,7 @@ class StreamTable:
         self._counters.streams_out += 1
         if data:
             connection.write(data)
-        source = self._loopback_source if _is_loopback(to.host) else None
+        source = self._loopback_source if is_loopback(to.host) else None
         nursery.start_soon(connection.run_outbound, source)
 
     def write(self, stream: Stream, data: bytes) -> None:
@@ -136,7 +135,3 @@ class StreamTable:
         )
         self._known[stream] = connection
         return connection
-
-
-def _is_loopback(host: str) -> bool:
-    return ipaddress.ip_address(host).is_loopback

@@ -9,8 +9,9 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import PurePosixPath
 
+from swimnomad.base.names import is_loopback
 from swimnomad.errors import ConfigError, KeyringError
-from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.agent import AgentConfig, Service
 from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.raft.config import SERVERS_MAX
 
@@ -44,6 +45,24 @@ def _roles(config: AgentConfig, settings: Settings) -> str:
     if config.server.enabled or config.client.enabled:
         return ""
     return "Must specify either server, client or dev mode for the agent."
+
+
+def _acls_without_tls(config: AgentConfig, settings: Settings) -> str:
+    """Require mutual TLS for ACLs beyond loopback, because Raft itself checks no token.
+
+    Any port counts: gossip and `/v1/agent/join` also introduce a server, which gets all tokens.
+    """
+    has_mutual_tls = config.tls.rpc and not config.tls.rpc_upgrade_mode
+    if has_mutual_tls or not (config.acl.enabled and config.acl.enforced):
+        return ""
+    services: tuple[Service, ...] = ("http", "rpc", "serf") if config.server.enabled else ("http",)
+    for address in map(config.bind, services):
+        if not is_loopback(address.host):
+            return (
+                f"acl.enabled requires mutual TLS on {address.host}, or any server that joins gets"
+                " all tokens; set tls.rpc without tls.rpc_upgrade_mode, or bind to loopback"
+            )
+    return ""
 
 
 def _key(config: AgentConfig, settings: Settings) -> str:
@@ -125,6 +144,7 @@ def _limits(config: AgentConfig, settings: Settings) -> str:
 
 _RULES: tuple[Callable[[AgentConfig, Settings], str], ...] = (
     _roles,
+    _acls_without_tls,
     _key,
     _absolute_paths,
     _meta,

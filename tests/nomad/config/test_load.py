@@ -531,3 +531,31 @@ def test_unenforced_acls_trigger_warning() -> None:
     assert not load_config(flags=flags, dev=True).warnings
     (warning,) = load_config(flags=flags | {"acl.enforced": False}, dev=True).warnings
     assert "anyone who can reach the API has full access" in warning
+
+
+ACLS = {"acl.enabled": True}
+TLS = {"tls.rpc": True, "tls.ca_file": "ca", "tls.cert_file": "cert", "tls.key_file": "key"}
+REMOTE = {"bind_addr": "192.0.2.1"}
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [
+        REMOTE,
+        {"addresses.http": "192.0.2.1"},
+        {"addresses.rpc": "192.0.2.1"},
+        {"addresses.serf": "192.0.2.1"},
+        {**REMOTE, "server.enabled": False},
+        {**REMOTE, **TLS, "tls.rpc_upgrade_mode": True},
+        {**REMOTE, **TLS, "tls.rpc": False, "tls.http": True},
+    ],
+)
+def test_enforced_acls_beyond_loopback_need_mutual_tls(flags: Flags) -> None:
+    assert "acl.enabled requires mutual TLS on 192.0.2.1" in problem(flags={**ACLS, **flags})
+
+
+@pytest.mark.parametrize(
+    "flags", [{}, {"bind_addr": "::1"}, {**REMOTE, **TLS}, {**REMOTE, "acl.enforced": False}]
+)
+def test_acls_start_on_loopback_with_mutual_tls_or_unenforced(flags: Flags) -> None:
+    assert load(flags={**ACLS, **flags}).acl.enabled

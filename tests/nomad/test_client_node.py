@@ -125,7 +125,7 @@ def test_first_heartbeat_is_sent_within_ten_seconds() -> None:
         client.register()
         waits.add(client.until(BEAT))
         assert client.under_way[BEAT].request == NodeUpdateStatus(
-            region="global", node_id=uuid(1), status="ready"
+            region="global", node_id=uuid(1), status="ready", token=node().secret_id
         )
     assert all(0 <= wait < 10 for wait in waits)
     assert len(waits) == 30

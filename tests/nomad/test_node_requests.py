@@ -41,7 +41,13 @@ def register(number: int = 1, **fields: Any) -> NodeRegister:
 
 
 def beat(number: int = 1, status: str = "ready") -> NodeUpdateStatus:
-    return NodeUpdateStatus(region="global", node_id=uuid(number), status=status)
+    secret_id = node(number).secret_id
+    return NodeUpdateStatus(region="global", node_id=uuid(number), status=status, token=secret_id)
+
+
+def old_beat(number: int = 1, status: str = "ready") -> NodeUpdateStatus:
+    """Return a heartbeat as Nomad 1.0.4 and swimnomad 0.9.0 send it."""
+    return msgspec.structs.replace(beat(number, status), token="")
 
 
 def listing(**fields: object) -> NodeList:
@@ -340,6 +346,33 @@ async def test_server_tracks_connected_nodes() -> None:
     found.kept[1].links.forget(older)
     found.kept[1].links.forget(older)
     assert not (await found.ask(question, at=2)).connected
+
+
+@pytest.mark.parametrize("at", [1, 2])
+async def test_status_update_needs_the_secret_of_that_node(at: int) -> None:
+    found = await region(2)
+    agent, other_link, down = found.agents[at - 1].agent, Link(1.0), old_beat(1, "down")
+    await found.ask(register(1, status="ready"))
+    await agent.ask(register(2), other_link)
+    for request, link in (
+        (down, None),
+        (down, Link(2.0)),
+        (down, other_link),
+        (msgspec.structs.replace(down, token=node(2).secret_id), None),
+        (msgspec.structs.replace(down, forwarded=True), None),
+    ):
+        with pytest.raises(OperationError, match="node not found with this secret ID"):
+            await agent.ask(request, link)
+    assert [stub.status for stub in (await found.ask(listing())).nodes] == ["ready", "initializing"]
+
+
+@pytest.mark.parametrize("at", [1, 2])
+async def test_client_without_a_token_heartbeats_on_the_connection_of_its_registration(at):
+    found = await region(2)
+    agent, link = found.agents[at - 1].agent, Link(1.0)
+    await agent.ask(register(), link)
+    assert (await agent.ask(old_beat(), link)).heartbeat_ttl >= 10
+    assert [stub.status for stub in (await found.ask(listing())).nodes] == ["ready"]
 
 
 async def test_rejected_or_forwarded_call_does_not_register_connection() -> None:

@@ -222,7 +222,7 @@ class NodeRegister(Write[NodeUpdate], frozen=True, kw_only=True):
 
 @operation("Node.UpdateStatus", None)
 class NodeUpdateStatus(Write[NodeUpdate], frozen=True, kw_only=True):
-    """Update a node's status; this also serves as its heartbeat."""
+    """Update a node's status; this also serves as its heartbeat. It needs the node's secret."""
 
     node_id: str = ""
     status: str = ""

@@ -368,7 +368,9 @@ class ClientNode:
             case NodeCall.REGISTER:
                 return NodeRegister(region=region, node=node)
             case NodeCall.BEAT:
-                return NodeUpdateStatus(region=region, node_id=node.id, status=READY)
+                return NodeUpdateStatus(
+                    region=region, node_id=node.id, status=READY, token=node.secret_id
+                )
             case NodeCall.POLL:
                 self._polled_at = now
                 return NodeGetClientAllocs(

@@ -1,7 +1,7 @@
 """Tracking of the connections from client nodes to this server.
 
 A node registers over a connection that it opened, and servers must use the same connection to send
-it requests. A connection belongs to the first node seen on it.
+it requests. A connection belongs to the first node that shows its secret on it.
 
 Source: nomad v1.0.4, nomad/client_rpc.go, addNodeConn, getNodeConn.
 """
@@ -11,6 +11,7 @@ from __future__ import annotations
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Protocol, TypeVar
 
+from swimnomad.base.names import Redacted
 from swimnomad.nomad.api.agents import AgentMonitor
 from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.interfaces.identifiers import key_of
@@ -54,31 +55,41 @@ class NodeLink(Protocol):
         ...
 
 
+class _Owner(Redacted, frozen=True):
+    key: str
+    secret_id: str
+
+
 class NodeLinks:
     """The open connections of each client node."""
 
     def __init__(self) -> None:
         self._links: dict[str, list[NodeLink]] = {}
-        self._owners: dict[NodeLink, str] = {}
+        self._owners: dict[NodeLink, _Owner] = {}
 
-    def note(self, node_id: str, link: NodeLink) -> None:
-        """Record that a registered node sent a request over this connection."""
+    def note(self, node_id: str, secret_id: str, link: NodeLink) -> None:
+        """Record that a registered node sent its secret over this connection."""
         # The connection may have closed while the request ran. It would then never be removed.
         if link not in self._owners and link.is_open:
             key = key_of(node_id)
-            self._owners[link] = key
+            self._owners[link] = _Owner(key, secret_id)
             links = self._links.setdefault(key, [])
             links.append(link)
             links.sort(key=lambda each: each.established)
 
     def forget(self, link: NodeLink) -> None:
         """Remove a connection that has closed."""
-        key = self._owners.pop(link, None)
-        if key is not None:
-            links = self._links[key]
+        owner = self._owners.pop(link, None)
+        if owner is not None:
+            links = self._links[owner.key]
             links.remove(link)
             if not links:
-                del self._links[key]
+                del self._links[owner.key]
+
+    def secret_shown_on(self, link: NodeLink) -> str:
+        """Return the secret of the node that owns a connection; empty if no node does."""
+        owner = self._owners.get(link)
+        return "" if owner is None else owner.secret_id
 
     def newest(self, node_id: str) -> NodeLink | None:
         """Return the node's most recently established connection, if any."""

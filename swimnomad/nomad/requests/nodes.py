@@ -7,6 +7,7 @@ Source: nomad v1.0.4, nomad/node_endpoint.go.
 
 from __future__ import annotations
 
+import hmac
 from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
@@ -60,6 +61,9 @@ COPY_WARNING_INTERVAL = 600.0
 COPY_WARNINGS_MAX = 1_000
 """Maximum number of reported pairs to track. The table is cleared when it is full."""
 
+_UNPROVEN_NODE = f"{NODE_NOT_FOUND} with this secret ID; send the secret ID as the token"
+"""Its first words make every client register again, which shows its secret on its connection."""
+
 
 class NodeRequests:
     """A server's handlers for client nodes."""
@@ -108,7 +112,7 @@ class NodeRequests:
         """Register a node. `link` is the connection that the request arrived on."""
         reply = await self._forwarding.at_leader(request, lambda: self._register(request))
         if request.node is not None:
-            self._note(request.node.id, link, forwarded=request.forwarded)
+            self._note(request.node.id, request.node.secret_id, link, forwarded=request.forwarded)
         return reply
 
     async def _register(self, request: api.NodeRegister) -> api.NodeUpdate:
@@ -153,9 +157,16 @@ class NodeRequests:
     async def update_status(
         self, request: api.NodeUpdateStatus, link: NodeLink | None = None
     ) -> api.NodeUpdate:
-        """Handle a heartbeat. `link` is the connection that it arrived on."""
+        """Handle a heartbeat, whose token is the node's secret.
+
+        Older clients send no token. For them, the secret is the one that they have shown on `link`,
+        the connection that the heartbeat arrived on.
+        """
+        if not request.token and link is not None:
+            secret_id = self._replicated.links.secret_shown_on(link)
+            request = msgspec.structs.replace(request, token=secret_id)
         reply = await self._forwarding.at_leader(request, lambda: self._update_status(request))
-        self._note(request.node_id, link, forwarded=request.forwarded)
+        self._note(request.node_id, request.token, link, forwarded=request.forwarded)
         return reply
 
     async def _update_status(self, request: api.NodeUpdateStatus) -> api.NodeUpdate:
@@ -166,6 +177,8 @@ class NodeRequests:
         node = self._look_up(request.node_id)
         if node is None:
             raise RequestFailed(NODE_NOT_FOUND)
+        if not hmac.compare_digest(request.token.encode(), node.secret_id.encode()):
+            raise RequestFailed(_UNPROVEN_NODE)
         written: Written | Unchanged = Unchanged()
         if node.status != request.status:
             time = int(self._services.wall_time())
@@ -357,7 +370,7 @@ class NodeRequests:
                 raise RequestFailed("missing node secret ID for client status update")
             if request.secret_id != node.secret_id:
                 raise RequestFailed("node secret ID does not match")
-            self._note(node.id, link, forwarded=request.forwarded)
+            self._note(node.id, node.secret_id, link, forwarded=request.forwarded)
         about = self._replicated.about(ALLOCS_INDEX)
         return api.ClientAllocs(allocs={}, migrate_tokens={}, **about)
 
@@ -366,9 +379,11 @@ class NodeRequests:
             raise RequestFailed(f"node lookup failed: index error: {problem}")
         return self._state.node(node_id)
 
-    def _note(self, node_id: str, link: NodeLink | None, *, forwarded: bool) -> None:
+    def _note(
+        self, node_id: str, secret_id: str, link: NodeLink | None, *, forwarded: bool
+    ) -> None:
         if link is not None and not forwarded:
-            self._replicated.links.note(node_id, link)
+            self._replicated.links.note(node_id, secret_id, link)
 
 
 def stub_of(node: api.Node, *, resources: bool = False, os: bool = False) -> api.NodeStub:

@@ -240,7 +240,7 @@ async def test_reply_matches_recording(name: str) -> None:
 async def check_reply(server: AgentMethods, call: Recorded) -> None:
     error, reply = "", None
     try:
-        reply = take(await server.answer(call.method, call.arguments, PEER))[0]
+        reply = take(await server.answer(call.method, with_node_secret(call), PEER))[0]
     except RpcFailed as failure:
         error = str(failure)
     is_same = at_any_position(error) == at_any_position(call.error)
@@ -250,6 +250,16 @@ async def check_reply(server: AgentMethods, call: Recorded) -> None:
     assert is_same, f"{call.name}: expected {call.error!r}, got {error!r}"
     if not error:
         assert comparable(call.method, reply) == comparable(call.method, call.reply), call.name
+
+
+def with_node_secret(call: Recorded) -> bytes:
+    """Return a call's arguments. A heartbeat gets the secret that its connection would supply."""
+    if call.method != "Node.UpdateStatus":
+        return call.arguments
+    codec = METHODS[call.method].arguments
+    (node,) = recorded_state("eu" if call.server == "e1" else "global").nodes()
+    request = codec.decode_untrusted(call.arguments)
+    return codec.encode(msgspec.structs.replace(request, token=node.secret_id))
 
 
 def at_any_position(text: str) -> str:

@@ -83,7 +83,8 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: swimnomad, app.kubernetes.io/component: server}
 ---
-# Whoever reaches RPC and gossip must be trusted: only agents do.
+# Without ACLs and TLS, whoever reaches a port of an agent controls the cluster. Client nodes are
+# covered too, because they forward requests. Probes and `kubectl port-forward` are not affected.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -91,10 +92,13 @@ metadata:
   labels: {app.kubernetes.io/name: swimnomad, app.kubernetes.io/component: server}
 spec:
   podSelector:
-    matchLabels: {app.kubernetes.io/name: swimnomad, app.kubernetes.io/component: server}
+    matchLabels: {app.kubernetes.io/name: swimnomad}
   policyTypes: [Ingress]
   ingress:
-    - ports:
+    - from:
+        - podSelector:
+            matchLabels: {swimnomad-api-client: "yes"}
+      ports:
         - {port: http}
     - from:
         - podSelector:

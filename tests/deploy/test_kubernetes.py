@@ -75,7 +75,8 @@ def test_budgets_and_policies_select_existing_pods() -> None:
     (budget,) = of_kind("PodDisruptionBudget")
     (policy,) = of_kind("NetworkPolicy")
     (template,) = pods_of(budget["spec"]["selector"]["matchLabels"])
-    assert pods_of(policy["spec"]["podSelector"]["matchLabels"]) == [template]
+    assert pods_of(policy["spec"]["podSelector"]["matchLabels"]) == pods_of({})
+    assert all(rule["from"] for rule in policy["spec"]["ingress"])
     ports = ports_of(template)
     opened = {port["port"] for rule in policy["spec"]["ingress"] for port in rule["ports"]}
     assert opened == set(ports)
@@ -128,6 +129,7 @@ def test_agent_configurations_are_valid(tmp_path: Path) -> None:
         config = load_config([str(folder)], {}).config
         mounts = [mount["mountPath"] for mount in container["volumeMounts"]]
         assert config.data_dir in mounts
+        assert not config.http.allow_remote_keyring
         ports = {port for port, _ in ports_of(workload["spec"]["template"]).values()}
         if config.server.enabled:
             assert ports == {config.ports.http, config.ports.rpc, config.ports.serf}

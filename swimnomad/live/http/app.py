@@ -23,6 +23,7 @@ from starlette.requests import ClientDisconnect
 from starlette.routing import Route
 
 from swimnomad.base.durations import Duration
+from swimnomad.base.names import is_loopback
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.http.bodies import read_body
 from swimnomad.live.http.calls import (
@@ -230,7 +231,8 @@ class EndpointApp:
         if self._endpoint.checks_blocking:
             query.check_blocking()
         name = scope["path_params"].get("name", "")
-        call = Call(method, query, name=name, token=token_of(Headers(scope=scope)))
+        token = token_of(Headers(scope=scope))
+        call = Call(method, query, name=name, token=token, is_remote=_is_remote(scope))
         if method not in (*GET, "HEAD"):
             # Most endpoints ignore the body, as in Nomad. Read it anyway: a connection with unread
             # request data cannot be reused.
@@ -258,6 +260,14 @@ class EndpointApp:
         await upload.admit(agent, call)
         async with self._uploading:  # one at a time, to bound memory use
             return await read_body(scope, receive, upload.bytes_max)
+
+
+def _is_remote(scope: Scope) -> bool:
+    """Return whether a request comes from another host. That of a simulated node has no client."""
+    if (client := scope.get("client")) is None:
+        return False
+    # A local connection to an address beyond loopback has that address as its source.
+    return client[0] != scope["server"][0] and not is_loopback(client[0])
 
 
 def _log_failure(scope: Scope, status: int, text: str) -> None:

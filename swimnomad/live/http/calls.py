@@ -113,7 +113,8 @@ def _unescaped(text: bytes) -> str:
 class Call(Redacted, frozen=True):
     """An HTTP request to an endpoint; `name` is the `{name}` path parameter.
 
-    `token` is the secret of the caller's ACL token, or empty for an anonymous caller.
+    `token` is the secret of the caller's ACL token, or empty for an anonymous caller. `is_remote`
+    says whether the connection comes from another machine or container.
     """
 
     method: str
@@ -121,6 +122,7 @@ class Call(Redacted, frozen=True):
     body: bytes = b""
     name: str = ""
     token: str = ""
+    is_remote: bool = False
 
 
 class HttpAnswer(Value, frozen=True):

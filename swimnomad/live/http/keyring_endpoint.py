@@ -38,12 +38,25 @@ _VALUES_BEGIN_WITH = b'{["-0123456789tfn'
 
 async def keyring(agent: Agent, call: Call) -> object:
     """List, install, use or remove a key; any HTTP method is accepted."""
+    if call.is_remote and not _is_open_to_other_hosts(agent):
+        raise RequestFailed(
+            "without ACLs or client certificates, gossip keys are served only to the agent's own"
+            " host; run the command there, or set allow_remote_keyring in the http block",
+            status=403,
+        )
     action = _ACTIONS.get(call.name)
     if action is None:
         raise RequestFailed("resource not found", status=404)
     key = b"" if action is KeyAction.LIST else _read_key(call.body)
     found = await agent.change_keys(action, key)
     return Keys(dict(found.keys), dict(found.messages), found.nodes)
+
+
+def _is_open_to_other_hosts(agent: Agent) -> bool:
+    """Return whether callers have proved who they are, or the operator has waived that."""
+    config = agent.config
+    has_certificate = config.tls.http and config.tls.verify_https_client
+    return agent.access.is_on or has_certificate or config.http.allow_remote_keyring
 
 
 def _read_key(body: bytes) -> bytes:

@@ -255,7 +255,9 @@ class HttpConfig(Value, frozen=True):
     """The `http` block (a swimnomad extension).
 
     `allowed_origins` lists the web origins, such as `https://tools.example:8443`, whose pages may
-    use the HTTP API. `*` allows any origin.
+    use the HTTP API. `*` allows any origin. `allow_remote_keyring` lets other hosts read and change
+    the gossip keys although neither ACLs nor client certificates protect them.
     """
 
     allowed_origins: tuple[str, ...] = ()
+    allow_remote_keyring: bool = False

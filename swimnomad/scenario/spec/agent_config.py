@@ -29,6 +29,9 @@ def agent_settings(
         "gossip": {**gossip, "label": node.label} if node.label else gossip
     }
     server: dict[str, object] = {"encrypt": encode_key(node.key)} if node.key else {}
+    if node.key:
+        # The step `key-rotate` calls agents in other network namespaces, without a token.
+        settings["http"] = {"allow_remote_keyring": True}
     if cluster.raft:
         defaults = asdict(AgentDefaults())
 

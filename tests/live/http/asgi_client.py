@@ -16,6 +16,9 @@ from starlette.applications import Starlette
 Json = Any  # any JSON value
 Message = dict[str, Any]
 
+SERVER_HOST = "192.0.2.1"
+"""The address at which every request arrives."""
+
 
 @dataclass
 class Response:
@@ -66,7 +69,9 @@ class Stream:
         return decoded
 
 
-def _scope(method: str, target: str, headers: Mapping[str, str]) -> Message:
+def _scope(
+    method: str, target: str, headers: Mapping[str, str], client: str = "127.0.0.1"
+) -> Message:
     path, _, query = target.partition("?")
     return {
         "type": "http",
@@ -79,8 +84,8 @@ def _scope(method: str, target: str, headers: Mapping[str, str]) -> Message:
         "root_path": "",
         "query_string": query.encode(),
         "headers": [(k.lower().encode(), v.encode()) for k, v in headers.items()],
-        "client": ("127.0.0.1", 50_000),
-        "server": ("127.0.0.1", 4646),
+        "client": (client, 50_000),
+        "server": (SERVER_HOST, 4646),
     }
 
 
@@ -91,6 +96,7 @@ async def call(
     *,
     headers: Mapping[str, str] | None = None,
     body: bytes = b"",
+    client: str = "127.0.0.1",
 ) -> Response:
     """Send a request and read the whole response.
 
@@ -107,7 +113,7 @@ async def call(
     async def send(message: MutableMapping[str, Json]) -> None:
         sent.append(dict(message))
 
-    await app(_scope(method, target, headers or {}), receive, send)
+    await app(_scope(method, target, headers or {}, client), receive, send)
     start, *rest = sent
     assert not rest[-1].get("more_body")
     found = {name.decode().lower(): value.decode() for name, value in start["headers"]}

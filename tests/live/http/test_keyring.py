@@ -9,7 +9,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from tests.live.http.asgi_client import Response, call
+from swimnomad.live.http.app import create_app
+from swimnomad.nomad.config.blocks import AclConfig, HttpConfig, TlsConfig
+from tests.live.http.asgi_client import SERVER_HOST, Response, call
 from tests.live.http.http_support import Served, alone, client, server, several
 from tests.live.http.recorded.test_recorded_answers import (
     agents_of,
@@ -18,6 +20,8 @@ from tests.live.http.recorded.test_recorded_answers import (
     state_of,
 )
 from tests.live.http.recorded_agents import start_setup
+from tests.nomad.request_support import region
+from tests.vectors.recorded_tokens import SECRETS, hand_out_tokens
 
 VECTORS = Path(__file__).parents[2] / "vectors" / "nomad-keyring.json"
 EXCHANGES: list[dict[str, Any]] = json.loads(VECTORS.read_text())["exchanges"]
@@ -145,3 +149,38 @@ async def test_unresponsive_member_is_missing_from_result() -> None:
     world.kill(two.agent)
     answer = await change(one, "install", OTHER)
     assert (answer.status, answer.text) == (500, "1/2 nodes reported success")
+
+
+OTHER_HOST = "192.0.2.2"
+HTTPS = TlsConfig(http=True, ca_file="ca", cert_file="cert", key_file="key")
+
+
+@pytest.mark.parametrize(
+    ("fields", "caller", "status"),
+    [
+        ({}, OTHER_HOST, 403),
+        ({"acl": AclConfig(enabled=True, enforced=False)}, OTHER_HOST, 403),
+        ({"tls": HTTPS}, OTHER_HOST, 403),
+        ({"tls": TlsConfig(verify_https_client=True)}, OTHER_HOST, 403),
+        ({"tls": msgspec.structs.replace(HTTPS, verify_https_client=True)}, OTHER_HOST, 200),
+        ({"http": HttpConfig(allow_remote_keyring=True)}, OTHER_HOST, 200),
+        ({}, SERVER_HOST, 200),
+        ({}, "::ffff:127.0.0.1", 200),
+    ],
+)
+async def test_other_host_gets_keys_only_if_it_is_authenticated_or_allowed(fields, caller, status):
+    app = alone(msgspec.structs.replace(encrypted(1), **fields)).app
+    listed = await call(app, "GET", "/v1/agent/keyring/list", client=caller)
+    assert (listed.status, KEY in listed.text) == (status, status == 200)
+    body = json.dumps({"Key": OTHER}).encode()
+    installed = await call(app, "PUT", "/v1/agent/keyring/install", body=body, client=caller)
+    assert installed.status == status
+
+
+async def test_other_host_gets_keys_with_a_management_token() -> None:
+    found = await region(enforced=True, acl_enabled=True)
+    hand_out_tokens(found.state)
+    app, path = create_app(found.agents[0].agent), "/v1/agent/keyring/list"
+    assert (await call(app, "GET", path, client=OTHER_HOST)).text == "Permission denied"
+    headers = {"X-Nomad-Token": SECRETS["management"]}
+    assert (await call(app, "GET", path, headers=headers, client=OTHER_HOST)).status == 200

@@ -223,10 +223,12 @@ assert "site-packages" in swimnomad.__file__
 signal.signal(signal.SIGINT, signal.default_int_handler)
 """
     seen = []
-    with join(bind="127.0.0.1:0", name="seed", settings={"leave_propagate_delay": 0.05}) as seed:
+    key, settings = "A" * 22 + "==", {"leave_propagate_delay": 0.05}
+    environment = {**swimnomad.environment, "GOSSIP_KEY": key}
+    with join(bind="127.0.0.1:0", name="seed", keys=[key], settings=settings) as seed:
         code = prelude + example.replace("10.0.0.1:7946", seed.address)
         command = [swimnomad.program.with_name("python"), "-c", code]
-        with subprocess.Popen(command, cwd=swimnomad.folder, env=swimnomad.environment) as program:
+        with subprocess.Popen(command, cwd=swimnomad.folder, env=environment) as program:
             try:
                 for event in seed.events(timeout=30):
                     if isinstance(event, BroadcastEvent):

@@ -6,11 +6,14 @@ type `KEY` or `KEY=VALUE`:
 
     python cache.py cache.db 127.0.0.1:7001
     python cache.py cache.db 127.0.0.1:7002 127.0.0.1:7001
+
+Beyond loopback, set GOSSIP_KEY to the same output of `swimnomad keygen` for all members.
 """
 
 import asyncio
 import logging
 import math
+import os
 import socket
 import sqlite3
 import sys
@@ -108,6 +111,7 @@ async def open_cache(
     seeds: Sequence[str],
     bind: str | None = None,
     *,
+    keys: Sequence[str] = (),
     trust_invalidations: bool = False,
 ) -> AsyncIterator[Cache]:
     """Serve a shard during the block. The cache also works while no seed is reachable."""
@@ -117,7 +121,7 @@ async def open_cache(
     tags = {**TAGS, "url": f"http://{host}:{listener.getsockname()[1]}/"}
     async with (
         AsyncExitStack() as stack,
-        swimnomad.join(seeds, bind=bind, tags=tags, wait=False) as member,
+        swimnomad.join(seeds, bind=bind, tags=tags, keys=keys, wait=False) as member,
         aiohttp.ClientSession(timeout=timeout, raise_for_status=True) as http,
         asyncio.TaskGroup() as tasks,
     ):
@@ -133,7 +137,8 @@ async def open_cache(
 
 async def shell(path: str, bind: str, *seeds: str) -> None:
     """Run a member that takes requests from standard input."""
-    async with open_cache(Database(path), seeds, bind) as cache:
+    keys = os.environ.get("GOSSIP_KEY", "").split()
+    async with open_cache(Database(path), seeds, bind, keys=keys) as cache:
         print("listening on", cache.member.address, flush=True)
         while line := await asyncio.to_thread(sys.stdin.readline):
             key, is_write, value = line.strip().partition("=")

@@ -46,6 +46,7 @@ def join(
     bind: str | None = None,
     advertise: str | None = None,
     keys: Sequence[str | bytes] = (),
+    allow_unencrypted: bool = False,
     label: str = "",
     profile: Literal["lan", "wan", "local"] = "lan",
     settings: Mapping[str, object] | None = None,
@@ -65,6 +66,8 @@ def join(
             seeds (127.0.0.1 without seeds), on port 7946 or, if that is taken, a free port.
         advertise: `IP` or `IP:PORT` at which others reach this member, if not the bound address.
         keys: Encryption keys, in base64 or as bytes. The first encrypts, and all decrypt.
+        allow_unencrypted: Listen beyond loopback without `keys`. Anyone who reaches the port can
+            then join, read tags, and send events and queries.
         label: The pool's memberlist label.
         profile: The timing profile, which should match the other members'.
         settings: Gossip settings that override the profile, with durations in seconds.
@@ -73,7 +76,8 @@ def join(
         event_buffer: Maximum number of unread events.
 
     Raises:
-        UsageError: If an argument is invalid.
+        UsageError: If an argument is invalid. Entering the block raises it if a real member would
+            listen beyond loopback with neither `keys` nor `allow_unencrypted`.
     """
     if name is None:
         process = simulated.process
@@ -85,6 +89,7 @@ def join(
         seeds=checked_seeds(seeds),
         bind=checked_address("bind", bind, SERF_PORT),
         advertise=checked_address("advertise", advertise, 0),
+        allow_unencrypted=checked("allow_unencrypted", allow_unencrypted, bool),
         wait=wait,
         timeout=checked_seconds("timeout", timeout),
         event_buffer=checked_count("event_buffer", event_buffer),

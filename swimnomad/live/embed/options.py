@@ -39,6 +39,7 @@ class MemberOptions(Value, frozen=True):
     timeout: float
     event_buffer: int
     keys: tuple[bytes, ...] = ()
+    allow_unencrypted: bool = False
 
 
 def checked(name: str, value: object, kind: type[T]) -> T:

@@ -16,7 +16,7 @@ from functools import partial
 
 import trio
 
-from swimnomad.base.names import Address, Operation, Value
+from swimnomad.base.names import Address, Operation, Value, is_loopback
 from swimnomad.errors import SwimnomadError, UsageError
 from swimnomad.live.embed.options import SERF_PORT, MemberOptions
 from swimnomad.live.embed.session import Job, MemberSession, retry_delays
@@ -134,12 +134,21 @@ class SocketSession(MemberSession):
             host = bind.host
         else:
             host = await self._find_local_host()
+        self._check_encryption(host if bind is None else bind.host)
         sockets = bind_default_port(host) if bind is None else bind_pair(bind)
         host, port = advertise or (host, 0)
         start = Start(Address(host, port or sockets.address.port))
         # Idle gossip ticks would be most of an idle member's CPU time.
         first = (start, LetTicksRest(True))
         return GossipEndpoint(self.node, sockets, first=first, grid=self._grid)
+
+    def _check_encryption(self, host: str) -> None:
+        """Raise `UsageError` if listening on `host` would let other machines in without a key."""
+        if not (self.options.keys or self.options.allow_unencrypted or is_loopback(host)):
+            raise UsageError(
+                f"anyone who reaches {host} could join this member and send it events; pass keys"
+                " (from `swimnomad keygen`), or allow_unencrypted=True on a trusted network"
+            )
 
     async def _find_local_host(self) -> str:
         delays = retry_delays()
@@ -176,7 +185,7 @@ def local_host(targets: Sequence[JoinTarget]) -> str | None:
         with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
             probe.connect(target.address)
             hosts.append(probe.getsockname()[0])
-    return min(hosts, key=lambda host: ipaddress.ip_address(host).is_loopback, default=None)
+    return min(hosts, key=is_loopback, default=None)
 
 
 def is_wildcard(address: Address) -> bool:

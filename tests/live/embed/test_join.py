@@ -17,7 +17,7 @@ import trio
 import swimnomad
 from swimnomad import BroadcastEvent, EventsLost, MembershipEvent, QueryEvent
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.embed import session
+from swimnomad.live.embed import session, socket_session
 from swimnomad.live.embed.thread import result_of
 
 pytestmark = [pytest.mark.live, pytest.mark.usefixtures("steady_threads")]
@@ -273,7 +273,7 @@ def test_busy_event_loop_does_not_cause_false_positive():
 
 
 @pytest.mark.real_clock
-def test_guide_examples_pass_mypy_and_first_example_runs(seed, tmp_path):
+def test_guide_examples_pass_mypy_and_first_example_runs(tmp_path, monkeypatch):
     examples = re.findall(r"```python\n(import .*?)```", GUIDE.read_text(), re.DOTALL)
     assert len(examples) >= 2
     for number, example in enumerate(examples):
@@ -283,10 +283,37 @@ def test_guide_examples_pass_mypy_and_first_example_runs(seed, tmp_path):
     assert checked.returncode == 0, checked.stdout
     # A test run in the background inherits an ignored SIGINT.
     code = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
-    code += examples[0].replace("10.0.0.1:7946", seed.address)
-    with python(code, stderr=subprocess.DEVNULL) as program:
+    monkeypatch.setenv("GOSSIP_KEY", KEY)
+    with (
+        join("seed", keys=[KEY]) as seed,
+        python(
+            code + examples[0].replace("10.0.0.1:7946", seed.address), stderr=subprocess.DEVNULL
+        ) as program,
+    ):
         try:
             assert wait_for(seed, BroadcastEvent, "invalidate").payload == b"user:42"
         finally:
             program.send_signal(signal.SIGINT)
         wait_for(seed, "leave", "cache-1")
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"bind": "192.0.2.1:0"},
+        {"bind": "0.0.0.0:0", "advertise": "127.0.0.1"},
+        {"bind": None},
+        {"bind": None, "wait": False},
+    ],
+)
+def test_member_beyond_loopback_is_refused_without_keys(options, monkeypatch):
+    monkeypatch.setattr(socket_session, "local_host", lambda targets: "192.0.2.1")
+    with pytest.raises(UsageError, match=r"pass keys .* or allow_unencrypted=True"):
+        join("a", "127.0.0.1:1", **options).start()
+
+
+@pytest.mark.parametrize("options", [{"keys": [KEY]}, {"allow_unencrypted": True}])
+def test_member_beyond_loopback_starts_with_keys_or_on_request(options, monkeypatch):
+    monkeypatch.setattr(socket_session, "is_loopback", lambda host: False)
+    with join("a", **options) as member:
+        assert [peer.name for peer in member.members()] == ["a"]

@@ -24,6 +24,7 @@ from swimnomad.clusters.faults import Faults
 from swimnomad.clusters.ledger import ClusterInUse
 from swimnomad.clusters.places.catalog import kind_of
 from swimnomad.clusters.places.place import AttachOptions, ControlledPlace, OpenPlace, Place, Use
+from swimnomad.clusters.recipients import Recipients, send_secrets
 from swimnomad.clusters.survey import RETRY_INTERVAL, Survey
 from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.runtime.interrupts import interrupts_deferred
@@ -176,14 +177,17 @@ class RunningCluster:
 
 
 def bind(place: Place, client: httpx.AsyncClient, nursery: trio.Nursery) -> None:
-    """Prepare a place for the current event loop. Requests carry the product's token, if set."""
+    """Prepare a place for the current event loop. Its own nodes get their product's token."""
     place.bind(nursery)
-    for node in place.roster.nodes.values():
+    nodes = place.roster.nodes
+    for node in nodes.values():
         node.client = client
-        if node.joining.token:
-            variable, header = node.joining.token
-            if token := os.environ.get(variable, "").strip():
-                client.headers[header] = token
+    if place.reads_views:  # Members have announced these nodes, and only its reader asks them.
+        return
+    recipients = Recipients(named_hosts=lambda: [node.host for node in nodes.values()])
+    for variable, header in filter(None, {node.joining.token for node in nodes.values()}):
+        if token := os.environ.get(variable, "").strip():
+            send_secrets(client, {header: token}, recipients)
 
 
 @contextmanager

@@ -24,6 +24,11 @@ class Trust(NamedTuple):
     server_name: str = ""
     ca_path: str = ""
 
+    @property
+    def has_private_ca(self) -> bool:
+        """Whether a certificate that verifies shows that its holder belongs to the cluster."""
+        return bool(self.ca_cert or self.ca_path) and not self.skip_verify
+
 
 OPTION_NAMES = Trust("--ca-cert", "--client-cert", "--client-key")
 

@@ -16,6 +16,8 @@ from tests.cli.cli_support import CommandLine, Reply, fake_agent, reply
 
 TAGS = {"role": "nomad", "region": "global", "port": "4647"}
 ANSWERS = {
+    "GET /v1/swimnomad/rights": reply({"rights": []}),
+    "GET /v1/agent/health": reply({"client": {"ok": False}}),
     "GET /v1/swimnomad/events": Reply(200, b"\n", "application/x-ndjson"),
     "GET /v1/swimnomad/gossip": reply(
         {
@@ -72,7 +74,8 @@ def test_record_writes_file_and_suggests_next_command(
     with fake_agent(ANSWERS) as agent:
         words = "record", "--address", agent.address, "--alone", "-o", str(path)
         outcome = swimnomad(*words, "--token", "secret")
-        assert {request.headers["X-Nomad-Token"] for request in agent.requests} == {"secret"}
+        identification, *others = (one.headers.get("X-Nomad-Token") for one in agent.requests)
+        assert (identification, set(others)) == (None, {"secret"})
     assert outcome.status == 0
     assert outcome.err == "following s1.global\n"
     recorded, advice = outcome.out.splitlines()

@@ -80,9 +80,9 @@ def test_member_gets_the_token_over_tls_only_if_a_private_ca_vouches(
 ):
     for name, value in variables.items():
         environment.setenv(name, value)
-    guard = Access(CONSUL, ["https://192.0.2.1:8501"])
-    assert guard.is_trusted("https://192.0.2.2:8501") is is_trusted
-    assert not guard.is_trusted("http://192.0.2.2:8500")
+    guard = Access(CONSUL, ["https://192.0.2.1:8501"]).recipients
+    assert guard.include("https://192.0.2.2:8501") is is_trusted
+    assert not guard.include("http://192.0.2.2:8500")
 
 
 def test_denied_request_names_its_permission_and_why_the_token_was_withheld(environment):

@@ -15,6 +15,7 @@ import yaml
 from swimnomad.clusters.places.kubernetes import PODS_MAX
 from swimnomad.clusters.places.place import AttachOptions
 from swimnomad.scenario.backends.attach.describe import attach
+from tests.clusters.fake_apis import page
 from tests.kubernetes.charts import alertmanager, consul, tempo
 from tests.kubernetes.fake_cluster import ago
 
@@ -257,3 +258,35 @@ def test_work_is_linear_in_the_number_of_pods(kubectl, swimnomad):
         return pstats.Stats(profile).total_calls
 
     assert 4 * count_function_calls(100) > count_function_calls(400)
+
+
+@pytest.mark.parametrize(
+    ("target", "workloads"),
+    [
+        (("k8s:prod",), ()),
+        (("k8s:prod/demo-server",), ("demo-server",)),
+        (("k8s:prod", "--trust-members"), ("demo-server", "demo-client")),
+    ],
+)
+def test_token_goes_only_to_the_pods_of_the_named_workload(
+    kubectl, swimnomad, monkeypatch, target, workloads
+):
+    monkeypatch.setenv("CONSUL_HTTP_TOKEN", "secret")
+    namespace = consul(has_clients=True)
+    kubectl.serve(namespace)
+    swimnomad("cluster", "status", "--attach", *target)
+    apis = {pod.name: api for pod, api in zip(namespace.members, kubectl.apis, strict=True)}
+    assert all(api.requests for api in apis.values())
+    recipients = [name for name, api in apis.items() if api.hosts_that_got("X-Consul-Token")]
+    assert recipients == [name for name in apis if name.startswith(workloads)]
+
+
+def test_pod_that_got_no_token_is_explained(kubectl, swimnomad, monkeypatch):
+    monkeypatch.setenv("CONSUL_HTTP_TOKEN", "secret")
+    namespace = consul()
+    for replies in namespace.replies.values():
+        replies["/v1/agent/self"] = page("Permission denied", 403)
+    kubectl.serve(namespace)
+    assert "name its workload, as in k8s:NAMESPACE/WORKLOAD" in words(
+        swimnomad("diagnose", *ATTACH)
+    )

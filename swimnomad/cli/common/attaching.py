@@ -26,8 +26,8 @@ Command = Callable[..., Any]
 trust_members_option = option(
     "--trust-members",
     is_flag=True,
-    help="Send the ACL token to every address that a member announces. [default: only to the given"
-    " URLs, and to members whose certificate verifies]",
+    help="Send the ACL token to every member. [default: only to the given addresses or workload,"
+    " and to members whose certificate your CA has signed]",
 )
 _OPTIONS = {
     "trust_members": trust_members_option,

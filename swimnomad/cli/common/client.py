@@ -99,7 +99,7 @@ class AgentClient:
         Raises:
             UsageError: If a file named in `trust` cannot be used.
         """
-        self.address, self.token, self.region = address, token, region
+        self.address, self.token, self.region, self.trust = address, token, region, trust
         url = httpx.URL(address)
         self.tls_name = trust.server_name or url.host
         # This extension is the only way to make httpx verify a name other than the URL's host.
@@ -120,7 +120,7 @@ class AgentClient:
         self._http.close()
 
     def for_many(self, timeout: float) -> httpx.AsyncClient:
-        """Return an async client with the same token and TLS settings, for use with any agent.
+        """Return an async client with the same TLS settings, for any agent. It has no token.
 
         Args:
             timeout: Response timeout in seconds.
@@ -130,7 +130,6 @@ class AgentClient:
             request.extensions = {**request.extensions, **self._extensions}
 
         return httpx.AsyncClient(
-            headers=self._http.headers,
             timeout=httpx.Timeout(timeout, connect=min(timeout, CONNECT_TIMEOUT)),
             limits=httpx.Limits(max_connections=None),
             trust_env=False,

@@ -160,13 +160,14 @@ def _ask(
     """Estimate the network's latency from the coordinates of the given agents."""
     import trio
 
+    from swimnomad.clusters.observing.agent_tokens import AgentTokens
     from swimnomad.tools.measure.agents import SerfEstimates, describe_estimates
     from swimnomad.tools.measure.consul import HttpEstimates
 
     async def ask_all() -> list[tuple[str, Estimates]]:
         async with agent.for_many(ANSWER_TIME) as http:
             sources: list[CoordinateSource] = [
-                HttpEstimates(http, address, consul_token)
+                HttpEstimates(http, address, AgentTokens(agent.token, consul_token))
                 if isinstance(address, str)
                 else SerfEstimates(address, serf_auth)
                 for address in addresses

@@ -6,14 +6,19 @@ import math
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
 from swimnomad.base.output_kinds import REAL_RECORD
 from swimnomad.base.outputs import Output, check_outputs
 from swimnomad.cli.common.addresses import read_serf_address
-from swimnomad.cli.common.attaching import attach_options, attached, refuse_with_attach
+from swimnomad.cli.common.attaching import (
+    attach_options,
+    attached,
+    refuse_with_attach,
+    trust_members_option,
+)
 from swimnomad.cli.common.failures import ReadFailed, writing
 from swimnomad.cli.common.options import (
     agent_options,
@@ -39,6 +44,15 @@ if TYPE_CHECKING:
 
 ANSWER_TIME = 10.0
 """Timeout in seconds for each status request to an agent."""
+
+
+class _FirstAgent(NamedTuple):
+    """The agent that the user has named."""
+
+    source: Source
+    snapshot: Snapshot
+    is_token_withheld: bool
+    """Whether there is a token that the other members do not get."""
 
 
 @option_reader
@@ -83,7 +97,8 @@ def _read_place(value: str) -> Address | None:
 @option(
     "--for", "length", metavar="TIME", callback=positive_seconds, help="Stop after this duration."
 )
-@attach_options("program", "allow_commands", "key_file", "trust_members")
+@attach_options("program", "allow_commands", "key_file", shared=("trust_members",))
+@trust_members_option
 @agent_options
 def command(
     *,
@@ -95,6 +110,7 @@ def command(
     consul_token: str,
     alone: bool,
     length: float | None,
+    trust_members: bool,
 ) -> Answers:
     """Record the events of a running cluster.
 
@@ -124,7 +140,10 @@ def command(
         if running is None:
             discovery = Discovery(recorder, partial(echo_line, err=True), finds_others=not alone)
             first = f"serf at {serf}" if serf else agent.address
-            find = partial(_find_source, agent.address, serf, serf_auth, consul_token)
+            if serf is None:
+                find = partial(_find_agent, agent, consul_token, trust_members)
+            else:
+                find = partial(_find_serf_agent, serf, serf_auth, trust_members)
             trio.run(_record, discovery, recorder, agent, find, length or math.inf)
             seconds, names = round(discovery.now, 1), discovery.followed
         else:
@@ -143,7 +162,7 @@ async def _record(
     discovery: Discovery,
     recorder: Recorder,
     agent: AgentClient,
-    find: Callable[[httpx.AsyncClient], Awaitable[tuple[Source, Snapshot]]],
+    find: Callable[[httpx.AsyncClient], Awaitable[_FirstAgent]],
     length: float,
 ) -> None:
     """Record the agents until a signal arrives or `length` seconds have passed.
@@ -155,18 +174,20 @@ async def _record(
     import trio
 
     from swimnomad.cli.common.interrupts import cancelled_by_signals
+    from swimnomad.clusters.recipients import WITHHELD
     from swimnomad.live.runtime.nurseries import plain_nursery
     from swimnomad.tools.report.recorder import describe_recording
 
     async with agent.for_many(ANSWER_TIME) as http:
-        source, snapshot = await find(http)
+        source, snapshot, is_token_withheld = await find(http)
+        advice = f"{WITHHELD}; add --trust-members" if is_token_withheld else ""
         count = sum(member.status == "alive" for member in snapshot.members)
         recorder.start(describe_recording(source.address, count))
         try:
             async with cancelled_by_signals():
                 with trio.move_on_after(length):
                     async with plain_nursery() as nursery:
-                        nursery.start_soon(discovery.run, source)
+                        nursery.start_soon(discovery.run, source, advice)
                         await _follow_local_faults(source.address, recorder, discovery)
             recorder.stop(discovery.now)
         finally:
@@ -207,39 +228,51 @@ async def _record_attached(running: RunningCluster, recorder: Recorder, length: 
     return trio.current_time() - start
 
 
-async def _find_source(
-    address: str, serf: Address | None, serf_auth: str, consul_token: str, http: httpx.AsyncClient
-) -> tuple[Source, Snapshot]:
-    """Identify the product of the first agent; return its source and its current state.
+async def _find_agent(
+    agent: AgentClient, consul_token: str, trusts_members: bool, http: httpx.AsyncClient
+) -> _FirstAgent:
+    """Identify the product of the agent at --address, and read its state.
 
     Raises:
         ReadFailed: The agent is unreachable or refuses the requests.
     """
-    from swimnomad.clusters.observing.http_sources import (
-        AgentSource,
-        ConsulSource,
-        NomadSource,
-        is_consul,
-    )
-    from swimnomad.clusters.observing.serf_source import SerfSource
+    from swimnomad.clusters.observing.agent_tokens import AgentTokens, authorize
+    from swimnomad.clusters.observing.http_sources import AgentSource, ConsulSource, NomadSource
     from swimnomad.clusters.observing.source import Unavailable
+    from swimnomad.clusters.recipients import Recipients
+    from swimnomad.products.consul import CONSUL
+    from swimnomad.products.nomad import NOMAD
 
-    source: Source = AgentSource(http, address) if serf is None else SerfSource(serf, serf_auth)
+    address, tokens = agent.address, AgentTokens(agent.token, consul_token)
+    recipients = Recipients(lambda: [address], agent.trust, trusts_members)
+    product = None
     try:
-        try:
-            return source, await source.snapshot()
-        except Unavailable as error:
-            if error.status != HTTPStatus.NOT_FOUND:
-                raise
-        source = NomadSource(http, address)
-        if await is_consul(http, address):
-            source = ConsulSource(http, address)
-            http.headers.pop("X-Nomad-Token", None)
-            if consul_token:
-                http.headers["X-Consul-Token"] = consul_token
-        return source, await source.snapshot()
+        product = await authorize(http, address, tokens, recipients)
+        kind = {CONSUL: ConsulSource, NOMAD: NomadSource}.get(product, AgentSource)
+        source = kind(http, address)
+        snapshot = await source.snapshot()
     except Unavailable as error:
-        text = f"cannot record {source.address}: {error}"
-        if isinstance(source, ConsulSource) and error.status == HTTPStatus.FORBIDDEN:
+        text = f"cannot record {address}: {error}"
+        if product is CONSUL and error.status == HTTPStatus.FORBIDDEN:
             text += "; pass a token with agent:read and node:read as --consul-token"
         raise ReadFailed(text) from None
+    is_withheld = bool(tokens.of(product)) and not recipients.include_members(address)
+    return _FirstAgent(source, snapshot, is_withheld)
+
+
+async def _find_serf_agent(
+    address: Address, token: str, trusts_members: bool, _: httpx.AsyncClient
+) -> _FirstAgent:
+    """Read the state of the agent at --serf, or raise `ReadFailed`."""
+    from swimnomad.clusters.observing.serf_source import SerfSource, serf_url
+    from swimnomad.clusters.observing.source import Unavailable
+    from swimnomad.clusters.recipients import Recipients
+
+    url = serf_url(address)
+    recipients = Recipients(lambda: [url], trusts_members=trusts_members)
+    source = SerfSource(address, token, recipients)
+    try:
+        snapshot = await source.snapshot()
+    except Unavailable as error:
+        raise ReadFailed(f"cannot record {source.address}: {error}") from None
+    return _FirstAgent(source, snapshot, bool(token) and not recipients.include_members(url))

@@ -28,12 +28,16 @@ class PodTunnels:
     Args:
         kubectl: Starts the port-forwards.
         list_pods: Lists the pods again, and returns those to read by the URLs of their APIs.
+        named_workload: The workload that the user has named; empty if none.
     """
 
     def __init__(
-        self, kubectl: Kubectl, list_pods: Callable[[], Awaitable[Mapping[str, PodFacts]]]
+        self,
+        kubectl: Kubectl,
+        list_pods: Callable[[], Awaitable[Mapping[str, PodFacts]]],
+        named_workload: str,
     ) -> None:
-        self._kubectl, self._list_pods = kubectl, list_pods
+        self._kubectl, self._list_pods, self._named_workload = kubectl, list_pods, named_workload
         self._pods: Mapping[str, PodFacts] = {}
         self._forwards: dict[tuple[str, str], _Forward] = {}
         """The port-forwards by URL and pod. Another pod may take over an address."""
@@ -43,6 +47,9 @@ class PodTunnels:
         for key in self._forwards.keys() - {(url, pod.name) for url, pod in self._pods.items()}:
             self._forwards.pop(key).stop()
         return {url: pod.name for url, pod in self._pods.items()}
+
+    def named_targets(self) -> list[str]:
+        return [url for url, pod in self._pods.items() if pod.workload == self._named_workload]
 
     @asynccontextmanager
     async def route(self, url: str) -> AsyncIterator[str]:

@@ -52,6 +52,8 @@ class _Agent:
     started_at: float | None = None
     clock_ahead: float = 0.0
     suspicion_max: float = 0.0
+    advice: str = ""
+    """What to add to the message if it refuses a request."""
     problem: str = ""
     """The last reported reason why the agent could not be followed."""
 
@@ -81,6 +83,7 @@ class Discovery:
         self._zero = clock()
         self._agents: dict[str, _Agent] = {}
         self._is_full = False
+        self._advice = ""
         self._regions: dict[str, str] = {}
         """The region of each member seen so far."""
         self._servers: dict[str, str] = {}
@@ -103,8 +106,12 @@ class Discovery:
         """Names of all agents that were followed at any time."""
         return [agent.name for agent in self._agents.values() if agent.name]
 
-    async def run(self, first: Source) -> None:
-        """Follow an agent and any discovered through it, until cancelled."""
+    async def run(self, first: Source, advice: str = "") -> None:
+        """Follow an agent and any discovered through it, until cancelled.
+
+        `advice` is added to the message about a discovered agent that refuses a request.
+        """
+        self._advice = advice
         async with plain_nursery() as self._nursery:
             self._add(first)
             self._nursery.start_soon(self._watch_silence)
@@ -114,14 +121,14 @@ class Discovery:
                     await run_for_each(self._sample, self._responding())
                 self._observer.publish_traffic(self.now)
 
-    def _add(self, source: Source) -> None:
+    def _add(self, source: Source, advice: str = "") -> None:
         if source.address in self._agents or self._is_full:
             return
         if len(self._agents) == AGENTS_MAX:
             self._is_full = True
             self._notify(f"reached the limit of {AGENTS_MAX} followed agents")
             return
-        agent = self._agents[source.address] = _Agent(source)
+        agent = self._agents[source.address] = _Agent(source, advice=advice)
         self._nursery.start_soon(self._follow, agent)
 
     async def _follow(self, agent: _Agent) -> None:
@@ -159,7 +166,8 @@ class Discovery:
             self._on_silence(agent)
         elif agent.life == "absent" and agent.problem != str(error):
             agent.problem = str(error)
-            self._notify(f"cannot follow {agent.source.address}: {error}")
+            advice = f"; {agent.advice}" if agent.advice and not error.is_gone else ""
+            self._notify(f"cannot follow {agent.source.address}: {error}{advice}")
 
     def _on_connected(self, agent: _Agent, snapshot: Snapshot) -> None:
         agent.is_connected = True
@@ -192,7 +200,7 @@ class Discovery:
             self._servers.update(dict.fromkeys(member.servers, member.name))
             is_reachable = member.status == "alive" and member.host
             if self._finds_others and is_reachable and member.name not in followed:
-                self._add(agent.source.at(member.host))
+                self._add(agent.source.at(member.host), self._advice)
 
     def _observe(self, agent: _Agent, snapshot: Snapshot) -> None:
         self._observer.saw_snapshot(agent.heard_at, agent.name, self._names.in_snapshot(snapshot))

@@ -47,7 +47,7 @@ class HttpSource(ABC):
     """The requests that all sources with an HTTP API share; see `Source`.
 
     Args:
-        http: The client shared by all agents, configured with the token and TLS settings.
+        http: The client shared by all agents, with the TLS settings. See `send_secrets`.
         address: `http://host:port` or `https://host:port`.
     """
 
@@ -82,9 +82,9 @@ class HttpSource(ABC):
         try:
             response = await self._http.get(self.address + path)
         except httpx.HTTPError as error:
-            raise _connection_error(error) from None
+            raise connection_error(error) from None
         if response.status_code != httpx.codes.OK:
-            raise _refusal(response)
+            raise refusal(response)
         return _parsed(response.content, parse)
 
     @asynccontextmanager
@@ -94,10 +94,10 @@ class HttpSource(ABC):
             async with self._http.stream("GET", self.address + path, timeout=timeout) as response:
                 if response.status_code != httpx.codes.OK:
                     await response.aread()
-                    raise _refusal(response)
+                    raise refusal(response)
                 yield response
         except httpx.HTTPError as error:
-            raise _connection_error(error) from None
+            raise connection_error(error) from None
 
 
 class AgentSource(HttpSource):
@@ -274,15 +274,6 @@ class ConsulSource(HttpSource):
         return agent
 
 
-async def is_consul(http: httpx.AsyncClient, address: str) -> bool:
-    """Return whether the agent is Consul, which lists members in an array instead of an object."""
-    try:
-        response = await http.get(f"{address}/v1/agent/members")
-    except httpx.HTTPError:
-        return False
-    return response.content.lstrip().startswith(b"[")
-
-
 class _LineBuffer:
     """Splits a stream of events or of a log into lines of limited length."""
 
@@ -324,12 +315,14 @@ def not_an_agent(error: Exception) -> Unavailable:
     return Unavailable(f"unexpected response ({error}); is this an agent?")
 
 
-def _connection_error(error: httpx.HTTPError) -> Unavailable:
+def connection_error(error: httpx.HTTPError) -> Unavailable:
+    """Return the error for a request that got no response."""
     text = " ".join(str(error).split()) or type(error).__name__
     is_gone = isinstance(error, httpx.ConnectError)
     return Unavailable(f"cannot connect ({text})" if is_gone else text, is_gone=is_gone)
 
 
-def _refusal(response: httpx.Response) -> Unavailable:
+def refusal(response: httpx.Response) -> Unavailable:
+    """Return the error for an unwanted response, with its status and the start of its text."""
     text = " ".join(response.text.split())[:ERROR_CHARACTERS_MAX]
     return Unavailable(f"{response.status_code} {text}", status=response.status_code)

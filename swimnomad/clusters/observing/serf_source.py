@@ -22,6 +22,7 @@ from swimnomad.clusters.observing.source import (
     Snapshot,
     Unavailable,
 )
+from swimnomad.clusters.recipients import Recipients
 from swimnomad.live.runtime.nurseries import plain_nursery
 
 _CONNECTED: Final = "agent.ipc: Accepted client: "
@@ -35,14 +36,18 @@ class SerfSource:
     Args:
         rpc_address: The agent's RPC address, `host:port`.
         key: The RPC auth token (`-rpc-auth`), or empty.
+        recipients: The agents that get the token, as URLs from `serf_url`. The default is this one.
     """
 
     reads_log = True
 
-    def __init__(self, rpc_address: Address, key: str = "") -> None:
+    def __init__(
+        self, rpc_address: Address, key: str = "", recipients: Recipients | None = None
+    ) -> None:
         self.address = f"serf at {rpc_address}"
         self._rpc_address = rpc_address
         self._key = key
+        self._recipients = recipients or Recipients(lambda: [serf_url(rpc_address)])
         self._name = ""
 
     @asynccontextmanager
@@ -68,7 +73,7 @@ class SerfSource:
         return {}
 
     def at(self, host: str) -> SerfSource:
-        return SerfSource(Address(host, self._rpc_address.port), self._key)
+        return SerfSource(Address(host, self._rpc_address.port), self._key, self._recipients)
 
     @asynccontextmanager
     async def _connected(self) -> AsyncIterator[SerfConnection]:
@@ -82,7 +87,7 @@ class SerfSource:
         async with stream:
             connection = SerfConnection(stream)
             await connection.ask("handshake", has_body=False, Version=1)
-            if self._key:
+            if self._key and self._recipients.include(serf_url(self._rpc_address)):
                 await connection.ask("auth", has_body=False, AuthKey=self._key)
             yield connection
 
@@ -109,6 +114,11 @@ class SerfSource:
                 if (score := _health_in(record)) != health:
                     health = score
                     yield stamped(AgentEvent("health-changed", score=score))
+
+
+def serf_url(rpc_address: Address) -> str:
+    """Return an RPC address in the form in which `Recipients` compares addresses."""
+    return f"serf://{rpc_address}"
 
 
 async def _request_heartbeats(connection: SerfConnection) -> None:

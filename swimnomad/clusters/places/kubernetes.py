@@ -53,7 +53,7 @@ async def open_kubernetes(
     await inventory.find_cluster(target[2] or "", program.definition if program else None)
     if inventory.product.api is None:
         raise UsageError(f"{inventory.product.title} has no HTTP API that swimnomad can read")
-    return KubernetesPlace(options.target, inventory)
+    return KubernetesPlace(options.target, inventory, trusts_members=options.trust_members)
 
 
 class KubernetesPlace(Place):
@@ -64,13 +64,19 @@ class KubernetesPlace(Place):
 
     reads_views = True
 
-    def __init__(self, target: str, inventory: Inventory) -> None:
+    def __init__(self, target: str, inventory: Inventory, *, trusts_members: bool = False) -> None:
         self.inventory = inventory
         title = f"{inventory.product.title} in the namespace {inventory.kubectl.namespace}"
         super().__init__(title, target, ())
         self.notes = inventory.notes
-        self._tunnels = PodTunnels(inventory.kubectl, self._list_pods)
-        self._reader = StateReader(inventory.product, {}, finds_others=False, tunnels=self._tunnels)
+        self._tunnels = PodTunnels(inventory.kubectl, self._list_pods, inventory.selected)
+        self._reader = StateReader(
+            inventory.product,
+            {},
+            finds_others=False,
+            trusts_members=trusts_members,
+            tunnels=self._tunnels,
+        )
         self._read_at = -math.inf
         self._pods: dict[str, PodFacts] = {}
         self._sample: list[PodFacts] = []

@@ -4,7 +4,7 @@ Any member can announce any address, so these rules apply to every request:
 
 - It is a GET of a path that the product's definition lists, and no redirect is followed.
 - No link-local address is contacted, since cloud metadata services are there.
-- Secrets go only to the user's own targets, and to members that the cluster's CA vouches for.
+- Secrets go only to their `Recipients`.
 - The size of the reply and the time for it are bounded.
 """
 
@@ -23,8 +23,10 @@ import httpx
 import trio
 
 from swimnomad.base.api_addresses import is_url
+from swimnomad.base.names import is_loopback
 from swimnomad.base.redaction import redact
 from swimnomad.clusters.api import read_all
+from swimnomad.clusters.recipients import WITHHELD, Recipients
 from swimnomad.clusters.state.credentials import Credentials
 from swimnomad.errors import MalformedMessage, SwimnomadError, UsageError
 from swimnomad.live.tls.failures import NOT_TLS, describe_failure, is_refusal, tls_error_in
@@ -74,6 +76,10 @@ class Tunnels(Protocol):
         """Return the name of each node that exists now, by the URL of its API."""
         ...
 
+    def named_targets(self) -> Collection[str]:
+        """Return the URLs of the latest targets that belong to what the user has named."""
+        ...
+
     def route(self, url: str) -> AbstractAsyncContextManager[str]:
         """Yield a URL that leads to one of the targets, or raise `NoReply`."""
         ...
@@ -107,13 +113,6 @@ def _ip_address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address:
     return getattr(address, "ipv4_mapped", None) or address
 
 
-def _is_loopback(host: str) -> bool:
-    try:
-        return _ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
-
-
 def why_not_contacted(host: str, announcer: str) -> str:
     """Return why a host that a node has announced must not be contacted; empty if it may be.
 
@@ -129,7 +128,7 @@ def why_not_contacted(host: str, announcer: str) -> str:
         return "its address is link-local"
     if address.is_unspecified or address.is_multicast:
         return "its address is not that of one host"
-    if address.is_loopback and not _is_loopback(httpx.URL(announcer).host):
+    if address.is_loopback and not is_loopback(httpx.URL(announcer).host):
         return "its address is the loopback address of another machine"
     return ""
 
@@ -152,7 +151,7 @@ class Access:
         product: The product, which must have an API.
         given: The addresses that the user has named.
         trusts_members: Whether all other addresses get the secrets too.
-        tunnels: Port-forwards to the nodes. Their addresses are trusted like those in `given`.
+        tunnels: Port-forwards to the nodes. Their named targets replace `given`.
     """
 
     def __init__(
@@ -165,16 +164,22 @@ class Access:
     ) -> None:
         assert product.api is not None
         self._api = product.api
-        self._given, self._trusts_members = given, trusts_members or tunnels is not None
-        self._tunnels = tunnels
+        self._given, self._tunnels = given, tunnels
         self.credentials = Credentials(product)
+        named = tunnels.named_targets if tunnels else lambda: given
+        self.recipients = Recipients(named, self.credentials.trust, trusts_members)
         self._verified_names: dict[str, str] = {}
         self._hung: set[str] = set()
 
-    def is_trusted(self, url: str) -> bool:
-        """Return whether requests to an address carry the secrets."""
-        is_verified = url.startswith("https:") and self.credentials.has_private_ca
-        return url in self._given or is_verified or self._trusts_members
+    @property
+    def why_withheld(self) -> str:
+        """Why a node that is not a recipient got no token, and the remedy."""
+        remedy = (
+            "name its workload, as in k8s:NAMESPACE/WORKLOAD"
+            if self._tunnels
+            else "pass its address yourself"
+        )
+        return f"{WITHHELD}; {remedy}, or add --trust-members"
 
     async def get(
         self,
@@ -197,7 +202,7 @@ class Access:
                 node does not count as hung.
         """
         assert path in self._api.paths or f"{path.rpartition('=')[0]}=" in self._api.paths
-        secrets = self.credentials.headers if self.is_trusted(url) else {}
+        secrets = self.credentials.headers if self.recipients.include(url) else {}
         patience = SILENCE_TIME if may_block or url in self._hung else FIRST_SILENCE_TIME
         if is_stream:
             patience = STREAM_SILENCE_TIME
@@ -243,7 +248,7 @@ class Access:
         names = [self.credentials.trust.server_name or httpx.URL(url).host]
         if self._tunnels:  # The products' tools put this name into every certificate.
             names.append("localhost")
-        elif url not in self._given and pool.isascii() and self.credentials.has_private_ca:
+        elif url not in self._given and pool.isascii() and self.credentials.trust.has_private_ca:
             names += [name.format(pool=pool) for name in self._api.certificate_names if pool]
         return names
 

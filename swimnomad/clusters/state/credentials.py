@@ -65,11 +65,6 @@ class Credentials:
             _value(variables.ca_path),
         )
 
-    @property
-    def has_private_ca(self) -> bool:
-        """Whether a certificate that verifies shows that its holder belongs to the cluster."""
-        return bool(self.trust.ca_cert or self.trust.ca_path) and not self.trust.skip_verify
-
     @cached_property
     def context(self) -> ssl.SSLContext:
         """The TLS context."""

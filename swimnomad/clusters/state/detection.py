@@ -100,7 +100,7 @@ async def _has_fingerprint(product: Product, url: str) -> bool:
     access, variables = Access(product, [url]), product.api.variables
     with_password = _is_in_variable(url, variables.address)
     targets = []
-    for path, pattern in product.api.fingerprints.items():
+    for path in product.api.fingerprints:
         reply = await access.get_fingerprint(url, path, with_password=with_password)
         if _NEEDS_TLS.search(reply.body):
             raise NoReply("answered", "it expects TLS; use https://")
@@ -108,7 +108,7 @@ async def _has_fingerprint(product: Product, url: str) -> bool:
             raise NoReply("answered", _password_problem(product, was_sent=with_password))
         if target := access.redirect_target(reply):  # Its body may quote the path.
             targets.append(target.removesuffix(path.partition("?")[0]) or target)
-        elif reply.status != HTTPStatus.NOT_FOUND and re.search(pattern.encode(), reply.body):
+        elif product.api.is_fingerprint(path, reply.status, reply.body):
             return True
     if len(targets) == len(product.api.fingerprints):
         advice = "redirects are not followed, so pass the address of the API itself"

@@ -457,9 +457,6 @@ class NodeRequests:
         credentials = self._access.credentials
         if is_denied and credentials.token_variable and not credentials.token:
             problem = f"{credentials.token_variable} is not set"
-        elif is_denied and credentials.token and not self._access.is_trusted(self._url):
-            problem = (
-                "the token was not sent to an address that only a member has announced; pass the"
-                " address yourself, or add --trust-members"
-            )
+        elif is_denied and credentials.token and not self._access.recipients.include(self._url):
+            problem = self._access.why_withheld
         self.gaps.append(Gap(path, problem, self._api.paths[path] if is_denied else ""))

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Awaitable, Callable, Mapping
+from http import HTTPStatus
 from typing import NamedTuple, Protocol, TypeVar
 
 from swimnomad.base.names import Value
@@ -115,3 +117,8 @@ class StateApi(Value, frozen=True, kw_only=True, eq=False):
     """Why a live member may refuse connections to its API."""
     tools: RaftTools | None = None
     """None if the product has no Raft."""
+
+    def is_fingerprint(self, path: str, status: int, body: bytes) -> bool:
+        """Return whether the reply to one of the `fingerprints` shows that this is the product."""
+        pattern = self.fingerprints[path].encode()
+        return status != HTTPStatus.NOT_FOUND and re.search(pattern, body) is not None

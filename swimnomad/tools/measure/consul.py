@@ -6,8 +6,11 @@ import httpx
 import msgspec
 
 from swimnomad.base.names import Value
+from swimnomad.clusters.observing.agent_tokens import AgentTokens, authorize
 from swimnomad.clusters.observing.http_sources import not_an_agent
 from swimnomad.clusters.observing.source import Unavailable
+from swimnomad.clusters.recipients import Recipients
+from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.protocol.serf.coordinates import Coordinate
 from swimnomad.tools.measure.agents import AgentEstimates, Estimates, estimates_between
 
@@ -56,22 +59,19 @@ def read_consul(document: object) -> Estimates:
 
 
 class HttpEstimates:
-    """A Consul or swimnomad agent as a source of coordinates; the response shows which it is."""
+    """A Consul or swimnomad agent as a source of coordinates. It gets its product's token."""
 
-    def __init__(self, http: httpx.AsyncClient, address: str, consul_token: str = "") -> None:
+    def __init__(self, http: httpx.AsyncClient, address: str, tokens: AgentTokens) -> None:
         self.address = address
-        self._http = http
-        self._headers = {b"X-Consul-Token": consul_token.encode()} if consul_token else {}
+        self._http, self._tokens = http, tokens
 
     async def estimate(self) -> Estimates:
         """Fetch the estimates."""
-        try:
+        recipients = Recipients(lambda: [self.address])
+        if await authorize(self._http, self.address, self._tokens, recipients) is SWIMNOMAD:
             return await AgentEstimates(self._http, self.address).estimate()
-        except Unavailable as error:
-            if error.status != httpx.codes.NOT_FOUND:
-                raise
         try:
-            response = await self._http.get(self.address + NODES_PATH, headers=self._headers)
+            response = await self._http.get(self.address + NODES_PATH)
             if response.status_code == httpx.codes.OK:
                 return read_consul(msgspec.json.decode(response.content))
         except (httpx.HTTPError, msgspec.DecodeError, UnicodeDecodeError) as error:

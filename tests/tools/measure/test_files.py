@@ -9,6 +9,7 @@ import httpx
 import pytest
 
 from swimnomad.base.faults import Latency
+from swimnomad.clusters.observing.agent_tokens import AgentTokens
 from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.errors import UsageError
 from swimnomad.live.hosts.isolation import sandboxed
@@ -169,21 +170,29 @@ def test_consul_coordinates_are_compared_only_within_a_pool():
     assert (len(wan.trips), wan.regions["app-1"]) == (3, "eu")
 
 
-async def test_consul_is_recognized_by_its_endpoint():
+async def test_consul_is_recognized_and_gets_only_its_own_token():
     def consul(request):
-        if request.url.path != "/v1/coordinate/nodes" or request.url.host != "consul":
-            return httpx.Response(404)
-        if request.headers.get("X-Consul-Token") != "secret":
-            return httpx.Response(403, text="ACL not found")
-        return httpx.Response(200, content=NODES.read_bytes())
+        assert "X-Nomad-Token" not in request.headers or request.url.host == "nomad"
+        assert "X-Consul-Token" not in request.headers or request.url.host == "consul"
+        match request.url.host, request.url.path:
+            case "nomad", "/v1/agent/health":
+                return httpx.Response(200, json={"client": {}})
+            case "consul", "/v1/agent/members":
+                return httpx.Response(200, json=[])
+            case "consul", "/v1/coordinate/nodes":
+                if request.headers.get("X-Consul-Token") != "secret":
+                    return httpx.Response(403, text="ACL not found")
+                return httpx.Response(200, content=NODES.read_bytes())
+        return httpx.Response(404)
 
+    tokens = AgentTokens(nomad="other", consul="secret")
     async with httpx.AsyncClient(transport=httpx.MockTransport(consul)) as http:
-        found = await HttpEstimates(http, "http://consul", "secret").estimate()
-        assert list(found.trips.values()) == pytest.approx([0.00202] * 3, rel=0.001)
         with pytest.raises(Unavailable, match="403 ACL not found"):
-            await HttpEstimates(http, "http://consul").estimate()
+            await HttpEstimates(http, "http://consul", AgentTokens()).estimate()
+        found = await HttpEstimates(http, "http://consul", tokens).estimate()
+        assert list(found.trips.values()) == pytest.approx([0.00202] * 3, rel=0.001)
         with pytest.raises(Unavailable, match="serves no coordinates"):
-            await HttpEstimates(http, "http://nomad").estimate()
+            await HttpEstimates(http, "http://nomad", tokens).estimate()
 
 
 @pytest.mark.real_clock

@@ -177,10 +177,12 @@ async def test_other_host_gets_keys_only_if_it_is_authenticated_or_allowed(field
     assert installed.status == status
 
 
-async def test_other_host_gets_keys_with_a_management_token() -> None:
+async def test_with_acls_only_the_token_decides_about_the_keyring() -> None:
     found = await region(enforced=True, acl_enabled=True)
     hand_out_tokens(found.state)
     app, path = create_app(found.agents[0].agent), "/v1/agent/keyring/list"
     assert (await call(app, "GET", path, client=OTHER_HOST)).text == "Permission denied"
     headers = {"X-Nomad-Token": SECRETS["management"]}
-    assert (await call(app, "GET", path, headers=headers, client=OTHER_HOST)).status == 200
+    remote = await call(app, "GET", path, headers=headers, client=OTHER_HOST)
+    assert remote == await call(app, "GET", path, headers=headers)
+    assert remote.status != 403

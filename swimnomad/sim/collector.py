@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 
 NEW_OBJECTS = 20_000
@@ -20,8 +20,8 @@ BACKLOG_MAX = 100_000
 class _State(threading.local):
     blocks = 0
     """Number of enclosing `collected_rarely` blocks."""
-    at_end: Callable[[], None] | None = None
-    """What to call when the outermost one ends; None unless collections are postponed."""
+    is_postponing = False
+    """Whether collections are postponed until the outermost one ends."""
     backlog = 0
 
 
@@ -39,14 +39,13 @@ def collected_rarely() -> Iterator[None]:
         yield
     finally:
         _state.blocks -= 1
-        if not _state.blocks and (at_end := _state.at_end):
-            _state.at_end = None
-            at_end()
+        if not _state.blocks and _state.is_postponing:
+            _state.is_postponing = False
             _state.backlog += gc.get_count()[0]
             # This moves everything to the oldest generation, which the caller's code rarely visits.
             gc.freeze()
             gc.unfreeze()
-        if _state.at_end is None:
+        if not _state.is_postponing:
             gc.set_threshold(*before)
 
 
@@ -58,22 +57,19 @@ def collect_in_short_pauses() -> None:
     gc.set_threshold(NEW_OBJECTS, 2, 5 * OLDER_ROUNDS)
 
 
-def postpone_collections(set_up: Callable[[], Callable[[], None]]) -> bool:
+def postpone_collections() -> bool:
     """Stop automatic collections until the outermost `collected_rarely` block ends.
 
     They run an application's finalizers, at moments that would depend on unrelated allocations.
 
-    Args:
-        set_up: Called once for that block. It returns the function to call at its end.
-
     Returns:
         False if there is no such block.
     """
-    if _state.at_end is not None:
+    if _state.is_postponing:
         return True
     if not _state.blocks:
         return False
-    _state.at_end = set_up()
+    _state.is_postponing = True
     if gc.get_threshold()[0]:
         gc.set_threshold(POSTPONED_MAX)
     return True

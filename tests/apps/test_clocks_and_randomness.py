@@ -3,7 +3,6 @@
 import asyncio
 import os
 import pickle
-import queue
 import random
 import secrets
 import socket
@@ -24,6 +23,8 @@ import trio
 import swimnomad
 from swimnomad import ExpectationFailed, Simulation
 from swimnomad.errors import UsageError
+from swimnomad.sim.app.confinement import UNCONFINED_VARIABLE
+from swimnomad.sim.app.scheduler import Gate
 from tests.apps.support import value_of
 
 START = datetime(2025, 1, 1, tzinfo=UTC).timestamp()
@@ -103,19 +104,21 @@ def test_randomness_depends_only_on_the_seed_the_node_and_the_start(sample):
 
 
 def test_nothing_leaks_into_the_test_or_another_thread():
-    requests, replies = queue.SimpleQueue(), queue.SimpleQueue()
+    asked, answered, replies = Gate(), Gate(), []
 
     def observe():
         return time.time(), datetime.now(UTC).timestamp(), monotonic()
 
     def serve():
-        requests.get()
-        replies.put(observe())
+        asked.wait()
+        replies.append(observe())
+        answered.open()
 
     async def main():
         random.seed(1)
-        requests.put(None)
-        return replies.get()  # The other thread runs during this turn.
+        asked.open()
+        answered.wait()  # A gate blocks for real, so the other thread runs during this turn.
+        return replies[0]
 
     before, state = observe(), random.getstate()
     threading.Thread(target=serve).start()
@@ -125,7 +128,8 @@ def test_nothing_leaks_into_the_test_or_another_thread():
     assert pickle.loads(pickle.dumps(monotonic)) is monotonic
 
 
-def test_simulation_refuses_a_second_thread_and_continues_on_its_own():
+def test_unconfined_simulation_refuses_a_second_thread_and_continues_on_its_own(monkeypatch):
+    monkeypatch.setenv(UNCONFINED_VARIABLE, "1")
     ticks = []
 
     async def main(_):

@@ -305,7 +305,8 @@ def test_built_in_scenario_runs_on_a_program_with_a_member_list(cli, example):
         source = """
             import sys, swimnomad
             name, address, *seeds = sys.argv[1:]
-            swimnomad.join(seeds, name=name, bind=address, profile="local").start()
+            options = {"profile": "local", "allow_unencrypted": True}
+            swimnomad.join(seeds, name=name, bind=address, **options).start()
         """
         path = Path("program.yaml")
         path.write_text(json.dumps(program(source, "{name}", "{address}", "{seed}")))

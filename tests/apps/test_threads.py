@@ -1,8 +1,6 @@
 """Threads, locks and thread pools in an `app`, whose nodes share their global variables."""
 
 import asyncio
-import ctypes
-import os
 import queue
 import socket
 import threading
@@ -158,23 +156,3 @@ def test_closing_a_simulation_ends_its_threads(library):
         sim.kill("node-1", at="1s")
         assert [thread.name for thread in threading.enumerate()].count("simulated") == 2
     assert "simulated" not in [thread.name for thread in threading.enumerate()]
-
-
-@pytest.mark.live
-@pytest.mark.needs("namespaces")
-def test_c_code_does_not_reach_the_real_loopback():
-    async def connect():
-        descriptor = libc.socket(socket.AF_INET, socket.SOCK_STREAM, 0)
-        try:
-            return libc.connect(descriptor, address, len(address))
-        finally:
-            os.close(descriptor)
-
-    if os.geteuid():
-        pytest.skip("only root can move a thread to another network namespace and back")
-    libc = ctypes.CDLL(None)
-    with socket.create_server(("127.0.0.1", 0)) as real:
-        port = real.getsockname()[1].to_bytes(2)
-        address = bytes(ctypes.c_ushort(socket.AF_INET)) + port + bytes([127, 0, 0, 1]) + bytes(8)
-        assert value_of(connect) == -1
-        socket.create_connection(real.getsockname()).close()

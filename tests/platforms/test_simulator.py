@@ -10,6 +10,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from swimnomad.sim.app.confinement import UNCONFINED_VARIABLE
 from swimnomad.testing import running_cluster
 
 TESTS = Path(__file__).resolve().parent.parent
@@ -184,6 +185,17 @@ assert not any(main([name, "--help"]) for name in LINES)
     machine.python("-c", code)
 
 
+REFUSED_APP = """
+import swimnomad
+from swimnomad.errors import UsageError
+
+async def main(name): ...
+
+try:
+    swimnomad.Simulation(1, app=main)
+except UsageError as error:
+    print(error)
+"""
 APP = """
 import select, anyio, trio, swimnomad
 del select.epoll  # trio has chosen its I/O manager, but the simulator has to replace it.
@@ -202,4 +214,6 @@ print(*connected, sim.result().notes[2:])
 
 
 def test_app_runs_without_epoll(macos):
+    assert UNCONFINED_VARIABLE in macos.python("-c", REFUSED_APP)
+    macos.environment[UNCONFINED_VARIABLE] = "1"
     assert macos.python("-c", APP) == "asyncio trio ()\n"

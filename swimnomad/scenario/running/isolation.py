@@ -20,6 +20,7 @@ import outcome
 from swimnomad.base.children import exit_text
 from swimnomad.errors import OperationError
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.sim.app.confinement import confine_thread, is_unconfined_allowed
 from swimnomad.sim.app.installation import is_installed
 
 T = TypeVar("T")
@@ -71,6 +72,8 @@ def isolated(cluster: ScenarioCluster, run: Callable[[], T], *, preloads: bool =
 def _answer(run: Callable[[], object], descriptor: int) -> NoReturn:
     status = 1
     try:
+        if not is_unconfined_allowed():
+            confine_thread()  # This child ends with the run, so its app needs no thread of its own.
         before = set(sys.modules)
         ending = outcome.capture(run)
         modules = [

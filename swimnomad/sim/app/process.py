@@ -24,7 +24,7 @@ from swimnomad.sim.app.scheduler import Scheduler
 from swimnomad.sim.app.signals import Signals
 from swimnomad.sim.app.tracebacks import TaskSampler, traceback_to
 from swimnomad.sim.app.turns import Exit, Fail, Note, Turn, Wakeup
-from swimnomad.sim.app.watchdog import Hang, raise_hang_in, watchdog
+from swimnomad.sim.app.watchdog import Hang, raise_in, watchdog
 
 FIRST_PID = 5_000_000
 """Higher than any process ID on Linux, so that no real process is meant by mistake."""
@@ -227,7 +227,7 @@ class Process(ABC):
         """Interrupt the current thread. The watchdog calls this on the simulator's thread."""
         if worker := watchdog.worker:
             self.fail(Hang().with_traceback(traceback_to(sys._current_frames().get(worker))))
-            raise_hang_in(worker)
+            raise_in(worker, Hang)
         elif self._has_hung and self.scheduler.current is not None:
             self.scheduler.halt()  # It has caught the exception, so it must never run again.
         self.fail(Hang().with_traceback(traceback_to(sys._getframe())))

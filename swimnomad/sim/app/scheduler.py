@@ -201,7 +201,7 @@ class Scheduler:
                 self.threads.remove(thread)
 
     def _run_real(self, thread: SimulatedThread, real: threading.Thread) -> None:
-        watchdog.worker = real.ident
+        outer_worker, watchdog.worker = watchdog.worker, real.ident
         thread.gate.open()
         try:
             while not self._returned.wait(1):  # The watchdog cannot end a longer wait.
@@ -210,7 +210,7 @@ class Scheduler:
             self.is_stopped = self._has_lost_thread = True  # The thread may still be running.
             raise
         finally:
-            watchdog.worker = None
+            watchdog.worker = outer_worker
         if thread.is_done:
             threading.Thread.join(real)  # Its thread-local objects may have finalizers.
 

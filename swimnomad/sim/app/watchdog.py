@@ -38,7 +38,7 @@ class Watchdog:
 
     Attributes:
         turn: The thread of the current turn, and the function to call in it if it hangs.
-        worker: The simulated thread that it is waiting for, if any.
+        worker: The application's thread that it is waiting for, if any.
     """
 
     __slots__ = ("_hung", "_is_running", "_is_used", "_lock", "turn", "worker")
@@ -95,7 +95,8 @@ class Watchdog:
         if is_main and _SIGNAL is not None and signal.getsignal(_SIGNAL) == self._on_signal:
             signal.pthread_kill(thread, _SIGNAL)  # This also ends a system call.
         elif self.turn is self._hung:
-            raise_hang_in(thread)
+            for hung in filter(None, (self.worker, thread)):
+                raise_in(hung, Hang)
 
     def _on_signal(self, *_: object) -> None:
         if self.turn is not None and self.turn is self._hung:
@@ -106,9 +107,16 @@ class Watchdog:
         self._lock, self._is_running = _thread.allocate_lock(), False
 
 
-def raise_hang_in(thread: int) -> None:
-    """Raise `Hang` in another thread, as soon as that runs Python code."""
-    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(Hang))
+def raise_in(thread: int, error: type[BaseException]) -> None:
+    """Raise an exception in another thread, as soon as that runs Python code."""
+    set_exception = ctypes.pythonapi.PyThreadState_SetAsyncExc
+    set_exception(ctypes.c_ulong(thread), ctypes.py_object(error))
+    # Before Python 3.13, the whole interpreter stays interrupted until some thread has raised such
+    # an exception, and traced code makes no progress. A thread that is blocked never raises it.
+    with suppress(InterruptedError):
+        set_exception(ctypes.c_ulong(threading.get_ident()), ctypes.py_object(InterruptedError))
+        while True:
+            pass
 
 
 def _cpu_seconds(thread: int) -> float:

@@ -17,7 +17,7 @@ from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.backends.sim.application import Application, NodeStart
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.sim.app.confinement import empty_namespace
+from swimnomad.sim.app.function.confined_thread import ConfinedThread
 from swimnomad.sim.app.function.environment import install_environment
 from swimnomad.sim.app.function.loop_state import thread_locals
 from swimnomad.sim.app.function.output import CapturedStream
@@ -50,10 +50,30 @@ class FunctionApp(Application):
         super().__init__(is_recorded=is_recorded)
         install_hooks()
         install_environment()
+        self._member_numbers: dict[str, Iterator[int]] = {}
+        self._thread = ConfinedThread()
+        try:
+            self._function = self._load(cluster, main, members)
+        except BaseException:
+            self._thread.stop()
+            raise
+        self.has_members = self._function.members is not None
+
+    def close(self) -> None:
+        if not self.is_closed:
+            super().close()
+            self._thread.stop()
+
+    def _load(
+        self, cluster: ScenarioCluster, main: Main | None, members: Members | None
+    ) -> AppFunction:
         directories = [os.path.abspath(cluster.app_dir), os.getcwd()]
         names = ["" if main else cluster.app, "" if members else cluster.app_members]
-        imported = _import(
-            list(filter(None, names)), directories, is_new_copy=not (main or members)
+        # Top-level code is confined too, or it could open a connection that the nodes then use.
+        imported = self._thread.call(
+            partial(
+                _import, list(filter(None, names)), directories, is_new_copy=not (main or members)
+            )
         )
         main, members = main or imported[cluster.app], members or imported.get(cluster.app_members)
         if not any(map(inspect.iscoroutinefunction, (main, type(main).__call__))):
@@ -61,20 +81,19 @@ class FunctionApp(Application):
         if cluster.app_members and (not callable(members) or inspect.iscoroutinefunction(members)):
             raise ConfigError(f"members: expected a plain function, got {members!r:.80}")
         library = cluster.app_loop or _library_of(main)
-        self._function = AppFunction(main, library, members, directories if imported else ())
-        self.has_members = members is not None
-        self._member_numbers: dict[str, Iterator[int]] = {}
+        return AppFunction(main, library, members, directories if imported else (), self._thread)
 
     def _start(self, start: NodeStart) -> FunctionProcess:
         numbers = self._member_numbers.setdefault(start.name, count(1))
-        return FunctionProcess(self._function, start.name, start.seed, numbers)
+        return self._thread.call(
+            partial(FunctionProcess, self._function, start.name, start.seed, numbers)
+        )
 
 
 def prepare_interpreter() -> None:
     """Do the work that is needed once in each interpreter, so that forked runs inherit it."""
     install_hooks()
     thread_locals()
-    empty_namespace()
 
 
 def _import(names: list[str], directories: list[str], *, is_new_copy: bool) -> dict[str, Any]:

@@ -8,7 +8,9 @@ import math
 import re
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import count
 
 import trio
@@ -16,8 +18,9 @@ import trio
 from swimnomad.errors import UsageError
 from swimnomad.live.embed.options import MemberOptions
 from swimnomad.live.embed.thread import simulated
-from swimnomad.sim.app.confinement import enter_empty_network
+from swimnomad.sim.app.confinement import is_thread_confined
 from swimnomad.sim.app.function.asyncio_main import AsyncioMain
+from swimnomad.sim.app.function.confined_thread import ConfinedThread
 from swimnomad.sim.app.function.loop_state import LoopState
 from swimnomad.sim.app.function.output import OutputCapture
 from swimnomad.sim.app.function.session import SimulatedMember
@@ -25,6 +28,7 @@ from swimnomad.sim.app.function.trio_main import TrioMain
 from swimnomad.sim.app.member_list import POLL_INTERVAL, Members, MembersListed, read_members
 from swimnomad.sim.app.process import Process, running
 from swimnomad.sim.app.turns import Exit, Turn, Wakeup
+from swimnomad.sim.app.watchdog import Hang, watchdog
 from swimnomad.sim.collector import collected_rarely, postpone_collections
 
 TURNS_PER_COLLECTION = 20_000
@@ -46,12 +50,15 @@ class AppFunction:
     library: str
     members: Members | None
     import_path: Sequence[str]
+    thread: ConfinedThread
     turns: Iterator[int] = field(default_factory=lambda: count(1))
     has_threads: bool = False
 
 
 class FunctionProcess(Process):
     """A process in the simulator's interpreter. Its `finally` blocks run only in `close`.
+
+    It must be created on the thread of its function. The simulator's thread calls its methods.
 
     Args:
         function: What it runs.
@@ -73,13 +80,14 @@ class FunctionProcess(Process):
         self._listed = MembersListed({})
         self.output, self._loop_state = OutputCapture(self.emit), LoopState()
         self._is_interrupted = self._has_returned = False
-        self._thread = threading.get_ident()
+        self._caller = threading.get_ident()
+        """The thread that waits for the current turn."""
         self._runner = (TrioMain if function.library == "trio" else AsyncioMain)(self, self._call)
 
     # The interface to the simulator.
 
     def take_turn(self, wakeup: Wakeup) -> Turn:
-        if not postpone_collections(enter_empty_network):
+        if not postpone_collections():
             with collected_rarely():
                 return self.take_turn(wakeup)
         if next(self._function.turns) % TURNS_PER_COLLECTION == 0:
@@ -95,9 +103,9 @@ class FunctionProcess(Process):
     def close(self) -> None:
         """Unwind the tasks and threads without effects."""
         self._turn, self.on_wake = Turn(0.0, 0.0), lambda: None
-        if threading.get_ident() == self._thread:  # The garbage collector may call this anywhere.
+        if self._function.thread.is_available:
             with collected_rarely():
-                postpone_collections(enter_empty_network)
+                postpone_collections()
                 self._inside(self._unwind, Wakeup(0.0, (), (), {}, must_leave=True))
         while self.finalizers:
             self.finalizers.popitem()[1]()
@@ -161,19 +169,34 @@ class FunctionProcess(Process):
                 raise
             self.fail(error)
 
+    def restart_watchdog(self) -> None:
+        watchdog.watch(self._caller, self._stop_hang)
+
     def _inside(self, function: Callable[[Wakeup], None], wakeup: Wakeup) -> None:
-        """Also make the process the one that `join`, asyncio, trio and `print` find."""
-        with _ONE_AT_A_TIME[0]:
-            outer = simulated.process
-            self._loop_state.swap()
+        """Also move to the application's thread, and capture what it prints."""
+        self._caller, outer_turn = threading.get_ident(), watchdog.turn
+        # On a confined thread, the garbage collector may close this during another run's turn.
+        with nullcontext() if is_thread_confined() else _ONE_AT_A_TIME[0]:
+            self.restart_watchdog()  # Only the main thread can install its signal handler.
             self.output.start()
             try:
-                simulated.process = self
-                super()._inside(function, wakeup)
+                self._function.thread.call(partial(self._inside_own_loop, function, wakeup))
+            except Hang as hang:
+                self.fail(hang)
             finally:
-                simulated.process = outer
+                watchdog.turn = outer_turn  # A lost thread does not reset it.
                 self.output.stop()
-                self._loop_state.swap()
+
+    def _inside_own_loop(self, function: Callable[[Wakeup], None], wakeup: Wakeup) -> None:
+        """Call a function as the process that the hooks, `join`, asyncio and trio find."""
+        outer = simulated.process
+        self._loop_state.swap()
+        try:
+            simulated.process = self
+            super()._inside(function, wakeup)
+        finally:
+            simulated.process = outer
+            self._loop_state.swap()
 
     def _run_threads(self, wakeup: Wakeup) -> float:
         scheduler = self.scheduler

@@ -154,7 +154,7 @@ def serve_turns(start: Start, channel: Channel) -> None:
     forget_randomness()
     process = ProgramProcess(start)
     with collected_rarely(), suppress(EOFError, ConnectionError):
-        postpone_collections(lambda: lambda: None)
+        postpone_collections()
         while not process.scheduler.is_stopped:
             turn = process.take_turn(channel.receive_wakeup())
             turn.effects = [

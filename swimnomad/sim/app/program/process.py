@@ -22,7 +22,6 @@ SILENCE_MAX = 120.0
 OUTPUT_BYTES_MAX = 1 << 20
 """Output of one turn that is kept."""
 TAIL_LINES = 20
-_UNCONFINED = Note("On this system, nothing keeps C extensions from using the real network.")
 
 
 class ChildProcess:
@@ -54,13 +53,11 @@ class ChildProcess:
             os.close(turns)
         self._channel, self._replies = Channel(incoming, outgoing), select.poll()
         self._replies.register(incoming, select.POLLIN)
-        self._notes = [] if self._template.is_confined else [_UNCONFINED]
 
     def take_turn(self, wakeup: Wakeup) -> Turn:
         self._is_leaving |= wakeup.must_leave
         turn = self._exchange(wakeup)
-        effects, turn.effects = turn.effects, [*self._notes]
-        self._notes = []
+        effects, turn.effects = turn.effects, []
         endings = [one for one in effects if _is_ending(one)]
         if endings and not turn.has_hung:
             self._replies.poll(SILENCE_MAX * 1000)  # Its interpreter flushes and closes its files.

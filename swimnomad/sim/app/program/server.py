@@ -17,7 +17,7 @@ from contextlib import suppress
 from multiprocessing.connection import Connection
 from multiprocessing.reduction import recv_handle
 
-from swimnomad.sim.app.confinement import forbid_sockets
+from swimnomad.sim.app.confinement import confine_process
 from swimnomad.sim.app.hooks.install import install_hooks
 from swimnomad.sim.app.hooks.locks import adopt_locks
 from swimnomad.sim.app.process import Process
@@ -86,7 +86,7 @@ def _prepare(borrowed_paths: Sequence[str]) -> bool:
     faulthandler.enable(2, all_threads=False, **only_python)
     faulthandler.register(signal.SIGSYS, 2, all_threads=False, chain=True)
     gc.freeze()
-    return forbid_sockets()
+    return confine_process()
 
 
 def serve(descriptor: int, borrowed_paths: Sequence[str]) -> None:

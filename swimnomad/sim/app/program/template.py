@@ -18,6 +18,7 @@ from pathlib import Path
 
 from swimnomad.base.texts import printable
 from swimnomad.errors import OperationError, UsageError, error_text
+from swimnomad.sim.app.confinement import is_unconfined_allowed, unconfined_error
 from swimnomad.sim.app.program.messages import Preload, Reap, Start
 
 IDLE_TEMPLATES_MAX = 4
@@ -58,8 +59,8 @@ def _key_of(start: Start) -> object:
 class Template:
     """An interpreter from which the processes of one program are forked.
 
-    Attributes:
-        is_confined: Whether the system keeps its children's C extensions off the network.
+    Raises:
+        UsageError: If it cannot start, or the system cannot keep its C extensions off the network.
     """
 
     def __init__(self, start: Start, *, preloads: bool) -> None:
@@ -77,7 +78,7 @@ class Template:
         assert self._process.stderr is not None
         with self._process.stderr as errors:
             try:
-                self.is_confined: bool = self._control.recv()
+                is_confined: bool = self._control.recv()
             except EOFError:
                 why = errors.read().decode(errors="replace").strip().rpartition("\n")[2]
                 self.close()
@@ -87,6 +88,9 @@ class Template:
             except BaseException:
                 self.close()
                 raise
+        if not (is_confined or is_unconfined_allowed()):
+            self.close()
+            raise unconfined_error()
 
     def suits(self, start: Start) -> bool:
         return self.is_fit and self.key == _key_of(start) and self._agrees(start.environment)

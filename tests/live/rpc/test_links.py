@@ -132,7 +132,7 @@ async def test_closed_session_is_removed() -> None:
     async with world() as one:
         link = one.link
         nodes = NodeLinks()
-        nodes.note(NODE, link)
+        nodes.note(NODE, "secret", link)
         assert nodes.newest(NODE) is link
         one.sessions.dialler.end()
         await one.sessions.acceptor.ended.wait()
@@ -143,7 +143,7 @@ async def test_closed_session_is_removed() -> None:
         assert not link.is_open
         assert one.links.link_of(one.peer) is None
         nodes.forget(link)
-        nodes.note(NODE, link)  # registration completes after the connection closed
+        nodes.note(NODE, "secret", link)  # registration completes after the connection closed
         assert nodes.newest(NODE) is None
 
 

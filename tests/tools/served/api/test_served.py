@@ -90,7 +90,7 @@ def test_limits_origin_checks_and_acls_apply(nomad_cluster, http):
     token = {"X-Nomad-Token": nomad_cluster.token("readers")}
     assert http.get(f"{url}/v1/nodes", headers=token).json() == []
     foreign = http.put(f"{url}/v1/agent/join", headers={"Origin": "http://example.com"})
-    assert (foreign.status_code, foreign.text[:18]) == (403, "cross-origin write")
+    assert (foreign.status_code, foreign.text[:20]) == (403, "cross-origin request")
     assert http.put(f"{url}/v1/jobs", content=bytes(2**20 + 1)).status_code == 413
 
 

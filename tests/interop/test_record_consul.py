@@ -105,7 +105,8 @@ def record_incident(directory):
     path = directory / "record.jsonl"
     command = [sys.executable, "-m", "swimnomad", "record", "--address", ADDRESS, "-o", path]
     subprocess.run(command, stderr=sys.stdout)
-    with subprocess.Popen([*command, "--consul-token", TOKEN], stderr=subprocess.PIPE) as recorder:
+    command += ["--consul-token", TOKEN, "--trust-members"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE) as recorder:
         messages = []
 
         def wait_for_message(text):

@@ -76,7 +76,7 @@ class Session:
             self.agents[name] = self.world.start(configs[name], node=own)
             client = self.agents[name].agent.client
             assert client is not None
-            kept.links.note(known.id, OwnLink(client, 0.0))
+            kept.links.note(known.id, known.secret_id, OwnLink(client, 0.0))
         self.world.world.run_for(1.0)
         self.apps = {name: create_app(agent.agent) for name, agent in self.agents.items()}
 

@@ -134,7 +134,7 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
             wrong = wrong_views(facts.lists.converged, facts)
             failure = BrokenInvariant(DIVERGED, f"{calm:.0f} s after the last fault, {wrong}")
     tests = [check.passed for check in result.checks if check.name == UNFINISHED]
-    excused = set() if failure else {one.invariant for one, _ in violations}
+    unpromised = set() if failure else {one.invariant for one, _ in violations}
     outcome = TrialOutcome(
         failure,
         cut_short,
@@ -147,8 +147,8 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
         has_membership=facts.lists.has_membership,
         tests_end=max(facts.apps.finished.values()) if tests and all(tests) else None,
         logged_errors=facts.apps.logged,
-        has_stayed_down=excused == {UNRECOVERED},
-        is_excessive_failure=bool(excused - {UNRECOVERED}),
+        has_stayed_down=unpromised == {UNRECOVERED},
+        is_excessive_failure=bool(unpromised - {UNRECOVERED}),
     )
     return outcome, rest
 

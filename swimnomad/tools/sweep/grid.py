@@ -59,7 +59,7 @@ class Setting(Value, frozen=True):
 
     @property
     def masked(self) -> Setting:
-        """The setting as it is shown and saved. A value with a secret is told apart by a number."""
+        """The setting as it is shown and saved. A number distinguishes values with a secret."""
         values = []
         for number, value in enumerate(self.values, 1):
             shown = redact_variable(self.key, value)

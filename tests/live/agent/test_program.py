@@ -153,7 +153,7 @@ async def test_process_prints_banner_raises_file_limit_and_exits_1_on_sigterm(
     assert started < text.index(f"[INFO]  nomad: serf: EventMemberJoin: s1.global {host}\n")
     assert "==> Caught signal: terminated\n" in text
     assert "Gracefully" not in text
-    [log_file] = os.listdir(tmp_path)
+    [log_file] = set(os.listdir(tmp_path)) - {"data"}
     lines = [line[4:] for line in text.splitlines() if line.startswith("    2")]
     assert (tmp_path / log_file).read_text().splitlines() == lines
 

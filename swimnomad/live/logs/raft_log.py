@@ -12,6 +12,7 @@ from swimnomad.live.logs.log import Level, LogWriter
 from swimnomad.live.runtime.throttle import HostileLog
 from swimnomad.protocol.raft import events as raft
 from swimnomad.protocol.raft.effects import Event
+from swimnomad.protocol.raft.eligibility import NOT_ADMITTED
 
 MODULE = "nomad.raft"
 NOMAD = "nomad"
@@ -39,9 +40,7 @@ class RaftEventLog:
         self._elections = 0
         self._writers: dict[type[Event], Callable[[Any], None]] = {
             raft.ElectionStarted: self._election,
-            raft.ElectionAborted: lambda event: self._log_cause(
-                Level.WARN, f"{event.reason}, aborting election"
-            ),
+            raft.ElectionAborted: self._election_aborted,
             raft.VoteFailed: lambda event: self._log_cause(
                 Level.ERROR,
                 "failed to make requestVote RPC",
@@ -111,6 +110,14 @@ class RaftEventLog:
             self._log_line(Level.DEBUG, "starting pre-vote", term=event.term)
         else:
             self._log_line(Level.INFO, "entering candidate state", term=event.term)
+        self._count_election()
+
+    def _election_aborted(self, event: raft.ElectionAborted) -> None:
+        self._log_cause(Level.WARN, f"{event.reason}, aborting election")
+        if event.reason == NOT_ADMITTED:  # All servers with data may be waiting for a leader.
+            self._count_election()
+
+    def _count_election(self) -> None:
         self._elections += 1
         if self._elections > ELECTIONS_BEFORE_ADVICE:
             self._log_cause(Level.ERROR, NO_QUORUM)

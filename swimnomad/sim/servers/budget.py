@@ -132,6 +132,8 @@ class FaultBudget:
             if len(voters) - lost < peers.quorum:
                 text = f"{lost} of {plural(len(voters), 'voter')} lacked their log or their Raft ID"
                 self._exceed(text, risks_data=False)
+            elif not voters & intact:
+                self._exceed("every server that had bootstrapped was lost", risks_data=False)
 
     def _unrecognizable(self) -> set[ServerId]:
         """Return the migrated servers that a peer of Raft protocol 2 lists at another address."""

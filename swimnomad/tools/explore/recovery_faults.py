@@ -27,14 +27,18 @@ class Draft:
     cluster: ScenarioCluster
     kinds: list[str]
     names: list[str]
-    keeper: str
-    """The node that keeps its disk. If all servers lose theirs, they bootstrap a new cluster."""
     target: Targets = ()
     """The node of the next fault."""
     extras: int = 0
+    lost_disks: int = 0
 
     def pick(self, *options: T) -> T:
         return self.rng.choice(options)
+
+    def may_lose_disk(self) -> bool:
+        """Count the loss of a disk, unless all servers could then bootstrap a new cluster."""
+        self.lost_disks += 1
+        return self.lost_disks < len(self.cluster.node_regions)
 
     def some(self, least: int) -> Targets:
         return tuple(self.rng.sample(self.names, self.rng.randint(least, len(self.names))))
@@ -53,8 +57,10 @@ def _restart(draft: Draft, kind: str) -> list[StepKind]:
         ("empty-log", "empty-log"),
         ("empty-data", "empty"),
     ):
-        if name in chosen and draft.keeper not in draft.target:
+        if name in chosen:
             changes["data"] = data
+    if changes and not draft.may_lose_disk():
+        del changes["data"]
     if "new-address" in chosen:
         changes["address"] = "new"
     if "upgrade" in chosen:
@@ -76,9 +82,9 @@ def _start(draft: Draft, copy_of: str = "") -> list[StepKind]:
 
 
 def _replace(draft: Draft) -> list[StepKind]:
-    if len(draft.names) <= 2:
+    if len(draft.names) <= 2 or not draft.may_lose_disk():
         return []
-    draft.names.remove(name := draft.pick(*(one for one in draft.names if one != draft.keeper)))
+    draft.names.remove(name := draft.pick(*draft.names))
     ways: tuple[Literal["kill", "leave"], ...] = ("kill", "leave")
     return [nodes.ReplaceStep((name,), how=draft.pick(*ways))]
 
@@ -96,7 +102,7 @@ def _disk(draft: Draft) -> list[StepKind]:
     faults: list[dict[str, Any]] = [{"slow": 0.3}, {"frozen": True}, {"full": True}]
     if draft.pick(True, False):
         return [machines.DiskStep(draft.target, lasting=draft.length, **draft.pick(*faults))]
-    crash: DiskCrash = "tear" if draft.rng.random() < 0.3 else "lose"
+    crash: DiskCrash = "tear" if draft.rng.random() < 0.3 and draft.may_lose_disk() else "lose"
     target = draft.target if crash == "tear" else draft.some(1)
     return [machines.DiskStep(target, crash, slow=0.02, lasting=draft.length)]
 

@@ -55,8 +55,7 @@ def random_recovery_scenario(
     if "upgrade" in repertoire.faults and _has_address_ids(cluster) and rng.random() < 0.3:
         kinds.append("upgrade")
     *first, recover = base.steps
-    names = list(cluster.node_regions)
-    draft = Draft(rng, cluster, kinds, names, keeper=rng.choice(names))
+    draft = Draft(rng, cluster, kinds, list(cluster.node_regions))
     schedule = _Schedule(draft, repertoire, replace(recover, id="", at=None))
     schedule.add_opening()
     for _ in range(rng.randint(1, 7)):

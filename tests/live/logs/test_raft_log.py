@@ -8,10 +8,18 @@ from trio.testing import MockClock
 
 from swimnomad.errors import OperationError
 from swimnomad.live.logs.log import Level
-from swimnomad.live.logs.raft_log import CAUSES_MAX, REMINDER, RaftEventLog
+from swimnomad.live.logs.raft_log import (
+    CAUSES_MAX,
+    ELECTIONS_BEFORE_ADVICE,
+    NO_QUORUM,
+    REMINDER,
+    RaftEventLog,
+)
+from swimnomad.protocol.raft.eligibility import NOT_ADMITTED
 from swimnomad.protocol.raft.events import (
     CaughtUp,
     ElectionAborted,
+    ElectionStarted,
     EntriesLost,
     LeaderChanged,
     VoteFailed,
@@ -93,3 +101,15 @@ async def test_server_without_quorum_logs_missing_voters(autojump_clock: MockClo
             await left.raft.propose(b"x", trio.current_time() + 1)
         assert left.log.count("failed to make requestVote RPC") == 2
         assert str(left.raft.leader) != address_of(leader.name)
+
+
+@pytest.mark.parametrize("event", [ElectionStarted(3, True), ElectionAborted(NOT_ADMITTED)])
+def test_log_says_how_to_recover_after_several_elections_without_a_leader(event) -> None:
+    written = Lines()
+    for _ in range(2):
+        for _ in range(ELECTIONS_BEFORE_ADVICE):
+            written.log.note(event)
+        assert (Level.ERROR, NO_QUORUM, {}) not in written.take()
+        written.log.note(event)
+        assert (Level.ERROR, NO_QUORUM, {}) in written.take()
+        written.log.note(LeaderChanged("b", 3))

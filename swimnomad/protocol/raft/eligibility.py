@@ -52,6 +52,8 @@ from swimnomad.protocol.raft.stored import Standing
 
 LOG_ID_BITS: Final = 52
 """Size of a log ID, which any reader of JSON can hold exactly."""
+WRITES: Final = (EntryKind.COMMAND, EntryKind.RESTORE)
+"""The kinds of entry that change the replicated state."""
 
 NOT_ADMITTED: Final = (
     "a server that is new or has lost its data cannot vote until a leader admits it"
@@ -88,6 +90,11 @@ class Eligibility:
     def newcomer(self) -> LogId | UnsetType:
         """The log ID for a reply to the leader, if that reply must not count."""
         return UNSET
+
+    @property
+    def may_take_writes(self) -> bool:
+        """Whether this server, as a leader, may append a client's write."""
+        return True
 
     def start(self) -> None:
         """Check the stored standing against the log and the address."""
@@ -139,6 +146,11 @@ class GuardedEligibility(Eligibility):
     @property
     def newcomer(self) -> LogId | UnsetType:
         return self.standing.log_id if self.problem else UNSET
+
+    @property
+    def may_take_writes(self) -> bool:
+        # A write would bind its holders to founders that another first leader may yet replace.
+        return self._is_bound
 
     def _problem_in(self, founders: Founders) -> str:
         standing = self.standing
@@ -192,14 +204,17 @@ class GuardedEligibility(Eligibility):
 
     def _is_foreign(self, request: AppendEntries | InstallSnapshot | PreVote | RequestVote) -> bool:
         """Return whether a request is from another cluster, and this server cannot change sides."""
+        return (request.founders or ()) != self.standing.founders and self._is_bound
+
+    @property
+    def _is_bound(self) -> bool:
+        """Whether the log may hold an acknowledged write."""
         context = self._context
-        if (request.founders or ()) == self.standing.founders:
-            return False
         if context.known_commit:
             return True
         log = context.log
         entries = log.entries(log.first_index, log.last_index) if log.last_index else ()
-        return any(entry.kind in (EntryKind.COMMAND, EntryKind.RESTORE) for entry in entries)
+        return any(entry.kind in WRITES for entry in entries)
 
     # --- changes ----------------------------------------------------------------------------------
 

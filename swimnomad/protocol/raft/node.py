@@ -75,13 +75,13 @@ from swimnomad.protocol.raft.config import RaftConfig, heartbeat_gap
 from swimnomad.protocol.raft.context import Outgoing, RaftContext
 from swimnomad.protocol.raft.effects import Effect
 from swimnomad.protocol.raft.elections import Elections
-from swimnomad.protocol.raft.eligibility import Eligibility, GuardedEligibility
+from swimnomad.protocol.raft.eligibility import WRITES, Eligibility, GuardedEligibility
 from swimnomad.protocol.raft.events import NodeStopped, ReplyRefused
 from swimnomad.protocol.raft.following import Follower
 from swimnomad.protocol.raft.leadership import LeaderRole
 from swimnomad.protocol.raft.log import INDEX_MAX, EntryKind, MemoryLog
 from swimnomad.protocol.raft.memory import EARLY_ENTRIES, Memory
-from swimnomad.protocol.raft.proposals import STOPPED, Deadlines, Proposals
+from swimnomad.protocol.raft.proposals import NOT_LEADER, STOPPED, Deadlines, Proposals
 from swimnomad.protocol.raft.reads import Reads
 from swimnomad.protocol.raft.replication import Followers
 from swimnomad.protocol.raft.servers import Configuration, ServerAddress
@@ -370,6 +370,8 @@ class RaftNode:
                 problem = None
                 if command.kind is EntryKind.RESTORE:
                     problem = self._memory.restore_problem
+                if command.kind in WRITES and not self._eligibility.may_take_writes:
+                    problem = NOT_LEADER
                 self._proposals.propose(command, problem)
             case inputs.ReadIndex():
                 self._reads.add(command)

@@ -42,6 +42,8 @@ BUG = "stopped by a bug"
 """Failure name for an unhandled exception outside the protocol cores."""
 EXTENSIONS_MAX = 3
 """How often a run is extended. A split pool can become slower to heal while it waits."""
+STALL_TIME = 10.0
+"""Seconds by which a run is extended while a clock is stopped."""
 
 
 class BrokenInvariant(Value, frozen=True):
@@ -127,6 +129,8 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
         promised = next((one for one, is_promised in violations if is_promised), None)
         failure = promised or (None if cut_short else _unfinished(result))
     rest = 0.0 if violations else backend.undecided_invariants().get("agreement", 0.0)
+    if rest == math.inf and _has_skewed_clock(backend):
+        rest = STALL_TIME  # After a `heal`, such a clock is stopped, and will continue by itself.
     has_diverged = scenario.cluster.declares_members and result.convergence_s is None
     if has_diverged and not (failure or cut_short):
         rest = scenario.cluster.bound(result.nodes).total
@@ -151,6 +155,10 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
         is_excessive_failure=bool(unpromised - {UNRECOVERED}),
     )
     return outcome, rest
+
+
+def _has_skewed_clock(backend: SimBackend) -> bool:
+    return any(host.is_skewed for host in backend.world.hosts.values())
 
 
 def _violations(run: Run[SimBackend], result: Result) -> Iterator[tuple[BrokenInvariant, bool]]:

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from swimnomad.protocol.raft.effects import Answer, PersistStanding
 from swimnomad.protocol.raft.eligibility import DIVERGED, NOT_ADMITTED, OTHER_CLUSTER
-from swimnomad.protocol.raft.events import ElectionAborted, ReadReady
+from swimnomad.protocol.raft.events import ElectionAborted, OperationFailed, ReadReady
 from swimnomad.protocol.raft.inputs import Bootstrap, Propose, ReadIndex
 from swimnomad.protocol.raft.log import EntryKind, LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import (
@@ -20,6 +20,7 @@ from swimnomad.protocol.raft.messages import (
     RequestVoteReply,
     TimeoutNow,
 )
+from swimnomad.protocol.raft.proposals import NOT_LEADER
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.stored import COPIED, EMPTIED, Standing
 from swimnomad.protocol.raft.timers import HeartbeatTick, LeaseCheck
@@ -168,6 +169,16 @@ def test_leader_admits_a_newcomer_after_the_others_have_committed_a_new_entry():
     rig.feed(Propose(2, b"second", rig.now + 5))
     assert rig.appends()["b"][1].admits == 7
     assert rig.node.stats(rig.now).lagging[0] == "b"
+
+
+def test_first_leader_takes_no_write_before_its_first_commit():
+    rig = guarded("abc", standing=FOUNDER)
+    rig.become_leader()
+    rig.feed(Propose(1, b"early", rig.now + 5))
+    assert rig.events(OperationFailed) == [OperationFailed(1, NOT_LEADER, False)]
+    rig.settle()
+    rig.feed(Propose(2, b"in time", rig.now + 5))
+    assert not rig.events(OperationFailed)
 
 
 def test_newcomer_confirms_no_read_and_keeps_no_lease():

@@ -84,6 +84,14 @@ def test_bootstrap_is_within_the_promise(seed):
     assert not run.backend.excesses()
 
 
+def test_run_that_ends_while_a_clock_is_stopped_is_extended():
+    steps = "await-raft: ", "after: 1s, skew: {target: follower, jump: -6s}", "recover: "
+    listed = ", ".join(f"{{{step}}}" for step in steps)
+    text = f"{{cluster: {{nodes: 3, raft: true, profile: lan}}, steps: [{listed}], duration: 1s}}"
+    assert run_trial(load_text(text), 1, may_extend=False).is_undecided
+    assert not run_trial(load_text(text), 1).is_undecided
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("undo", UNDONE)
 def test_search_finds_an_earlier_bug(monkeypatch, undo):

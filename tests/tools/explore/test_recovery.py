@@ -35,25 +35,25 @@ RUNS_TRIED = 1000
 """Maximum number of schedules to try before a bug must be found."""
 
 BROKEN: dict[str, tuple[Callable[[RaftNode], None], int]] = {
-    "election-safety": (sabotage.lets_its_term_fall, 27),
+    "election-safety": (sabotage.lets_its_term_fall, 85),
     "one-vote": (sabotage.votes_twice, 30),
-    "terms": (sabotage.lets_its_term_fall, 8),
-    "log-matching": (sabotage.ignores_the_previous_term, 36),
-    "leader-completeness": (sabotage.commits_alone, 13),
-    "state-machine-safety": (sabotage.believes_the_whole_log, 36),
-    "commit-index": (sabotage.takes_back_commits, 15),
+    "terms": (sabotage.lets_its_term_fall, 7),
+    "log-matching": (sabotage.ignores_the_previous_term, 7),
+    "leader-completeness": (sabotage.commits_alone, 4),
+    "state-machine-safety": (sabotage.believes_the_whole_log, 7),
+    "commit-index": (sabotage.takes_back_commits, 5),
     "acknowledged-write": (sabotage.reports_before_the_commit, 1),
-    "kept-writes": (sabotage.votes_for_short_logs, 9),
-    "certainly-not": (sabotage.calls_the_unknown_certain, 57),
+    "kept-writes": (sabotage.votes_for_short_logs, 21),
+    "certainly-not": (sabotage.calls_the_unknown_certain, 26),
 }
 """Invariant -> the planted bug that violates it, and the first seed to try."""
 
 UNDONE = {
     undone_fixes.empty_disk_votes: 37,
-    undone_fixes.upgraded_server_keeps_its_address_id: 8,
+    undone_fixes.upgraded_server_keeps_its_address_id: 7,
     undone_fixes.address_conflict_removes_a_voter: 17,
     undone_fixes.uncommitted_cluster_id_counts: 163,
-    undone_fixes.moved_server_votes_twice: 64,
+    undone_fixes.moved_server_votes_twice: 29,
 }
 """A run that finds each earlier bug. The test starts there."""
 

@@ -279,6 +279,7 @@ async def test_missing_summary_is_computed_from_events(tmp_path: Path) -> None:
             assert (await text_of(tab, "#calls tbody")).endswith("not recorded")
             assert await tab.evaluate(LEADERLESS) == ["no leader"]
 
+            record.unlink()
             write_followed(record)
             await open_page_of(tab, record)
             assert "s3 flapped once. Peers marked s4 failed" in await text_of(tab, "#summary")
@@ -286,6 +287,7 @@ async def test_missing_summary_is_computed_from_events(tmp_path: Path) -> None:
             assert await text_of(tab, "#calls tbody") == "s2 2.00 s s1" + " unknown" * 4
             assert await text_of(tab, "#flaps tbody") == "s3 9.00 s 2.5 s 2 of 2 peers s1 unknown"
 
+            record.unlink()
             write_frozen_leader(record, is_whole=False)
             await open_page_of(tab, record)
             assert await text_of(tab, "#outcome") == "INCOMPLETE the record stops at 10.00 s"

@@ -10,10 +10,11 @@ from numpy.typing import NDArray
 from swimnomad.sim.model.arrays import Ints, Mask, where
 from swimnomad.sim.model.loops.layout import (
     LISTED_ALIVE,
-    LISTED_FAILED,
     NO_SLOT,
     NOT_LISTED,
+    STATE,
     STOPPED,
+    SUSPECT,
 )
 from swimnomad.sim.model.loops.views import cell_of, settled_status
 from swimnomad.sim.model.tables import Tables
@@ -74,23 +75,28 @@ class ModelLists:
         own: Ints = (forbidden >> own_status & 1) * is_observer[subjects]
         return counts - own
 
-    def is_listed_as_failed(self, subjects: Ints) -> Mask:
-        """Return which of these live members any live member lists as failed."""
+    def count_listing(self, subjects: Ints, status: int) -> Ints:
+        """Return how many live members list each of these live members as failed, or as left."""
         slots = self._peers["slot"][subjects]
-        counts = self._tables["subjects"]["listed"][slots, LISTED_FAILED]
-        is_failed: Mask = (counts > 0) & (slots != NO_SLOT)
-        return is_failed
+        counts: Ints = self._tables["subjects"]["listed"][slots, status] * (slots != NO_SLOT)
+        return counts
+
+    def has_suspicions(self, members: Ints) -> bool:
+        """Return whether any of these live members suspects another of them."""
+        slots = self._peers["slot"][members]
+        blocks = self._blocks(members, slots[slots != NO_SLOT], "rank")
+        return any((ranks & STATE == SUSPECT).any() for ranks in blocks)
 
     def in_flux(self) -> Mask:
         """Return which members are subjects, whose views may differ."""
         is_tracked: Mask = self._peers["slot"] != NO_SLOT
         return is_tracked
 
-    def _blocks(self, observers: Ints, slots: Ints) -> Iterator[Ints]:
-        statuses = self._tables.cells["status"]
+    def _blocks(self, observers: Ints, slots: Ints, field: str = "status") -> Iterator[Ints]:
+        values = self._tables.cells[field]
         step = max(BLOCK_CELLS // max(len(slots), 1), 1)
         for first in range(0, len(observers) if len(slots) else 0, step):
-            yield statuses[observers[first : first + step, None], slots]
+            yield values[observers[first : first + step, None], slots]
 
     def _settled_listings(self, observers: Ints, subjects: Ints) -> tuple[Ints, Ints]:
         """Return the status of each settled subject, and how many observers list it."""

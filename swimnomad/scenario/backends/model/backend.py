@@ -6,22 +6,19 @@ import math
 from collections.abc import Callable, Sequence
 
 import numpy as np
-from msgspec.structs import replace
 
 from swimnomad.base.names import OPERATION_TIMEOUT
 from swimnomad.errors import OperationError
-from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
-from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.user_events import why_too_large
 from swimnomad.protocol.swim.datagrams import USER_PREFIX
 from swimnomad.protocol.wire.compound import PART_OVERHEAD_BYTES
 from swimnomad.protocol.wire.serf_bodies import UserEvent
 from swimnomad.protocol.wire.serf_messages import encode_serf
+from swimnomad.scenario.backends.model.building import build_cluster
 from swimnomad.scenario.backends.model.facts import ModelFacts
 from swimnomad.scenario.backends.model.network import ModelPlaces
 from swimnomad.scenario.backends.model.nodes import NodeNumbers
 from swimnomad.scenario.backends.model.samples import PoolSampler
-from swimnomad.scenario.backends.model.sizes import message_sizes
 from swimnomad.scenario.backends.model.stalls import ModelStalls
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.facts.lists import ModelAdvancing
@@ -33,10 +30,7 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioC
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.cluster import BOOT_SPACING
-from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.loops import layout
-from swimnomad.sim.model.settings import JoinRules
-from swimnomad.sim.tcp_packets import tcp_settings
 
 
 class ModelBackend(Backend):
@@ -52,7 +46,8 @@ class ModelBackend(Backend):
         self._nodes = NodeNumbers(self._table, storm.nodes)
         self._places = ModelPlaces(scenario.network, self._table.places, storm.nodes)
         self._starts_empty = spec.start == "empty" and not skips_joins(scenario)
-        self.cluster = self._make_cluster(storm.nodes, seed)
+        count = 0 if self._starts_empty else len(self._nodes.names)
+        self.cluster = build_cluster(scenario, count, storm.nodes, self._places.paths(), seed)
         self.cluster.tables.check_memory = check_model_memory
         self.cluster.tables.reserve(storm.in_flux)
         self.facts = ModelFacts(self.cluster, self._nodes, stream, has_serf=has_serf)
@@ -67,29 +62,6 @@ class ModelBackend(Backend):
         """Total running time of all nodes, in seconds."""
         self.tasks = VirtualTasks(self)
         stream.listen(NodeAdded, self._on_added)
-
-    def _make_cluster(self, capacity: int, seed: int) -> ModelCluster:
-        spec, product, count = self._spec, self._spec.definition, len(self._nodes.names)
-        swim = replace(gossip_settings(spec.profile, spec.scale, spec.settings), compat=spec.compat)
-        sizes = message_sizes(
-            count,
-            is_compressed=swim.compression,
-            is_encrypted=bool(spec.encrypt),
-            compat=spec.compat,
-            product=spec.product,
-            ack_payload=spec.added_probe_bytes,
-        )
-        return ModelCluster(
-            0 if self._starts_empty else count,
-            serf_settings(spec.settings, SerfConfig(swim=swim)),
-            seed,
-            capacity=capacity,
-            has_serf=product.serf,
-            paths=self._places.paths(),
-            sizes=sizes,
-            joins=JoinRules(product.join_retry, product.ignores_old_events),
-            tcp=tcp_settings(spec.settings) if product.packets == "tcp" else None,
-        )
 
     @property
     def now(self) -> float:

@@ -64,7 +64,7 @@ class ModelOutage:
         self.time, self._boots = cluster.now, cluster.state.boots
         self.reports = FirstReports(cluster.capacity)
         self.is_detected = False
-        for subject in subjects[cluster.lists.is_listed_as_failed(subjects)].tolist():
+        for subject in subjects[cluster.lists.count_listing(subjects, LISTED_FAILED) > 0].tolist():
             has_given_up = cluster.is_live & (cluster.lists.of(subject) == LISTED_FAILED)
             self.reports.times[subject] = np.where(has_given_up, BEFORE, np.inf)
 

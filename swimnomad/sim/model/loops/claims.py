@@ -7,6 +7,7 @@ from swimnomad.sim.model.loops.layout import (
     ALIVE,
     ALIVE_MESSAGE,
     DEAD,
+    HEALTH_CHANGED,
     LEAVE_INTENT,
     LEFT,
     LISTED_ALIVE,
@@ -40,7 +41,10 @@ HEARSAY = 0
 def change_health(pool: Pool, member: int, change: int) -> None:
     """Change a member's local health score, within its range."""
     its, worst = pool.members[member], pool.settings.awareness_max_multiplier - 1
-    its.health = min(max(its.health + change, 0), worst)
+    score = min(max(its.health + change, 0), worst)
+    if score != its.health:
+        its.health = score
+        log(pool, HEALTH_CHANGED, member, member, score)
 
 
 @loop

@@ -65,7 +65,7 @@ SEEDS_MAX = 3
 SAMPLES_AHEAD = 8
 
 # The types of row in the log.
-STATUS_CHANGED, ACCUSED, REFUTED, DELIVERED, DEPTH_SEEN = range(5)
+STATUS_CHANGED, ACCUSED, REFUTED, DELIVERED, DEPTH_SEEN, HEALTH_CHANGED = range(6)
 
 
 @struct
@@ -262,7 +262,7 @@ class Row(Struct):
     subject: Int32
     """A member, a user event or a queue."""
     value: Int32
-    """An incarnation or a depth."""
+    """An incarnation, a Lamport time, a depth or a health score."""
     detail: Int16
     """The health score of an accuser, or the confirmations of a refuted suspicion."""
     kind: Int8

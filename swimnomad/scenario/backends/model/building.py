@@ -1,0 +1,41 @@
+"""Builds the modelled cluster of a scenario from its product and its settings."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.scenario.backends.model.sizes import message_sizes
+from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.sim.model.cluster import ModelCluster
+from swimnomad.sim.model.network import ModelLink, Topology
+from swimnomad.sim.model.settings import JoinRules
+from swimnomad.sim.tcp_packets import tcp_settings
+
+
+def build_cluster(
+    scenario: Scenario, count: int, capacity: int, paths: Topology | ModelLink, seed: int
+) -> ModelCluster:
+    """Return the cluster of a scenario. The other arguments are those of `ModelCluster`."""
+    spec, product = scenario.cluster, scenario.cluster.definition
+    swim = replace(gossip_settings(spec.profile, spec.scale, spec.settings), compat=spec.compat)
+    sizes = message_sizes(
+        sum(spec.sizes.values()),
+        is_compressed=swim.compression,
+        is_encrypted=bool(spec.encrypt),
+        compat=spec.compat,
+        product=spec.product,
+        ack_payload=spec.added_probe_bytes,
+    )
+    return ModelCluster(
+        count,
+        serf_settings(spec.settings, SerfConfig(swim=swim)),
+        seed,
+        capacity=capacity,
+        has_serf=product.serf,
+        paths=paths,
+        sizes=sizes,
+        joins=JoinRules(product.join_retry, product.ignores_old_events),
+        tcp=tcp_settings(spec.settings) if product.packets == "tcp" else None,
+    )

@@ -11,10 +11,10 @@ from reproduce.effort import Effort
 from reproduce.pool import Pool, settings_of
 from reproduce.rows import Measurement
 from reproduce.scale import segments
-from swimnomad.scenario.backends.model.runner import ModelRun
 from swimnomad.scenario.facts.events import PoolSampled
-from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import RunOptions, modelled_run
+from swimnomad.scenario.running.playing import Player
 
 BOOTSTRAP_SIZES = (1000, 1500, 2000)
 QUIET_SECONDS = 30
@@ -29,8 +29,8 @@ def bootstrap(size: int, seed: int) -> tuple[float, int]:
         if isinstance(event, PoolSampled):
             seen.update(run.backend.cluster.members["known"].tolist())
 
-    run = ModelRun(load_text(text, "model"), seed, EventStream(sink=note_sizes))
-    result = run.complete()
+    run = modelled_run(load_text(text, "model"), seed, RunOptions(watched_by=note_sizes))
+    result = run.backend.tasks.run(Player(run).play())
     assert result.convergence_s is not None
     return result.convergence_s, len(seen - {0})
 

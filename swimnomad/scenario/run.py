@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.journal.writer import OnLines
     from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
+    from swimnomad.scenario.backends.model.backend import ModelBackend
     from swimnomad.scenario.backends.sim.application import Application
     from swimnomad.scenario.backends.sim.backend import Observe, SimBackend
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
@@ -216,6 +217,17 @@ def simulated_run(scenario: Scenario, seed: int, options: RunOptions = DEFAULTS)
     return build_run(scenario, seed, options, make_backend)
 
 
+def modelled_run(
+    scenario: Scenario, seed: int, options: RunOptions = DEFAULTS
+) -> Run[ModelBackend]:
+    """Build a run on `model`. Pass its coroutines to `ModelBackend.tasks.run`."""
+    from swimnomad.scenario.backends.model.backend import ModelBackend
+
+    # Validation has refused the steps that would call the methods which it lacks.
+    make_backend = partial(ModelBackend, scenario, seed=seed)  # type: ignore[abstract]
+    return build_run(scenario, seed, options, make_backend)
+
+
 @asynccontextmanager
 async def real_run(
     scenario: Scenario, seed: int, options: RunOptions, agents: MakeBackend
@@ -295,15 +307,12 @@ def _journal_error(options: RunOptions, error: OSError) -> str:
 
 
 def _run_modelled(scenario: Scenario, seed: int, options: RunOptions) -> Result:
-    from swimnomad.scenario.backends.model.runner import ModelRun
-
-    stream = EventStream(probe_timing(scenario), options.watched_by, options.on_progress)
-    run = ModelRun(scenario, seed, stream)
+    run = modelled_run(scenario, seed, options)
     state = run.backend.cluster.state
     options.on_clock(lambda: state.now)
-    result = run.complete()
+    result = run.backend.tasks.run(Player(run).play())
     if result.nodes > LARGE:
-        del run, stream
+        del run
         gc.collect()  # The collector counts objects, not bytes, so large arrays would pile up.
     return result
 

@@ -2,6 +2,7 @@
 
 from swimnomad.protocol.cluster_events import SuspicionResolved, ViewChanged
 from swimnomad.protocol.swim.remarks import SuspicionEnded
+from swimnomad.scenario.facts.dict_tables import CorrectPairs
 from swimnomad.scenario.facts.events import StartedConverged
 from swimnomad.scenario.facts.faults import (
     FaultInjected,
@@ -39,6 +40,7 @@ class Feed(EventStream):
     def __init__(self, names, *, labels=None, is_converged=True, traces=False):
         super().__init__(TIMING)
         self.checker, labels = Watches(), labels or {}
+        self.correct = CorrectPairs(self.facts.lists, self.facts.nodes)
         regions = dict.fromkeys(names, "eu")
         self.emit(ClusterDeclared(0.0, regions, NodePlaces(regions), labels))
         self.emit(ListsDescribed(0.0, show_suspicions=traces, show_probes=traces))

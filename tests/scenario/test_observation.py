@@ -9,12 +9,10 @@ from hypothesis import given, note, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from swimnomad.scenario.backends.model.runner import ModelRun
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.facts.events import RunStarted
-from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
+from swimnomad.scenario.run import NO_JOURNAL, RunOptions, modelled_run, run_scenario, simulated_run
 from swimnomad.scenario.running.playing import Player
 from swimnomad.tools.report.recorder import Recorder
 from tests.scenario.verdicts.scenarios import NODES, TIMES, scenarios
@@ -151,13 +149,13 @@ steps:
 
 def model_changes(text, seed):
     """Return the rows in the log of a model run."""
-    run = ModelRun(load_text(text, on="model"), seed, EventStream())
+    run = modelled_run(load_text(text, on="model"), seed)
     changes = []
     fields = "time", "kind", "observer", "subject", "value"
     run.backend.cluster.listeners.append(
         lambda rows: changes.extend(zip(*(rows[name].tolist() for name in fields), strict=True))
     )
-    run.complete()
+    run.backend.tasks.run(Player(run).play())
     return changes
 
 
@@ -187,7 +185,7 @@ def test_model_check_compares_its_limit_with_the_exact_time(word, seed):
         steps: [{{at: 1s, kill: node-3}}]
         expect: [{{{word}: , within: {seconds:.4f}s}}]
         """
-        return ModelRun(load_text(text, on="model"), seed, EventStream()).complete().checks[0]
+        return run_scenario(load_text(text, on="model"), seed, RunOptions(on="model")).checks[0]
 
     needed = check_within(60).after_s
     assert check_within(needed + 0.001).after_s == needed

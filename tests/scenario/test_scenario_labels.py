@@ -259,7 +259,8 @@ def test_failure_of_a_relabelled_member_is_not_a_false_positive() -> None:
     assert facts.lists.converged.wrong == 0
     assert facts.nodes.running_with("a") == ["a", "b"]
     feed.lives(1.0, "b", "killed")
-    assert facts.detection.observers(facts.detection.kills[0]) == ["a"]
+    (kill,) = facts.detection.kills
+    assert [list(one.peers) for one in facts.detection.observers(kill, kill.subjects)] == [["a"]]
     feed.emit(LabelChanged(1.0, "b", "blue"))
     feed.lives(2.0, "b", "running")
     assert [(o, s) for o, s, _ in facts.lists.converged.differences("abc")] == [
@@ -272,7 +273,7 @@ def test_failure_of_a_relabelled_member_is_not_a_false_positive() -> None:
     feed.see(3.0, "b", "c", "alive")
     assert facts.lists.converged.wrong == 0
     feed.see(14.0, "c", "b", "failed")
-    assert [report.observer for report in facts.failures.false_positives] == ["c"]
+    assert [report.observer for report in facts.failures.examples.values()] == ["c"]
 
 
 def test_local_cluster_needs_labels_for_all_nodes_or_none(tmp_path: Path) -> None:

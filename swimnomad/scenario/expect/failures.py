@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from itertools import islice
+from collections.abc import Collection, Iterator
+from functools import reduce
+from operator import or_
 from typing import ClassVar, Literal
 
 from swimnomad.base.prose import all_of, plural, some_names
 from swimnomad.scenario.expect.flap_text import describe_flaps
 from swimnomad.scenario.expect.views import one_node
-from swimnomad.scenario.facts.detection import Outage, OutagesStarted
+from swimnomad.scenario.facts.detection import Observers, Outage, OutagesStarted
+from swimnomad.scenario.facts.node_set import NodeSet
+from swimnomad.scenario.facts.nodes import ProcessChanged, RulesChanged
 from swimnomad.scenario.facts.nomad_clients import clients_in
-from swimnomad.scenario.facts.pair_watch import Report
+from swimnomad.scenario.facts.tables import Reports, Span
 from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -21,7 +25,7 @@ from swimnomad.scenario.steps.base.check_context import (
     Judgement,
     Scene,
     TargetNodes,
-    grouped,
+    grouped_by_observers,
     named,
     some,
 )
@@ -80,8 +84,9 @@ class DetectedCheck(CheckKind, tag="detected"):
         """Track the outages caused by this check's step."""
         super().begin(scene)
         self._of = TargetNodes(self.of, scene.facts)
-        self._outages: dict[str, Outage] = {}
-        """The first outage of each node, since a `repeat` may kill a node again."""
+        self._outages: list[tuple[Outage, Collection[str]]] = []
+        """Each outage with the nodes whose first it is, since a `repeat` may kill a node again."""
+        self._known = scene.facts.nodes.numbering.none()
         # As a step's condition, it takes the ongoing outages of the latest step that has any.
         ongoing = [] if scene.place else scene.facts.detection.ongoing()
         self._place = ongoing[-1].place if ongoing else scene.place
@@ -92,48 +97,51 @@ class DetectedCheck(CheckKind, tag="detected"):
         """Record the outages that this check's step has caused."""
         for outage in change.outages if type(change) is OutagesStarted else ():
             if outage.place == self._place:
-                self._outages.setdefault(outage.subject, outage)
+                subjects = self.scene.facts.nodes.numbering.set_of(outage.subjects)
+                is_first = not subjects & self._known
+                self._outages.append(
+                    (outage, outage.subjects if is_first else subjects - self._known)
+                )
+                self._known |= subjects
 
-    def _selected(self) -> list[Outage]:
-        return [one for one in self._outages.values() if not self.of or one.subject in self._of]
-
-    def _observers(self) -> list[tuple[Outage, str]]:
-        """Return each outage with each of its running observers."""
-        observers = self.scene.facts.detection.observers
-        return [(outage, peer) for outage in self._selected() for peer in observers(outage)]
-
-    def _knows(self, outage: Outage, observer: str) -> bool:
-        """Return whether an observer has marked the node failed, during or before the outage."""
-        return observer in outage.reported or outage.given_up.get(observer) == "failed"
-
-    def _times(self) -> list[tuple[Outage, float]]:
-        return [(one, seconds) for one in self._selected() for seconds in one.reported.values()]
+    def _observers(self) -> Iterator[tuple[Outage, Observers]]:
+        """Yield the observers of each selected node, with its outage."""
+        for outage, subjects in self._outages:
+            selected = filter(self._of.__contains__, subjects) if self.of else subjects
+            for observers in self.scene.facts.detection.observers(outage, selected):
+                yield outage, observers
 
     def judge(self) -> Judgement:
-        observers = self._observers()
-        if unaware := next((pair for pair in observers if not self._knows(*pair)), None):
-            return Judgement(False, still_fails=lambda: not self._knows(*unaware))
-        ends = [outage.time + seconds for outage, seconds in self._times()]
-        is_observed, since = bool(ends or observers), max(ends, default=self.scene.start)
+        is_observed = False
+        ends: list[float] = []
+        for outage, (subject, peers, unaware, _) in self._observers():
+            if unaware:
+                return _awaiting(outage.failed, subject, unaware)
+            if span := outage.failed.span(subject):
+                ends.append(span.last)
+            is_observed = is_observed or bool(span or peers)
+        since = max(ends, default=self.scene.start)
         return Judgement(is_observed, since=since, is_unknown=not is_observed)
 
     def measured(self) -> str:
         """Return the time of the last failure event, or the peers that have not reported one."""
-        times = [seconds for _, seconds in self._times()]
-        observers = self._observers()
-        missing = [(who, one.subject, "") for one, who in observers if not self._knows(one, who)]
-        if missing:
-            return grouped(missing, "{} did not mark {} failed{}")
-        if not times:
-            return ALREADY_FAILED if observers else NO_OBSERVER
-        subjects = [one.subject for one in self._selected()]
-        peers = len({who for _, who in observers})
-        return detected_text(peers, some_names(subjects), max(times))
+        found = list(self._observers())
+        if missing := [(one.unaware, one.subject, "") for _, one in found if one.unaware]:
+            return grouped_by_observers(missing, "{} did not mark {} failed{}")
+        spans = ((outage, outage.failed.span(one.subject)) for outage, one in found)
+        delays = [span.last - outage.time for outage, span in spans if span]
+        nobody = self.scene.facts.nodes.numbering.none()
+        peers = reduce(or_, (one.peers for _, one in found), nobody)
+        if not delays:
+            return ALREADY_FAILED if peers else NO_OBSERVER
+        nodes, after = some_names([one.subject for _, one in found]), show_seconds(max(delays))
+        return f"{all_of(len(peers), 'peer')} marked {nodes} failed after {after}"
 
 
-def detected_text(peers: int, nodes: str, seconds: float) -> str:
-    """Format the result of a passing `detected` check with the given detection time."""
-    return f"{all_of(peers, 'peer')} marked {nodes} failed after {show_seconds(seconds)}"
+def _awaiting(reports: Reports, subject: str, observers: NodeSet) -> Judgement:
+    """Return the judgement of a check that fails until some observers report a subject."""
+    observer = observers[0]
+    return Judgement(False, still_fails=lambda: not reports.has(subject, observer))
 
 
 class FlapsCheck(CheckKind, tag="flaps"):
@@ -186,18 +194,23 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
     def judge(self) -> Judgement:
         """Compare the number of false positives with the limit."""
         facts = self.scene.facts
-        running = (name for name, life in facts.nodes.lives.items() if life == "running")
-        looked = self.scene.backend.now > self.scene.start and len([*islice(running, 2)]) == 2
-        count = len(facts.failures.false_positives) - self.scene.before.false_positives
+        has_peers = len(facts.nodes.with_life("running")) > 1
+        looked = self.scene.backend.now > self.scene.start and has_peers
+        count = facts.failures.false_positives - self.scene.before.false_positives
         return Judgement(count <= self.max, looked=looked, count=count)
 
     def measured(self) -> str:
         """Return the number of false positives, and the first few."""
-        found = self.scene.facts.failures.false_positives[self.scene.before.false_positives :]
-        shown = [f"{r.observer} about {r.subject} at {show_seconds(r.time)}" for r in found]
-        if not found:
+        failures, before = self.scene.facts.failures, self.scene.before.false_positives
+        if not (count := failures.false_positives - before):
             return NO_FALSE_POSITIVES
-        return f"{plural(len(found), 'false positive')}: {some(shown)}"
+        shown = [
+            f"{report.observer} about {report.subject} at {show_seconds(report.time)}"
+            for index, report in failures.examples.items()
+            if index >= before
+        ]
+        total = plural(count, "false positive")
+        return f"{total}: {some(shown, total=count)}" if shown else total
 
 
 class ClientsDownCheck(CheckKind, tag="clients-down"):
@@ -264,53 +277,50 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
         self._of = TargetNodes((self.of,), scene.facts)
-        self._times: dict[str, dict[str, float]] = {}
-        """The time at which each observer first reported the status, by node."""
+        self._tracker = scene.facts.lists.tables.first_reports(self.seen)
+        self._reports: dict[str, Reports] = {}
+        """The reports about each node that is selected, or has been."""
         self.follow = self._follow
+        self._track_selected()
 
-    def _subjects(self) -> list[str]:
-        return [name for name in self.scene.facts.nodes.lives if name in self._of]
+    def _follow(self, change: Change) -> None:
+        self._tracker.follow(change)
+        is_new = type(change) is ProcessChanged and change.before == "absent"
+        if is_new or type(change) is RulesChanged:
+            self._track_selected()
 
-    def _missing(self) -> list[tuple[str, str, str]]:
-        """Return the pairs whose status is still missing, as input for `grouped`."""
-        return [
-            (observer, subject, self.seen)
-            for subject in self._subjects()
-            for observer in self.scene.facts.nodes.running_with(subject)
-            if observer != subject and observer not in self._times.get(subject, {})
-        ]
+    def _track_selected(self) -> None:
+        if new := [name for name in self._of.nodes() if name not in self._reports]:
+            reports = self._tracker.track(new, self.scene.start, keeps_delays=False)
+            self._reports.update(dict.fromkeys(new, reports))
 
-    def _spread(self, subject: str) -> float:
-        times = self._times[subject].values()
-        return max(times) - min(times)
+    def _missing(self) -> Iterator[tuple[NodeSet, str, str]]:
+        """Yield the peers that have yet to report each node, as claims for the text."""
+        peers_of = self.scene.facts.nodes.peers_of
+        for subject in self._of.nodes():
+            if peers := peers_of(subject) - self._reports[subject].observers(subject):
+                yield peers, subject, self.seen
+
+    def _spans(self) -> dict[str, Span]:
+        """Return when each node was reported; nothing unless all were."""
+        spans = {name: self._reports[name].span(name) for name in self._of.nodes()}
+        return {name: span for name, span in spans.items() if span} if all(spans.values()) else {}
 
     def judge(self) -> Judgement:
-        subjects = self._subjects()
-        if missing := self._missing():
-            peer, node, _ = missing[-1]
-            return Judgement(False, still_fails=lambda: peer not in self._times.get(node, ()))
-        if not subjects or any(one not in self._times for one in subjects):
+        for peers, subject, _ in self._missing():
+            return _awaiting(self._reports[subject], subject, peers)
+        if not (spans := self._spans().values()):
             return Judgement(False, is_unknown=True)
-        last = max(max(self._times[one].values()) for one in subjects)
-        return Judgement(max(map(self._spread, subjects)) <= self.max, since=last)
+        holds = all(span.last - span.first <= self.max for span in spans)
+        return Judgement(holds, since=max(span.last for span in spans))
 
     def measured(self) -> str:
         """Return the dissemination time, or the peers that have not learned the status."""
-        subjects = self._subjects()
-        if missing := self._missing():
-            return grouped(missing, "{} did not list {} as {}")
-        if not subjects or any(one not in self._times for one in subjects):
+        if missing := list(self._missing()):
+            return grouped_by_observers(missing, "{} did not list {} as {}")
+        if not (spans := self._spans()):
             return NO_OBSERVER
-        worst = max(subjects, key=self._spread)
-        times, spread = self._times[worst], self._spread(worst)
-        last = max(times, key=lambda observer: times[observer])
-        late = f"; {last} was the last to be updated" if spread > self.max else ""
-        return f"{self.spread_text(worst, spread)}{late}"
-
-    def spread_text(self, node: str, seconds: float) -> str:
-        """Return how long the status of a node took to reach all peers."""
-        return f"the status {self.seen} of {node} reached all peers in {show_seconds(seconds)}"
-
-    def _follow(self, change: Change) -> None:
-        if type(change) is Report and change.seen == self.seen and self._of.may_be(change.subject):
-            self._times.setdefault(change.subject, {}).setdefault(change.observer, change.time)
+        node, span = max(spans.items(), key=lambda item: item[1].last - item[1].first)
+        spread = span.last - span.first
+        late = f"; {span.last_observer} was the last to be updated" if spread > self.max else ""
+        return f"the status {self.seen} of {node} reached all peers in {show_seconds(spread)}{late}"

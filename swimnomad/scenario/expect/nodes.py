@@ -75,7 +75,7 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
         self._worst = 0
         """The highest score in any evaluation."""
 
-    def read_scores(self) -> Mapping[str, int] | None:
+    def _read_scores(self) -> Mapping[str, int] | None:
         """Return the scores above 0 of the running nodes; None if no node is running."""
         health, lives = self.scene.facts.lists.health, self.scene.facts.nodes.lives
         if "running" not in lives.values():
@@ -83,7 +83,7 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
         return {name: health[name] for name in health if lives.get(name) == "running"}
 
     def judge(self) -> Judgement:
-        scores = self.read_scores()
+        scores = self._read_scores()
         self._scores = scores or {}
         worst = max(self._scores.values(), default=0)
         self._worst = max(self._worst, worst)

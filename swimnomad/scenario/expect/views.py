@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from copy import copy
 from functools import partial
 from itertools import chain
-from typing import ClassVar, Literal
+from typing import ClassVar, Literal, get_args
 
 import msgspec
 from msgspec.structs import replace
 
-from swimnomad.base.overlay import differing_keys
 from swimnomad.base.prose import plural
+from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.pair_watch import PairWatch, Report
+from swimnomad.scenario.facts.tables import CORRECT, Dispute, ListRule, ListWatch, Report
 from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.cluster import Targets
@@ -58,10 +58,7 @@ class ConvergedCheck(CheckKind, tag="converged"):
     def begin(self, scene: Scene) -> None:
         """Start a separate watch, so that wrong views from before the step do not count."""
         super().begin(scene)
-        lists = scene.facts.lists
-        self._watch = PairWatch(
-            scene.facts.nodes.lives, lists.views, lists.leaving, lists, scene.start
-        )
+        self._watch = scene.facts.lists.tables.watch(CORRECT, scene.start)
         self.follow = self._watch.follow
 
     def judge(self) -> Judgement:
@@ -72,7 +69,7 @@ class ConvergedCheck(CheckKind, tag="converged"):
         scene, watch = self.scene, self._watch
         if watch.holds_since is None:
             return wrong_views(watch, scene.facts)
-        text = converged_text(watch.holds_since, scene)
+        text = _converged_text(watch.holds_since, scene)
         if 0 < watch.holds_since <= scene.start:  # The summary may report an earlier divergence.
             text += f" from {show_seconds(scene.start)} on"
         return text
@@ -89,48 +86,44 @@ class AgreeCheck(CheckKind, tag="agree"):
     RECOVERS: ClassVar[bool] = True
     EXPECTED: ClassVar[str] = "all nodes have the same member list"
 
+    def begin(self, scene: Scene) -> None:
+        super().begin(scene)
+        self._lists = scene.facts.lists.tables.agreement(scene.start)
+        self.follow = self._lists.follow
+
     def judge(self) -> Judgement:
-        """Compare each node with the first that has the same label."""
-        facts, pools = self.scene.facts, self._pools()
+        """Compare the nodes that have the same label."""
+        facts, lists, pools = self.scene.facts, self._lists, self.scene.facts.nodes.pools()
         if outdated := next(self._outdated(), None):
             return Judgement(False, still_fails=partial(facts.lists.has_wrong_address, *outdated))
-        for first, *others in pools:
-            for other in others:
-                if member := self._difference(first, other):
-                    return Judgement(False, still_fails=partial(self._differ, first, other, member))
-        return Judgement(True, looked=any(len(pool) > 1 for pool in pools))
+        for dispute in filter(None, map(lists.dispute, pools)):
+            still_fails = partial(self._differ, dispute)
+            return Judgement(False, broken=lists.first_wrong, still_fails=still_fails)
+        looked = any(len(pool) > 1 for pool in pools)
+        return Judgement(True, lists.holds_since, lists.first_wrong, looked)
 
     def measured(self) -> str:
         """Describe which nodes disagree with the majority, with one example."""
         if outdated := [(observer, subject, "") for observer, subject in self._outdated()]:
             what = "an outdated address for {}{}"
             return grouped(outdated, "{} has " + what, "{} have " + what)
-        for pool in (pools := self._pools()):
-            groups: dict[frozenset[tuple[str, str]], list[str]] = {}
-            for name in pool:
-                changes = (
-                    (one, self._status(name, one)) for one in self._differences(pool[0], name)
-                )
-                groups.setdefault(frozenset(changes), []).append(name)
-            *odd, usual = sorted(groups.values(), key=len)
+        lists, pools = self._lists, self.scene.facts.nodes.pools()
+        for pool in pools:
+            *odd, usual = groups = sorted(lists.groups(pool), key=len)
             if odd:
                 one, other = odd[0][0], usual[0]
-                member, lists = self._difference(one, other), len(groups)
+                member = lists.difference(one, other)
                 return (
-                    f"{lists} different member lists; {some([*chain(*odd)])} against"
-                    f" {some(usual)}; {one} lists {member} as {self._status(one, member)},"
-                    f" {other} as {self._status(other, member)}"
+                    f"{len(groups):,} different member lists; {some([*chain(*odd)])} against"
+                    f" {some(usual)}; {one} lists {member} as {lists.status(one, member)},"
+                    f" {other} as {lists.status(other, member)}"
                 )
         if len(pools) > 1:
             return f"all nodes of each of the {len(pools)} clusters have the same member list"
-        return f"all {plural(sum(map(len, pools)), 'node')} have the same member list"
-
-    def _pools(self) -> list[list[str]]:
-        facts = self.scene.facts
-        pools: dict[str, list[str]] = {}
-        for name in facts.nodes.running:
-            pools.setdefault(facts.nodes.labels.get(name, ""), []).append(name)
-        return list(pools.values())
+        text = f"all {plural(sum(map(len, pools)), 'node')} have the same member list"
+        if (since := lists.holds_since) is not None and since > self.scene.start:
+            return f"{text} {since_text(since, self.scene)}"
+        return text
 
     def _outdated(self) -> Iterator[Pair]:
         facts = self.scene.facts
@@ -139,29 +132,9 @@ class AgreeCheck(CheckKind, tag="agree"):
                 if facts.lists.has_wrong_address(observer, subject):
                     yield observer, subject
 
-    def _status(self, observer: str, member: str) -> str:
-        facts = self.scene.facts
-        seen = "alive" if observer == member else facts.lists.views[observer].get(member, "none")
-        status = facts.lists.strangers.get(observer, {}).get(member, seen)
-        if member in facts.lists.leaving.get(observer, ()):
-            status = "leaving"
-        return status if facts.lists.keep_dead or status == "alive" else "not alive"
-
-    def _differ(self, one: str, other: str, member: str) -> bool:
-        return self._status(one, member) != self._status(other, member)
-
-    def _differences(self, one: str, other: str) -> list[str]:
-        """Return the members that two nodes list differently, in no particular order."""
-        facts = self.scene.facts
-        members = {one, other, *differing_keys(facts.lists.views[one], facts.lists.views[other])}
-        for table in (facts.lists.strangers, facts.lists.leaving):
-            members.update(table.get(one, ()), table.get(other, ()))
-        return [member for member in members if self._differ(one, other, member)]
-
-    def _difference(self, one: str, other: str) -> str:
-        """Return one such member, if possible a third one; empty if there is none."""
-        members = self._differences(one, other)
-        return min(members, key=lambda member: (member in (one, other), member), default="")
+    def _differ(self, dispute: Dispute) -> bool:
+        one, other, member = dispute
+        return self._lists.status(one, member) != self._lists.status(other, member)
 
 
 class StatusCheck(CheckKind, tag="status"):
@@ -215,29 +188,15 @@ class StatusCheck(CheckKind, tag="status"):
 
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
-        facts, self._allowed = scene.facts, frozenset[str](self.seen)
+        facts, seen = scene.facts, frozenset[str](self.seen)
         self._of, self._by = TargetNodes(self.of, facts), TargetNodes(self.by, facts)
-        follows_steps = self._of.follows_steps or self._by.follows_steps
-        self._lives, lists = facts.nodes.lives, facts.lists
         # A node that really is leaving passes through that status on its way from alive to left.
-        self._allowed_if_stopped = self._allowed | ({"leaving"} if "alive" in self.seen else set())
-        if "left" in self.seen:
-            self._allowed = self._allowed_if_stopped
-        self._watch = PairWatch(
-            self._lives, lists.views, lists.leaving, self, scene.start, follows_steps=follows_steps
-        )
+        if_stopped = seen | ({"leaving"} if "alive" in seen else set())
+        allowed: dict[Life, frozenset[str]] = dict.fromkeys(get_args(Life), if_stopped)
+        if "left" not in seen:
+            allowed["running"] = seen
+        self._watch = facts.lists.tables.watch(ListRule(allowed, self._by, self._of), scene.start)
         self.follow = self._watch.follow
-
-    def allowed(self, observer: str, subject: str) -> Container[str] | None:
-        """Return the expected statuses, if the check selects this pair."""
-        is_selected = subject in self._of and observer in self._by and observer != subject
-        if not is_selected or self._lives.get(observer) != "running":
-            return None
-        return self._allowed if self._lives.get(subject) == "running" else self._allowed_if_stopped
-
-    def kind_of(self, subject: str) -> Hashable:
-        """Return whether the check selects a subject, and whether that is running."""
-        return subject in self._of, self._lives.get(subject) == "running"
 
     def judge(self) -> Judgement:
         judgement = _judge_watch(self._watch)
@@ -248,14 +207,15 @@ class StatusCheck(CheckKind, tag="status"):
         return replace(judgement, since=None)  # The tags may have arrived after the statuses.
 
     def _wrong_tags(self) -> Iterator[Pair]:
-        for subject in (name for name in self._lives if name in self._of):
-            for observer in self._lives:
-                if self.allowed(observer, subject) and self._lacks_tags(observer, subject):
+        observers = list(self._by.nodes() & self.scene.facts.nodes.with_life("running"))
+        for subject in self._of.nodes():
+            for observer in observers:
+                if observer != subject and self._lacks_tags(observer, subject):
                     yield observer, subject
 
     def _lacks_tags(self, observer: str, subject: str) -> bool:
         facts = self.scene.facts
-        if facts.lists.status(observer, subject) == "none":
+        if facts.lists.tables.status(observer, subject) == "none":
             return False
         return not self.tags.items() <= (facts.tags.listed(observer, subject) or {}).items()
 
@@ -265,7 +225,7 @@ class StatusCheck(CheckKind, tag="status"):
         if watch.holds_since is None:
             return wrong_views(watch, scene.facts)
         if not self.tags:
-            return self.passed_text(watch.holds_since)
+            return self._passed_text(watch.holds_since)
         if wrong := [(*pair, self._listed_tags(*pair)) for pair in self._wrong_tags()]:
             return grouped(wrong, "{} lists {} with {}", "{} list {} with {}")
         return f"{_lists(self.by, self.of, scene.facts, 'listed')} {self._wanted()}"
@@ -274,7 +234,7 @@ class StatusCheck(CheckKind, tag="status"):
         tags = self.scene.facts.tags.listed(observer, subject) or {}
         return ", ".join(f"{key}={tags[key]}" if key in tags else f"no {key}" for key in self.tags)
 
-    def passed_text(self, since: float) -> str:
+    def _passed_text(self, since: float) -> str:
         """Format the result of a check that has been passing since the given time."""
         listed = _lists(self.by, self.of, self.scene.facts, "listed")
         return f"{listed} {_as(self.seen, ' or ')} {since_text(since, self.scene)}"
@@ -374,7 +334,7 @@ def one_node(of: str, survey: Survey, where: str) -> Problems:
         yield Problem(f"{where}.of", f"expected one node name or `of STEP`, got {of!r}")
 
 
-def _judge_watch(watch: PairWatch) -> Judgement:
+def _judge_watch(watch: ListWatch) -> Judgement:
     breach = ""
     if watch.first_entry:
         observer, subject, seen = watch.first_entry
@@ -384,12 +344,12 @@ def _judge_watch(watch: PairWatch) -> Judgement:
         watch.holds_since is not None,
         since=watch.holds_since,
         broken=watch.first_wrong,
-        looked=watch.pairs > 0,
+        looked=watch.has_pairs,
         breach=breach,
     )
 
 
-def converged_text(time: float, scene: Scene) -> str:
+def _converged_text(time: float, scene: Scene) -> str:
     """Return the result of a `converged` check that has passed since this time."""
     if time <= scene.start:
         return "membership stayed converged"

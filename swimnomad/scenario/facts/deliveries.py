@@ -20,7 +20,7 @@ from swimnomad.scenario.facts.messages import (
     MessageRefused,
     MessageSent,
 )
-from swimnomad.scenario.facts.nodes import ModelStarted, NodeTable, ProcessChanged
+from swimnomad.scenario.facts.nodes import AllStarted, NodeTable, ProcessChanged
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import on
 
@@ -135,8 +135,8 @@ class Deliveries:
     def _on_process(self, change: ProcessChanged) -> None:
         self._first_starts.setdefault(change.node, change.time)
 
-    @on(ModelStarted)
-    def _on_model(self, event: ModelStarted) -> None:
+    @on(AllStarted)
+    def _on_all_started(self, event: AllStarted) -> None:
         self._first_starts = dict.fromkeys(self._nodes.regions, event.time)
 
     @on(MessageSent, "news")

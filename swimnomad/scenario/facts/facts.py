@@ -1,7 +1,7 @@
 """The true state of a run, and what each node believes about it.
 
 The facts are a function of the run's events: what the steps did, and what the nodes reported.
-`EventStream.emit` is the only caller of `Facts.apply`. Checks and results only read the topics,
+`EventStream` is the only caller of `Facts.apply`. Checks and results only read the topics,
 whatever the backend.
 """
 
@@ -40,7 +40,7 @@ class Facts:
         self.nodes = nodes = NodeTable(timeline, self.clients)
         self.lists = lists = MemberLists(timeline, nodes)
         self.faults = faults = FaultLog(timing)
-        self.detection = Detections(timeline, nodes, lists, faults)
+        self.detection = Detections(nodes, lists, faults)
         self.failures = FailureEvents(nodes, lists, faults)
         self.flaps = Flaps(nodes, lists, faults)
         self.leaves = Leaves(nodes)

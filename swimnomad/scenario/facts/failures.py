@@ -17,11 +17,11 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
-from swimnomad.protocol.cluster_events import SuspicionResolved, ViewChanged
+from swimnomad.protocol.cluster_events import RunEvent, SuspicionResolved, ViewChanged
 from swimnomad.scenario.facts.faults import Accusation, Blame, FaultLog
 from swimnomad.scenario.facts.lists import MemberLists
 from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
-from swimnomad.scenario.facts.pair_watch import Report
+from swimnomad.scenario.facts.tables import Report
 from swimnomad.scenario.facts.topic import Change, on
 
 
@@ -42,6 +42,22 @@ class CloseCall(Value, frozen=True):
     fault_node: str | None = None
     fault_start_s: float | None = None
     fault_had_ended: bool = False
+
+
+class SuspicionTraced(RunEvent, frozen=True):
+    """All suspicions of a member at one incarnation follow from this accusation."""
+
+    member: str
+    incarnation: int
+    accusation: Accusation
+
+
+class FailuresCounted(RunEvent, frozen=True):
+    """A batch had this many further failure events and close calls, which change nothing else."""
+
+    false_positives: int = 0
+    during_faults: int = 0
+    close_calls: int = 0
 
 
 class LiveNodeFailed(Change, frozen=True):
@@ -83,7 +99,9 @@ class FailureEvents:
 
     def __init__(self, nodes: NodeTable, lists: MemberLists, faults: FaultLog) -> None:
         self._nodes, self._lists, self._faults = nodes, lists, faults
-        self.false_positives: list[Report] = []
+        self.false_positives = 0
+        self.examples: dict[int, Report] = {}
+        """The false positives that were reported one by one, by their index among all."""
         self.during_faults = 0
         """Number of failure events about live members that a fault explains."""
         self.close_calls = CloseCalls()
@@ -91,6 +109,14 @@ class FailureEvents:
         """Why each peer lists a member as suspect or failed, by member and peer."""
         self._latest: dict[tuple[str, int | None], _Suspicion] = {}
         """The suspicion that a peer acted on last, by member and incarnation; None for any."""
+
+    def classify(self, report: Report) -> tuple[bool, Blame]:
+        """Return whether a failure event about a live node is a false positive, and its cause."""
+        now, observer, subject = report.time, report.observer, report.subject
+        accusation = self._accusation(now, observer, subject, report.incarnation)
+        is_running = self._nodes.lives[subject] == "running"
+        is_false_positive = is_running and not self._is_caused_by_fault(accusation, report)
+        return is_false_positive, self._faults.blame(accusation, now, observer, subject)
 
     def classified(self, event: SuspicionResolved) -> SuspicionResolved:
         """Return the end of a suspicion, with whether it is a close call, and its cause."""
@@ -129,18 +155,31 @@ class FailureEvents:
     def _on_report(self, report: Report) -> Change | None:
         if report.seen != "failed":
             return None
-        now, observer, subject, nodes = report.time, report.observer, report.subject, self._nodes
+        observer, subject, nodes = report.observer, report.subject, self._nodes
         if suspicion := self._behind(observer, subject, report.incarnation):
             self._hold(observer, subject, suspicion)
         is_relevant = nodes.lives.get(observer) == "running" and nodes.is_live(subject)
         if not is_relevant or nodes.is_apart(observer, subject):
             return None
-        accusation = self._accusation(now, observer, subject, report.incarnation)
-        if nodes.lives[subject] == "running" and not self._is_caused_by_fault(accusation, report):
-            self.false_positives.append(report)
+        is_false_positive, blame = self.classify(report)
+        if is_false_positive:
+            self.examples[self.false_positives] = report
+            self.false_positives += 1
         else:
             self.during_faults += 1
-        return LiveNodeFailed(report, self._faults.blame(accusation, now, observer, subject))
+        return LiveNodeFailed(report, blame)
+
+    @on(SuspicionTraced)
+    def _on_traced(self, event: SuspicionTraced) -> None:
+        suspicion = _Suspicion(event.incarnation, event.accusation)
+        self._held.pop(event.member, None)
+        self._latest[event.member, event.incarnation] = self._latest[event.member, None] = suspicion
+
+    @on(FailuresCounted)
+    def _on_counted(self, event: FailuresCounted) -> None:
+        self.false_positives += event.false_positives
+        self.during_faults += event.during_faults
+        self.close_calls.count += event.close_calls
 
     def _is_caused_by_fault(self, accusation: Accusation, report: Report) -> bool:
         if accusation.accuser is None and self._lists.converged_since is None:

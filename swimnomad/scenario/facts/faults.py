@@ -198,6 +198,11 @@ class Blame(NamedTuple):
     """The subject, accuser or observer, if the fault is specific to it."""
     across_partition: bool = False
 
+    @property
+    def is_exit(self) -> bool:
+        """Whether the fault is a crash or a leave of the node, which is running again."""
+        return self.fault is not None and self.fault.kind.ends_process
+
     def cause(self, now: float) -> tuple[str | None, str | None, float | None, bool]:
         """Return the `fault`, `fault_node`, `fault_start_s` and `fault_had_ended` of a result."""
         if (fault := self.fault) is None:

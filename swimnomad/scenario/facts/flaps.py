@@ -12,17 +12,16 @@ separately.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
-from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.facts.failures import LiveNodeFailed
 from swimnomad.scenario.facts.faults import Blame, FaultLog
 from swimnomad.scenario.facts.lists import MemberLists
 from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
-from swimnomad.scenario.facts.pair_watch import Report
+from swimnomad.scenario.facts.tables import Marks, Report
 from swimnomad.scenario.facts.topic import on
 
 
@@ -49,31 +48,13 @@ class Flap(Value, frozen=True):
     """Whether a partition separated the node from its observers. Not counted as a flap."""
 
 
-def new_flap(now: float, node: str, observer: str, peers: int, blame: Blame) -> Flap:
-    """Return an episode that starts now, before its first observer is counted."""
-    start, cause = round(now, 6), blame.cause(now)
-    return Flap(node, start, None, 0, peers, observer, *cause, blame.across_partition)
-
-
-class FlapModelled(RunEvent, frozen=True):
-    """The model has started or updated the episode with this index in `Flaps.episodes`."""
-
-    time: float
-    number: int
-    flap: Flap
-
-
 _Key = tuple[str, bool]
 """A node, and whether its episode is across a partition."""
 
 
-@dataclass(eq=False)
-class _Open:
+class _Open(NamedTuple):
     number: int
-    marked: set[str] = field(default_factory=set)
-    """Peers that have marked the node failed in this episode."""
-    listing: set[str] = field(default_factory=set)
-    """The subset of those peers that are running, and still list the node as failed."""
+    marks: Marks
 
 
 class Flaps:
@@ -81,8 +62,8 @@ class Flaps:
 
     def __init__(self, nodes: NodeTable, lists: MemberLists, faults: FaultLog) -> None:
         self._nodes, self._lists, self._faults = nodes, lists, faults
-        self.episodes: list[Flap] = []
-        """All episodes so far, in the order in which they started."""
+        self._episodes: list[Flap] = []
+        """All episodes so far. The observers of one are counted when it is closed."""
         self.count = 0
         """Number of flaps, which excludes episodes across a partition."""
         self.then_left: dict[str, None] = {}
@@ -93,22 +74,25 @@ class Flaps:
         self._first_resumable: dict[_Key, int] = {}
         """The number of episodes at each node's latest pause or exit. Earlier ones stay closed."""
 
+    @property
+    def episodes(self) -> list[Flap]:
+        """All episodes so far, in the order in which they started."""
+        episodes = self._episodes.copy()
+        for number, marks in self._open.values():
+            episodes[number] = replace(episodes[number], end_s=None, observers=marks.count)
+        return episodes
+
     @on(LiveNodeFailed)
     def _on_failed(self, change: LiveNodeFailed) -> None:
         report, blame = change.report, change.blame
-        now, observer, key = report.time, report.observer, (report.subject, blame.across_partition)
+        key = report.subject, blame.across_partition
         if key not in self._open and self._is_stale(report, blame):
             return
-        if key in self._open and observer in self._open[key].marked:
-            self._close(now, key)
+        if key in self._open and self._open[key].marks.has_marked(report.observer):
+            self._close(report.time, key)
         if key not in self._open:
-            peers = len(self._lists.peer_views(report.subject))
-            self._open[key] = _Open(len(self.episodes))
-            self._add(new_flap(now, report.subject, observer, peers, blame))
-        tracked = self._open[key]
-        tracked.marked.add(observer)
-        tracked.listing.add(observer)
-        self._update(tracked, observers=len(tracked.marked))
+            self._begin(report, blame)
+        self._open[key].marks.set_listing(report.observer, True)
 
     @on(Report)
     def _on_report(self, report: Report) -> None:
@@ -129,52 +113,52 @@ class Flaps:
         # next one.
         for key in [(name, False), (name, True)] if change.is_exit else [(name, False)]:
             self._close(now, key)
-            self._first_resumable[key] = len(self.episodes)
-        listed = {key: tracked for key, tracked in self._open.items() if name in tracked.listing}
+            self._first_resumable[key] = len(self._episodes)
+        listed = {key: one for key, one in self._open.items() if one.marks.is_listing(name)}
         for key in listed:
             self._unmark(now, name, key)
         if change.life == "paused":
             self._paused[name] = now, listed
 
-    @on(FlapModelled)
-    def _on_modelled(self, event: FlapModelled) -> None:
-        if event.number < len(self.episodes):
-            self.episodes[event.number] = event.flap
-        else:
-            self._add(event.flap)
-
     def _resume(self, peer: str, listed: Mapping[_Key, _Open], *, is_brief: bool) -> None:
         """Let a peer take part in its episodes again. A brief pause has not ended them."""
         for key, tracked in listed.items():
-            if self._lists.status(peer, key[0]) != "failed":
+            if self._lists.tables.status(peer, key[0]) != "failed":
                 continue
             is_resumable = tracked.number >= self._first_resumable.get(key, 0)
             if is_brief and is_resumable and key not in self._open:
-                self._open[key] = tracked
-                self._update(tracked, end_s=None)
-            tracked.listing.add(peer)
+                self._set_open(key, tracked)
+            tracked.marks.set_listing(peer, True)
 
     def _is_stale(self, report: Report, blame: Blame) -> bool:
         """Return whether news of a restarted node's crash or leave is still spreading."""
-        fault = blame.fault
-        if fault is None or not fault.kind.ends_process:
+        if not blame.is_exit:
             return False
-        views = self._lists.peer_views(report.subject)
-        return views.count("failed") + views.count("left") > 1
+        peers = self._lists.tables.peers_by_status(report.subject)
+        return len(peers.get("failed", ())) + len(peers.get("left", ())) > 1
 
-    def _add(self, flap: Flap) -> None:
-        self.episodes.append(flap)
-        self.count += not flap.across_partition
+    def _begin(self, report: Report, blame: Blame) -> None:
+        now, node, is_across = report.time, report.subject, blame.across_partition
+        marks = self._lists.tables.new_marks(node, is_across)
+        self._set_open((node, is_across), _Open(len(self._episodes), marks))
+        peers, cause = len(self._nodes.peers_of(node)), blame.cause(now)
+        flap = Flap(node, round(now, 6), None, 0, peers, report.observer, *cause, is_across)
+        self._episodes.append(flap)
+        self.count += not is_across
 
-    def _update(self, tracked: _Open, **changes: object) -> None:
-        self.episodes[tracked.number] = replace(self.episodes[tracked.number], **changes)
+    def _set_open(self, key: _Key, tracked: _Open) -> None:
+        self._open[key] = tracked
+        tracked.marks.set_open(True)
 
     def _unmark(self, now: float, observer: str, key: _Key) -> None:
         if (tracked := self._open.get(key)) is not None:
-            tracked.listing.discard(observer)
-            if not tracked.listing:
+            tracked.marks.set_listing(observer, False)
+            if not tracked.marks.listing:
                 self._close(now, key)
 
     def _close(self, now: float, key: _Key) -> None:
         if (tracked := self._open.pop(key, None)) is not None:
-            self._update(tracked, end_s=round(now, 6))
+            number, marks = tracked
+            marks.set_open(False)
+            flap = self._episodes[number]
+            self._episodes[number] = replace(flap, end_s=round(now, 6), observers=marks.count)

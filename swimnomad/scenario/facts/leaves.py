@@ -7,22 +7,19 @@ has left is not live.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from swimnomad.protocol.cluster_events import RunEvent
 from swimnomad.scenario.facts.nodes import NodeTable
-from swimnomad.scenario.facts.pair_watch import Report
+from swimnomad.scenario.facts.tables import Report
 from swimnomad.scenario.facts.topic import on
 
 
-class LeaveNoticed(RunEvent, frozen=True):
-    """Running `peers` have noticed that a node has left, and `mistaken` of them list it as failed.
+class LeavesNoticed(RunEvent, frozen=True):
+    """In a batch, running peers noticed a leave this many times. The fields match `Leaves`."""
 
-    The model emits this in place of a change for each peer.
-    """
-
-    time: float
-    node: str
-    peers: int
-    mistaken: int
+    noticed: int
+    mistaken: Mapping[str, int]
 
 
 class Leaves:
@@ -41,10 +38,10 @@ class Leaves:
         if report.before != "alive" or nodes.lives.get(node) != "left":
             return
         if nodes.lives.get(observer) == "running" and not nodes.is_apart(observer, node):
-            self._on_noticed(LeaveNoticed(report.time, node, 1, int(report.seen == "failed")))
+            self._on_noticed(LeavesNoticed(1, {node: 1} if report.seen == "failed" else {}))
 
-    @on(LeaveNoticed)
-    def _on_noticed(self, event: LeaveNoticed) -> None:
-        self.noticed += event.peers
-        if event.mistaken:
-            self.mistaken[event.node] = self.mistaken.get(event.node, 0) + event.mistaken
+    @on(LeavesNoticed)
+    def _on_noticed(self, event: LeavesNoticed) -> None:
+        self.noticed += event.noticed
+        for node, count in event.mistaken.items():
+            self.mistaken[node] = self.mistaken.get(node, 0) + count

@@ -1,35 +1,28 @@
-"""What each node reports about the members, and whether these lists are correct.
-
-When a node moves to another cluster, the members of its old one should eventually list it as
-failed.
-"""
+"""What each node reports about the members, and whether these lists are correct."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Hashable, Mapping, MutableMapping
+from collections.abc import Mapping, MutableMapping
 from typing import TypeVar
 
 from swimnomad.base.overlay import Overlay
 from swimnomad.protocol.cluster_events import HealthScoreChanged, RunEvent, ViewChanged
 from swimnomad.protocol.cluster_views import Seen
+from swimnomad.scenario.facts.dict_tables import DictTables
 from swimnomad.scenario.facts.events import LeavingChanged, StartedConverged, Unobserved
 from swimnomad.scenario.facts.nodes import (
-    ModelledLists,
-    ModelObserved,
-    ModelStarted,
     NodeMoving,
     NodeTable,
     ProcessChanged,
     ProcessChanging,
     RulesChanged,
 )
-from swimnomad.scenario.facts.pair_watch import LeavingReport, PairWatch, Report
+from swimnomad.scenario.facts.pair_watch import LeavingReport
+from swimnomad.scenario.facts.tables import CORRECT, ListTables, ListWatch, Report, ReportBatch
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Aspect, Change, on
 
 V = TypeVar("V")
-DEAD: Container[str] = frozenset(("failed", "left", "none"))
-ALIVE: Container[str] = frozenset(("alive",))
 _LISTED: Mapping[str, Seen] = {
     "alive": "alive",
     "suspect": "alive",
@@ -58,10 +51,30 @@ class ConvergenceTracked(RunEvent, frozen=True):
     is_tracked: bool = True
 
 
-class ModelAdvancing(RunEvent, frozen=True):
-    """The model is about to report a batch of changes, up to `time`."""
+class TablesProvided(RunEvent, frozen=True):
+    """The backend keeps the member lists itself, and reports their changes in batches."""
 
     time: float
+    tables: ListTables
+
+
+class BatchStarted(RunEvent, frozen=True):
+    """The tables have changed. The events up to `BatchEnded` happened during this batch."""
+
+    batch: ReportBatch
+
+
+class ReportSingledOut(RunEvent, frozen=True):
+    """A change in the current batch may start or end a flap."""
+
+    report: Report
+
+
+class BatchEnded(RunEvent, frozen=True):
+    """The facts are complete up to `time`. A status or a suspicion last changed at `changed_at`."""
+
+    time: float
+    changed_at: float
 
 
 class StrangerListed(RunEvent, frozen=True):
@@ -105,7 +118,10 @@ class NodeUnobserved(RunEvent, frozen=True):
 
 
 class MemberLists:
-    """The member list and the local health score of each node."""
+    """The member list and the local health score of each node.
+
+    Code that runs on every backend asks the `tables`, because the model leaves `views` empty.
+    """
 
     def __init__(self, timeline: Timeline, nodes: NodeTable) -> None:
         self._timeline, self._nodes = timeline, nodes
@@ -132,11 +148,10 @@ class MemberLists:
         """Whether all nodes report the start and the end of each suspicion."""
         self.show_probes = False
         """Whether a node names itself as the accuser only after a probe of its own has failed."""
-        self.converged = PairWatch(nodes.lives, self.views, self.leaving, self, 0.0)
+        self.tables: ListTables = DictTables(self, nodes, timeline)
+        self.converged: ListWatch = self.tables.watch(CORRECT, 0.0)
         self.converged_since: float | None = 0.0
         """The time since which every list has been correct; None while one is not."""
-        self.modelled: ModelledLists | None = None
-        """The lists of the model, on which `views` stays empty."""
         self._is_tracked = False
         self._unobserved: dict[tuple[str, str, float], Unobserved] = {}
 
@@ -145,67 +160,10 @@ class MemberLists:
         """The periods in which running agents could not be observed."""
         return tuple(self._unobserved.values())
 
-    def status(self, observer: str, subject: str) -> Seen:
-        """Return the status of a member in a node's list."""
-        if self.modelled is not None:
-            return self.modelled.status(observer, subject)
-        return self.views.get(observer, _NO_VIEWS).get(subject, "none")
-
-    def peer_views(self, name: str) -> list[Seen]:
-        """Return a node's status as seen by each running peer."""
-        peers = (one for one in self._nodes.running_with(name) if one != name)
-        return [self.views[peer].get(name, "none") for peer in peers]
-
-    def peers_by_status(self, name: str) -> Mapping[Seen, Collection[str]]:
-        """Return the running peers that list a node with each status."""
-        if self.modelled is not None:
-            return self.modelled.peers_by_status(name)
-        peers: dict[Seen, list[str]] = {}
-        for peer in self._nodes.running_with(name):
-            if peer != name:
-                peers.setdefault(self.status(peer, name), []).append(peer)
-        return peers
-
-    def has_peers(self, name: str) -> bool:
-        """Return whether a node lists any other."""
-        return bool(self.views[name]) if self.modelled is None else self.modelled.has_peers(name)
-
-    def failed_members(self) -> list[str]:
-        """Return the members that at least one running node lists as failed."""
-        if self.modelled is not None:
-            return self.modelled.failed_members()
-        lists = [self.views[name] for name in self._nodes.running]
-        return [
-            name
-            for name in self._nodes.lives
-            if name in self.ever_failed and any(one.get(name) == "failed" for one in lists)
-        ]
-
     def has_wrong_address(self, observer: str, subject: str) -> bool:
         """Return whether a peer lists a running node at an outdated address."""
         is_wrong = observer in self.wrong_addresses.get(subject, ())
         return is_wrong and self._nodes.lives.get(subject) == "running"
-
-    def allowed(self, observer: str, subject: str) -> Container[str] | None:
-        """Return the correct statuses for a pair; None if any is valid, as for a paused member."""
-        lives = self._nodes.lives
-        if lives.get(observer) != "running" or observer == subject:
-            return None
-        match lives.get(subject, "absent"):
-            case "running":
-                if self._nodes.is_apart(observer, subject):
-                    return DEAD
-                return () if observer in self.wrong_addresses.get(subject, ()) else ALIVE
-            case "killed" | "left":
-                return DEAD
-            case _:
-                return None
-
-    def kind_of(self, subject: str) -> Hashable:
-        """Return the properties of a subject that `allowed` depends on."""
-        if subject in self.wrong_addresses:
-            return subject
-        return self._nodes.lives.get(subject), self._nodes.labels.get(subject, "")
 
     def aspects_of(self, event: ViewChanged) -> tuple[Aspect, ...]:
         """Return what a new status changes. A suspicion changes no member list."""
@@ -265,18 +223,24 @@ class MemberLists:
             del self.views[observer][observer]
         return RulesChanged(event.time, is_step=False)
 
-    @on(ModelAdvancing, "nodes")
-    def _before_batch(self, event: ModelAdvancing) -> None:
-        """Change nothing: the model's checks read its arrays."""
+    @on(TablesProvided)
+    def _on_tables(self, event: TablesProvided) -> None:
+        self.tables = event.tables
+        self.converged = self.tables.watch(CORRECT, event.time)
 
-    @on(ModelStarted)
-    def _on_model_started(self, event: ModelStarted) -> None:
-        self.modelled = event.lists
+    @on(BatchStarted)
+    def _on_batch(self, event: BatchStarted) -> Change:
+        self.converged.follow(event.batch)
+        return event.batch
 
-    @on(ModelObserved)
-    def _on_model(self, event: ModelObserved) -> None:
-        self.converged_since = event.converged_since
-        self.changed_at = event.converged_since or self.changed_at
+    @on(ReportSingledOut)
+    def _on_singled_out(self, event: ReportSingledOut) -> Change:
+        return event.report
+
+    @on(BatchEnded, "views")
+    def _on_batch_ended(self, event: BatchEnded) -> None:
+        self.converged_since = self.converged.holds_since
+        self.changed_at = max(self.changed_at, event.changed_at)
 
     @on(LeavingChanged, "views")
     def _on_leaving(self, event: LeavingChanged) -> Change | None:
@@ -284,7 +248,7 @@ class MemberLists:
         if (subject in self.leaving.get(observer, ())) == is_leaving:
             return None
         self._put_entry(self.leaving, observer, subject, is_leaving or None)
-        is_alive = self.status(observer, subject) == "alive"
+        is_alive = self.tables.status(observer, subject) == "alive"
         return LeavingReport(event.time, observer, subject, is_leaving) if is_alive else None
 
     @on(StrangerListed, "views")
@@ -330,7 +294,7 @@ class MemberLists:
             return None
         self._timeline.put(observers, observer, None if event.is_right else True)
         # With any other status the view is wrong, or right, at either address.
-        is_alive = self.status(observer, subject) == "alive"
+        is_alive = self.tables.status(observer, subject) == "alive"
         return RulesChanged(event.time, is_step=False) if is_alive else None
 
     @on(ListsDescribed)

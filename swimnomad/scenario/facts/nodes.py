@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Iterable, Mapping
+from functools import reduce
 from itertools import count, islice
-from typing import NamedTuple, Protocol
+from operator import or_
+from typing import NamedTuple
 
 from swimnomad.base.names import OUTSIDE
 from swimnomad.protocol.cluster_events import Life, LifeChanged, RunEvent
-from swimnomad.protocol.cluster_views import Seen
+from swimnomad.scenario.facts.node_set import NodeSet, Numbering
 from swimnomad.scenario.facts.nomad_clients import NomadClients
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Change, on
@@ -94,38 +96,10 @@ class NodesChosen(RunEvent, frozen=True):
     nodes: tuple[str, ...]
 
 
-class ModelledLists(Protocol):
-    """The member lists of the model, which has too many entries to report each.
-
-    The methods are those of `MemberLists`.
-    """
-
-    def status(self, observer: str, subject: str) -> Seen: ...
-
-    def peers_by_status(self, name: str) -> Mapping[Seen, Collection[str]]: ...
-
-    def has_peers(self, name: str) -> bool: ...
-
-    def failed_members(self) -> list[str]: ...
-
-    def wrong_views(self) -> str:
-        """Describe some of the entries that are not correct; empty if all are."""
-        ...
-
-
-class ModelStarted(RunEvent, frozen=True):
-    """All the declared nodes are running, on the model."""
+class AllStarted(RunEvent, frozen=True):
+    """All the declared nodes are running. This replaces a `LifeChanged` for each of them."""
 
     time: float
-    lists: ModelledLists
-
-
-class ModelObserved(RunEvent, frozen=True):
-    """The model's lists have been correct since this time, and have shown this many kills."""
-
-    time: float
-    converged_since: float | None
-    detected_kills: int
 
 
 class ProcessChanging(Change, frozen=True):
@@ -178,11 +152,13 @@ class NodeTable:
         self._timeline, self._clients = timeline, clients
         self.lives: dict[str, Life] = {}
         """The process of each member of the gossip pool."""
+        self.numbering = Numbering()
+        self._by_life: dict[str, NodeSet] = {}
         self.boots: dict[str, int] = {}
-        """The number of each node's latest start, among the starts of all nodes."""
+        """The number of each node's latest start among all starts, unless that was `AllStarted`."""
         self.boot_count = 0
         self.started: dict[str, float] = {}
-        """When the latest process of each node started, except for the model's first ones."""
+        """When the latest process of each node started, unless that was `AllStarted`."""
         self.ended: dict[str, float] = {}
         """When the process of each node last exited, even if it is running again."""
         self.leaving: set[str] = set()
@@ -249,6 +225,37 @@ class NodeTable:
         """The nodes that have not been replaced, in order of first boot."""
         return [name for name in self.lives if name not in self.successors]
 
+    def with_life(self, life: Life) -> NodeSet:
+        """Return the members whose process is in this state."""
+        return self._by_life.get(life) or self.numbering.none()
+
+    def existing(self) -> NodeSet:
+        """Return the members that have had a process."""
+        return reduce(or_, self._by_life.values(), self.numbering.none())
+
+    def started_after(self, boot_count: int) -> NodeSet:
+        """Return the members that have started since `boot_count` had this value."""
+        boots = self.boots.items() if self.boot_count > boot_count else ()
+        return self.numbering.set_of(name for name, boot in boots if boot > boot_count)
+
+    def same_cluster(self, name: str, nodes: NodeSet) -> NodeSet:
+        """Return those of some nodes that have the same label as a node."""
+        if not self.labels:
+            return nodes
+        return self.numbering.set_of(one for one in nodes if not self.is_apart(one, name))
+
+    def peers_of(self, name: str) -> NodeSet:
+        """Return the other running nodes in the same cluster as a node."""
+        return self.same_cluster(name, self.with_life("running")).without(name)
+
+    def pools(self) -> list[NodeSet]:
+        """Return the running nodes of each cluster."""
+        rest, pools = self.with_life("running"), []
+        while rest:
+            pools.append(self.same_cluster(rest[0], rest) if self.labels else rest)
+            rest -= pools[-1]
+        return pools
+
     def is_live(self, name: str) -> bool:
         """Return whether a node is running or paused."""
         return self.lives.get(name) in ("running", "paused")
@@ -306,6 +313,7 @@ class NodeTable:
     @on(ClusterDeclared)
     def _on_declared(self, event: ClusterDeclared) -> None:
         self.regions.update(event.regions)
+        self.numbering.extend(event.regions)
         self.places = NodePlaces(event.places, event.places.servers)
         self.labels.update(event.labels)
         self._was_one_pool = self.count_labels(event.regions) == 1
@@ -319,6 +327,7 @@ class NodeTable:
             self.origins[name] = self.origins.get(old, old)
             if self.is_live(old):
                 self._overlapping.add(old)
+        self.numbering.add(name)
         self.regions[name] = event.region
         self.places[name] = self.places.get(old, event.region)
         if event.is_server:
@@ -334,6 +343,9 @@ class NodeTable:
         before = self.lives.get(name, "absent")
         change = ProcessChanged(event.time, name, event.life, before, event.place)
         put(self.lives, name, event.life)
+        node = NodeSet(self.numbering, 1 << self.numbering.add(name))
+        put(self._by_life, before, self.with_life(before) - node)
+        put(self._by_life, event.life, self.with_life(event.life) | node)
         if change.is_start:
             self.boot_count += 1
             put(self.boots, name, self.boot_count)
@@ -391,7 +403,8 @@ class NodeTable:
         self._timeline.put(self.hits, event.step, event.nodes)
         return RulesChanged(event.time, is_step=True)
 
-    @on(ModelStarted)
-    def _on_model(self, event: ModelStarted) -> None:
+    @on(AllStarted)
+    def _on_all_started(self, event: AllStarted) -> None:
         self.lives.update(dict.fromkeys(self.regions, "running"))
+        self._by_life["running"] = self.numbering.everyone()
         self.peak_count = self.count

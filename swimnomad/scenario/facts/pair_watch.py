@@ -12,24 +12,13 @@ from collections.abc import Collection, Container, Hashable, Iterable, Iterator,
 from typing import Protocol
 
 from swimnomad.base.overlay import Overlay
-from swimnomad.protocol.cluster_views import Seen
 from swimnomad.scenario.facts.nodes import ProcessChanged, ProcessChanging, RulesChanged
+from swimnomad.scenario.facts.tables import Report, WrongEntries
 from swimnomad.scenario.facts.topic import Change
 
 _Groups = dict[tuple[Hashable, str], dict[str, None]]
 """Subjects grouped by their kind and their initial status."""
 _NO_VIEWS: Mapping[str, str] = {}
-
-
-class Report(Change, frozen=True):
-    """A member's status in an observer's list has changed from `before` to `seen`."""
-
-    time: float
-    observer: str
-    subject: str
-    seen: Seen
-    before: Seen
-    incarnation: int | None = None
 
 
 class LeavingReport(Change, frozen=True):
@@ -54,7 +43,7 @@ class PairRule(Protocol):
 
 
 class PairWatch:
-    """Counts the member list entries that a rule does not allow.
+    """Implements `ListWatch` by counting the entries that a rule does not allow.
 
     Args:
         nodes: The names of all nodes so far; the collection may grow.
@@ -85,13 +74,14 @@ class PairWatch:
         """Number of pairs that the rule currently applies to."""
         self.wrong = 0
         self.holds_since: float | None = now
-        """The time since which no entry has been wrong; None while one is."""
         self.wrong_since = now
-        """The start of the latest period with wrong entries."""
         self.first_wrong: float | None = None
         self.first_entry: tuple[str, str, str] | None = None
-        """The observer, subject and status of an entry that was wrong at `first_wrong`."""
         self._recount(now)
+
+    @property
+    def has_pairs(self) -> bool:
+        return self.pairs > 0
 
     def follow(self, change: Change) -> None:
         """Update the counts after a change of the facts."""
@@ -142,6 +132,14 @@ class PairWatch:
                 self.first_entry = report.observer, report.subject, seen
             wrong = self.wrong + (seen not in allowed) - (before not in allowed)
             self._set(report.time, wrong)
+
+    def wrong_entries(self) -> list[WrongEntries]:
+        # No status is allowed at an outdated address. Those observers form their own group.
+        groups: dict[tuple[str, str, bool], list[str]] = {}
+        for observer, subject, seen in self.differences(self._nodes):
+            allows_any = bool(self._rule.allowed(observer, subject))
+            groups.setdefault((subject, seen, allows_any), []).append(observer)
+        return [WrongEntries(tuple(its), name, seen) for (name, seen, _), its in groups.items()]
 
     def differences(self, observers: Iterable[str]) -> Iterator[tuple[str, str, str]]:
         """Yield the observer, subject and status of every wrong entry, in node order."""

@@ -21,6 +21,8 @@ from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Aspect, Change
 
 E = TypeVar("E", bound=RunEvent)
+MOMENT = 2e-9
+"""The shortest time that the checker takes for a later one, in seconds."""
 UNKNOWN_TIMING = ProbeTiming(0.0, 0.0, 0.0)
 """The timing of a stream whose failure events are not classified."""
 
@@ -64,15 +66,24 @@ class EventStream:
 
     def emit(self, event: RunEvent) -> None:
         """Pass an event to the checker, the facts, the sink and its listeners, in this order."""
+        event = self.note(event)
+        self.sink(event)
+        for listener in self._listeners.get(type(event), ()):
+            listener(event)
+
+    def note(self, event: RunEvent) -> RunEvent:
+        """Pass an event only to the checker and the facts, and return it with its cause if any."""
         facts, checker = self.facts, self.checker
         if aspects := facts.aspects_of(event):
             checker.before_change(event.time, aspects)  # type: ignore[attr-defined]
         if type(event) is SuspicionResolved:
             event = facts.failures.classified(event)
         facts.apply(event, checker.follow)
-        self.sink(event)
-        for listener in self._listeners.get(type(event), ()):
-            listener(event)
+        return event
+
+    def end_moment(self, now: float) -> None:
+        """Decide the checks on the present state, before tables change without an event."""
+        self.checker.before_change(now + MOMENT, ())
 
     def listen(self, kind: type[E], listener: Callable[[E], None]) -> None:
         """Let a part of the run react to the events of one type. It may emit further ones."""

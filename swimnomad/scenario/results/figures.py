@@ -33,6 +33,7 @@ def figures_of(
     events, queues = event_deliveries(facts, scenario.cluster), queue_results(facts)
     replays = [one.replayed for one in events if one.replayed is not None]
     noticed, mistaken = facts.leaves.noticed, sum(facts.leaves.mistaken.values())
+    warnings = facts.messages.warnings.most_common()
     result = Result(
         scenario=scenario.name,
         backend=on,
@@ -43,8 +44,8 @@ def figures_of(
         cluster_seconds=round(now - scenario.settle, 6),
         nodes=facts.nodes.peak_count,
         journal_sha256=None,
-        detection=detection_of(facts.detection.times),
-        false_positives=len(facts.failures.false_positives),
+        detection=detection_of(facts.detection.delay_counts),
+        false_positives=facts.failures.false_positives,
         messages=None,
         bytes=None,
         close_calls=calls.count if facts.lists.show_suspicions else None,
@@ -54,7 +55,7 @@ def figures_of(
         reserve_s=calls.reserve if capabilities(on).is_simulated else None,
         flaps=facts.flaps.count,
         flap_episodes=tuple(facts.flaps.episodes),
-        warnings=dict(facts.messages.warnings.most_common()),
+        warnings=dict(warnings) if capabilities(on).runs_protocol else None,
         app_errors=tuple(facts.apps.errors),
         app_messages=app.messages if app else None,
         app_bytes=app.bytes if app else None,
@@ -81,5 +82,9 @@ def _failure_spread(facts: Facts) -> Spread | None:
     if not facts.detection.kills:
         return None
     kill = facts.detection.kills[0]
-    peers = {*facts.detection.observers(kill), *kill.reported} - kill.given_up.keys()
-    return spread_of(list(kill.reported.values()), len(peers.union(kill.reported)))
+    (observers,) = facts.detection.observers(kill, kill.subjects)
+    subject, expected = observers.subject, observers.peers
+    for peers in kill.given_up.get(subject, {}).values():
+        expected -= peers
+    delays = list(kill.failed.delays(subject).values())
+    return spread_of(delays, len(expected | kill.failed.observers(subject)))

@@ -130,13 +130,18 @@ def crashes(run: ObservedRun) -> Clauses:
 
 def _given_up(run: ObservedRun) -> str:
     """Say that the peers had nothing left to detect, if that is true of every crash."""
-    kills, observers = run.facts.detection.kills, run.facts.detection.observers
-    if not kills or not all(one.given_up.keys() >= set(observers(one)) for one in kills):
+    detection, statuses = run.facts.detection, set[str]()
+    for kill in detection.kills:
+        ((subject, rest, _, _),) = detection.observers(kill, kill.subjects)
+        for status, peers in kill.given_up.get(subject, {}).items():
+            rest -= peers
+            statuses.update([status] if peers else [])
+        if rest:
+            return ""
+    if not statuses:
         return ""
-    if not (statuses := sorted({status for one in kills for status in one.given_up.values()})):
-        return ""
-    who = some_names(list(dict.fromkeys(kill.subject for kill in kills)))
-    return f"all peers already listed {who} as {' or '.join(statuses)} before the crash"
+    who = some_names(list({name: None for kill in detection.kills for name in kill.subjects}))
+    return f"all peers already listed {who} as {' or '.join(sorted(statuses))} before the crash"
 
 
 def _late_observers(run: ObservedRun) -> str:
@@ -144,9 +149,11 @@ def _late_observers(run: ObservedRun) -> str:
     pauses = [fault for fault in run.facts.faults.all if fault.kind == PAUSE]
     parts = []
     for kill in run.facts.detection.kills:
+        ((subject, _, _, newcomers),) = run.facts.detection.observers(kill, kill.subjects)
+        reported = kill.failed.observers(subject)
         then = [pause for pause in pauses if pause.start <= kill.time < pause.end]
-        paused = sum(any(pause.is_on(peer) for pause in then) for peer in kill.reported)
-        new = len(kill.reported.keys() & kill.newcomers.keys())
+        paused = sum(name in reported for pause in then for name in pause.nodes or ())
+        new = len(reported & newcomers)
         for count, what in ((paused, "paused at the kill"), (new, "started after the kill")):
             parts += [f"{'one' if count == 1 else f'{count:,}'} of them {what}"] if count else []
     return f", {listed(parts)}" if parts else ""
@@ -192,7 +199,7 @@ def splits(run: ObservedRun) -> Clauses:
 
 def _group_sizes(facts: Facts) -> list[int]:
     """Return the sizes of the groups of running nodes that list no node of another as alive."""
-    rest, status, sizes = list(facts.nodes.running), facts.lists.status, []
+    rest, status, sizes = list(facts.nodes.running), facts.lists.tables.status, []
     while 0 < len(rest) <= SPLIT_NODES_MAX:
         group = [rest.pop()]
         for node in group:  # It grows.
@@ -212,16 +219,14 @@ def convergence(run: ObservedRun) -> Clauses:
         else:
             yield Topic.DIVERGED, "membership has not converged yet"
         # Member lists show a suspect as alive, but the pages tell the two apart.
-        if facts.lists.modelled is not None:
-            yield Topic.WRONG_VIEWS, facts.lists.modelled.wrong_views()
-        elif views := wrong_views(facts.lists.converged, facts, alive="alive or suspect"):
-            wrong = facts.lists.converged.differences(facts.lists.leaving)
+        if views := wrong_views(facts.lists.converged, facts, alive="alive or suspect"):
+            wrong = facts.lists.converged.wrong_entries()
             is_stuck = any(
                 seen == "leaving" and facts.nodes.is_live(name) for _, name, seen in wrong
             )
             yield Topic.STUCK_LEAVING if is_stuck else Topic.WRONG_VIEWS, views
     # A paused node has no correct status, so it does not count against convergence.
-    elif paused := [name for name, life in facts.nodes.lives.items() if life == "paused"]:
+    elif paused := list(facts.nodes.with_life("paused")):
         exception = f"apart from {some_names(paused)} (still paused)"
         yield Topic.CONVERGED, f"membership converged, {exception}"
     elif run.is_over and (starts := _recent_faults(run, converged.since)):
@@ -248,7 +253,7 @@ def _recent_faults(run: ObservedRun, since: float) -> list[float]:
 def end_state(run: ObservedRun) -> Clauses:
     """Describe what became of the members that stopped, joined or were forced out."""
     facts = run.facts
-    failed = facts.lists.failed_members()
+    failed = facts.lists.tables.failed_members()
     # `convergence` lists the views of running nodes that are wrong.
     is_listed = facts.lists.converged_since is None and not set(failed).isdisjoint(
         facts.nodes.running
@@ -307,7 +312,7 @@ def _final_statuses(run: ObservedRun) -> Clauses:
     by_statuses: dict[tuple[str, ...], list[str]] = {}
     partly_known: list[str] = []
     for name in gone:
-        views = facts.lists.peers_by_status(name)
+        views = facts.lists.tables.peers_by_status(name)
         statuses = {"removed" if view == "none" else view for view in views}
         if not run.scenario.cluster.definition.serf and "failed" not in statuses:
             # Only Serf keeps the members that have left.
@@ -339,7 +344,7 @@ def _final_statuses(run: ObservedRun) -> Clauses:
 
 def _unaware(run: ObservedRun, members: Sequence[str]) -> str:
     """Say which running nodes do not list some stopped members."""
-    unaware = (run.facts.lists.peers_by_status(member).get("none", ()) for member in members)
+    unaware = (run.facts.lists.tables.peers_by_status(member).get("none", ()) for member in members)
     peers = dict.fromkeys(chain.from_iterable(unaware))
     whom = members[0] if len(members) == 1 else "all of them"
     return f"{some_names(list(peers))} {'does' if len(peers) == 1 else 'do'} not list {whom}"

@@ -37,7 +37,7 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
     result = replace(
         _with_write_outages(result, outages),
         lost_data=facts.history.lost_data,
-        failed_members=len(facts.lists.failed_members()),
+        failed_members=len(facts.lists.tables.failed_members()),
         mtu=_mtu_traffic(scenario.network, facts),
         settings=changed_settings(scenario.cluster) if scenario.cluster.product else None,
         product=scenario.cluster.product or None,

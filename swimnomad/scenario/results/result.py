@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import builtins
 import math
+from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from enum import Enum
 from functools import cache
+from itertools import accumulate
 from typing import Annotated, NamedTuple, get_type_hints
 
 import msgspec
@@ -546,16 +548,17 @@ def declared_figures() -> Mapping[str, Figure]:
     }
 
 
-def detection_of(times: Sequence[float]) -> Detection:
-    """Return the count and percentiles of detection times in seconds."""
-    ordered = sorted(times)
+def detection_of(counts: Mapping[float, int]) -> Detection:
+    """Return the count and percentiles of detection times, given how often each occurred."""
+    ordered = sorted(counts)
     if not ordered:
         return Detection(0, None, None, None, None)
+    totals = list(accumulate(map(counts.__getitem__, ordered)))
 
     def rank(share: float) -> float:
-        return round(ordered[math.ceil(share * len(ordered)) - 1], 6)
+        return round(ordered[bisect_left(totals, math.ceil(share * totals[-1]))], 6)
 
-    return Detection(len(ordered), rank(0.5), rank(0.9), rank(0.99), rank(1.0))
+    return Detection(totals[-1], rank(0.5), rank(0.9), rank(0.99), rank(1.0))
 
 
 def spread_of(times: Sequence[float], nodes: int, start: float | None = None) -> Spread | None:

@@ -261,7 +261,7 @@ class Checker(CheckInputs):
         facts = self._facts
         before = Counts(
             flaps=facts.flaps.count,
-            false_positives=len(facts.failures.false_positives),
+            false_positives=facts.failures.false_positives,
             errors=facts.messages.error_count,
             violations=facts.messages.violation_count,
             leader_changes=facts.leadership.changes,

@@ -15,10 +15,10 @@ from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.facts.history import AccessOutcome, TokenAnswer, TokenRequest
-from swimnomad.scenario.facts.lists import DEAD
 from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.facts.tables import DEAD
 from swimnomad.scenario.files.attaching import with_aliases
-from swimnomad.scenario.results.result import FaultCost, Result
+from swimnomad.scenario.results.result import FaultCost
 from swimnomad.scenario.running.checker import Checker
 from swimnomad.scenario.running.runner import B_co, Run
 from swimnomad.scenario.spec.units import show_seconds
@@ -259,8 +259,8 @@ class DrillRun(Run[B_co]):
             )
         return [*self._costs, cost]
 
-    def with_own_figures(self, result: Result) -> Result:
-        return replace(result, fault_costs=tuple(self._all_costs()))
+    def fault_costs(self) -> tuple[FaultCost, ...]:
+        return tuple(self._all_costs())
 
     def notes(self) -> Iterator[str]:
         if self._has_raft and self._why_no_writes:

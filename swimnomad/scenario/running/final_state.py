@@ -10,6 +10,7 @@ from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import Fault
+from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.nodes import NodeTable
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
@@ -20,27 +21,24 @@ class FinalState:
     def __init__(self, facts: Facts, cluster: ScenarioCluster) -> None:
         self._facts, self._cluster = facts, cluster
         self._nodes, self._lists = facts.nodes, facts.lists
+        self._running = facts.nodes.with_life("running")
+        self._paused = list(facts.nodes.with_life("paused"))
         self._cuts = facts.faults.active_cuts()
         self._last_wrong: list[str] = []
         """A member that was listed wrongly. Asking about it first spares a large pool a search."""
 
     @cached_property
-    def sides(self) -> list[list[str]] | None:
+    def sides(self) -> list[NodeSet] | None:
         """The groups of running nodes that reach each other; None in a partial partition."""
         return _sides_of(self._nodes, self._cuts)
 
     @cached_property
-    def _side_of(self) -> dict[str, list[str]]:
-        return {name: side for side in self.sides or (self._nodes.running,) for name in side}
+    def _side_sizes(self) -> list[tuple[NodeSet, int]]:
+        return [(side, len(side)) for side in self.sides or (self._running,)]
 
     def _count_peers(self, name: str) -> int:
         """Return the number of running peers that a node reaches; 0 if it is not running."""
-        return len(self._side_of.get(name, (name,))) - 1
-
-    @cached_property
-    def _paused(self) -> list[str]:
-        stopped = self._facts.faults.of_process
-        return [name for name in stopped if self._nodes.lives.get(name) == "paused"]
+        return next((size - 1 for side, size in self._side_sizes if name in side), 0)
 
     # --- gossip -----------------------------------------------------------------------------------
 
@@ -52,7 +50,7 @@ class FinalState:
         if not (self._cuts and self.sides):
             return lists.converged_since is None or self._lists_paused_nodes()
         for name in chain(self._last_wrong, self._nodes.lives):
-            if len(lists.peers_by_status(name).get("alive", ())) != self._count_peers(name):
+            if len(lists.tables.peers_by_status(name).get("alive", ())) != self._count_peers(name):
                 self._last_wrong = [name]
                 return True
         return False
@@ -65,11 +63,11 @@ class FinalState:
         if self._cuts or lists.converged_since is not None:
             return False
         moved = (name for name, peers in lists.wrong_addresses.items() if peers)
-        failed = () if self._nodes.labels else lists.failed_members()
+        failed = () if self._nodes.labels else lists.tables.failed_members()
         return any(self._nodes.lives[name] == "running" for name in (*moved, *failed))
 
     def _lists_paused_nodes(self) -> bool:
-        return any("alive" in self._lists.peers_by_status(name) for name in self._paused)
+        return any("alive" in self._lists.tables.peers_by_status(name) for name in self._paused)
 
     def may_repair_lists(self) -> bool:
         """Return whether lists are wrong, and a node has a failed member to reconnect to."""
@@ -77,11 +75,7 @@ class FinalState:
 
     def has_suspicions(self) -> bool:
         """Return whether a running node suspects a peer that it can reach."""
-        return any(
-            node in self._side_of and self._side_of.get(suspect) is self._side_of[node]
-            for node, suspects in self._lists.suspects.items()
-            for suspect in suspects
-        )
+        return any(map(self._lists.tables.has_suspicions, self.sides or (self._running,)))
 
     def has_disputed_leaves(self) -> bool:
         """Return whether some nodes list a member as left, and others still as failed."""
@@ -89,17 +83,17 @@ class FinalState:
         # Autopilot forces servers out by itself.
         removed = nodes.forced_out | nodes.places.servers
         return any(
-            "left" in self._lists.peers_by_status(name)
-            for name in self._lists.failed_members()
+            "left" in self._lists.tables.peers_by_status(name)
+            for name in self._lists.tables.failed_members()
             if name in removed or nodes.lives[name] == "left"
         )
 
     def lists(self, status: str) -> bool:
         """Return whether a running node lists a member as `failed`, or as `left`."""
         if status == "failed":
-            return bool(self._lists.failed_members())
+            return bool(self._lists.tables.failed_members())
         gone = (*self._facts.faults.of_process.keys() & self._nodes.lives, *self._nodes.forced_out)
-        return any(status in self._lists.peers_by_status(name) for name in gone)
+        return any(status in self._lists.tables.peers_by_status(name) for name in gone)
 
     def has_backlog(self, name: QueueName) -> bool:
         """Return whether messages are queued, unless some node has no peer to send them to."""
@@ -126,7 +120,7 @@ class FinalState:
             facts.tags.listed(peer, name) != changes[-1].tags
             for name, changes in facts.tags.changes.items()
             if changes[-1].time >= self._nodes.started.get(name, 0.0)
-            for peer in self._lists.peers_by_status(name).get("alive", ())
+            for peer in self._lists.tables.peers_by_status(name).get("alive", ())
         )
 
     # --- servers and clients ----------------------------------------------------------------------
@@ -149,7 +143,7 @@ class FinalState:
     def _raft_groups(self) -> Iterator[tuple[list[str], list[RaftInfo]]]:
         """Yield the servers of a region that reach each other, with the views that they report."""
         nodes, views = self._nodes, self._facts.raft.views
-        for side in self.sides or (nodes.running,):
+        for side in self.sides or (self._running,):
             for servers in nodes.groups(name for name in side if name in nodes.places.servers):
                 yield servers, [views[name] for name in servers if name in views]
 
@@ -182,13 +176,13 @@ def _has_settled(servers: Sequence[str], views: Sequence[RaftInfo]) -> bool:
     return len(leaders) <= 1 and leaders <= set(servers) and all(has_quorum) and are_all_peers
 
 
-def _sides_of(nodes: NodeTable, cuts: Sequence[Fault]) -> list[list[str]] | None:
+def _sides_of(nodes: NodeTable, cuts: Sequence[Fault]) -> list[NodeSet] | None:
     """Return the groups into which labels and partitions divide the running nodes.
 
     Return None for a partial partition, in which a node still reaches both sides.
     """
     if not cuts and not nodes.labels:
-        return [nodes.running]
+        return [nodes.with_life("running")]
     # The faults treat all nodes of a class alike, so only one node per class is compared.
     classes: dict[object, list[str]] = {}
     for name in nodes.running:
@@ -204,4 +198,4 @@ def _sides_of(nodes: NodeTable, cuts: Sequence[Fault]) -> list[list[str]] | None
     if any(reached[other] != firsts for firsts in reached.values() for other in firsts):
         return None
     sides = dict.fromkeys(reached.values())
-    return [[name for first in firsts for name in by_first[first]] for firsts in sides]
+    return [nodes.numbering.set_of(chain(*map(by_first.__getitem__, firsts))) for firsts in sides]

@@ -6,7 +6,7 @@ from swimnomad.base.prose import listed, plural, some_names
 from swimnomad.errors import OperationError
 from swimnomad.scenario.facts.events import ClusterReady
 from swimnomad.scenario.facts.lists import ConvergenceTracked
-from swimnomad.scenario.facts.nodes import ClusterDeclared
+from swimnomad.scenario.facts.nodes import AllStarted, ClusterDeclared
 from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
@@ -28,8 +28,9 @@ async def start_cluster(run: StepContext, scenario: Scenario, seed: int) -> None
     """
     backend, cluster, network = run.backend, scenario.cluster, scenario.network
     verb = "attaching to" if backend.name == ATTACHED else "starting"
-    run.stream.on_progress(f"{verb} {plural(len(cluster.node_regions), 'node')}")
-    declare_cluster(run.stream, cluster, has_outside=scenario.has_outside)
+    run.stream.on_progress(f"{verb} {plural(sum(cluster.sizes.values()), 'node')}")
+    at_once = not capabilities(backend.name).runs_protocol
+    declare_cluster(run.stream, cluster, has_outside=scenario.has_outside, at_once=at_once)
     await backend.open(cluster, network)
     origin = scenario.settle
     if cluster.start == "ready":
@@ -45,18 +46,26 @@ async def start_cluster(run: StepContext, scenario: Scenario, seed: int) -> None
 
 
 def declare_cluster(
-    stream: EventStream, cluster: ScenarioCluster, *, has_outside: bool = False
+    stream: EventStream,
+    cluster: ScenarioCluster,
+    *,
+    has_outside: bool = False,
+    at_once: bool = False,
 ) -> None:
-    """Emit the events with which the nodes of a cluster enter a run."""
+    """Emit the events with which the nodes of a cluster enter a run, one by one or `at_once`."""
     regions, tests = cluster.node_regions, cluster.test_nodes
-    labels = {name: label for name in regions if (label := cluster.label_of(name))}
+    labelled = regions if cluster.labels else ()
+    labels = {name: label for name in labelled if (label := cluster.label_of(name))}
     # With a label of its own, a test program is not expected in any member list.
     labels |= {name: f"test {name}" for name in tests}
     stream.emit(ClusterDeclared(0.0, regions, cluster.all_places, labels, tests, has_outside))
     for name in cluster.client_places:
         stream.emit(ClientLifeChanged(0.0, name, "running"))
-    for name in regions:
-        stream.set_life(0.0, name, "running")
+    if at_once:
+        stream.emit(AllStarted(0.0))
+    else:
+        for name in regions:
+            stream.set_life(0.0, name, "running")
     stream.emit(ConvergenceTracked(0.0))
 
 

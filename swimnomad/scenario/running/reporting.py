@@ -73,7 +73,9 @@ def _figures(
     backend.report_counters()
     result = figures_of(scenario, facts, checks, on=backend.name, seed=run.seed, now=backend.now)
     skipped = skipped_time(run.loop.idle, backend.now) if scenario.skip_idle else None
-    return run.with_own_figures(replace(result, skipped=skipped, late_steps=run.lateness.steps))
+    return replace(
+        result, skipped=skipped, late_steps=run.lateness.steps, fault_costs=run.fault_costs()
+    )
 
 
 def _with_summary(

@@ -20,7 +20,7 @@ from swimnomad.scenario.facts.applications import ProgramExited
 from swimnomad.scenario.facts.events import CheckResult, StepStarted
 from swimnomad.scenario.facts.faults import NETWORK_LOSS, FaultInjected
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.results.result import Load, Result
+from swimnomad.scenario.results.result import FaultCost, Load
 from swimnomad.scenario.results.skipping import promised_seconds
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.checker import Checker
@@ -332,10 +332,10 @@ class Run(Generic[B_co]):
         """Return the traffic since the cluster has settled; None if it was not measured."""
         return await self._traffic.end()
 
-    def with_own_figures(self, result: Result) -> Result:
-        """Add the figures that a subclass measures by itself."""
-        return result
+    def fault_costs(self) -> tuple[FaultCost, ...]:
+        """Return what each fault of a drill has cost."""
+        return ()
 
     def notes(self) -> Iterator[str]:
-        """Yield sentences on what a subclass could not measure."""
+        """Yield sentences on what a drill could not measure."""
         yield from ()

@@ -9,6 +9,8 @@ from __future__ import annotations
 import random
 from functools import partial
 
+from msgspec.structs import replace
+
 from swimnomad.base.prose import some_names
 from swimnomad.scenario.facts.events import NetworkStalled
 from swimnomad.scenario.facts.faults import NETWORK_STALL, FaultInjected
@@ -63,7 +65,7 @@ class StallSource:
             name = self._name if self._spec.of == "all" else f"{self._name}.{rule.targets[0]}"
             self._ends[name] = max(end, self._ends.get(name, 0.0))
             backend.do_at(end, partial(self._end, name))
-            await self._lasting.set_standing(name, rule)
+            await self._lasting.set_standing(name, replace(rule, until=self._ends[name]))
 
     def _draw(self) -> tuple[LinkRule, str]:
         """Pick the nodes of the next stall; return its rule and its description."""

@@ -70,6 +70,8 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         nodes_max=MEMBERS_MAX,
         is_simulated=True,
         runs_protocol=False,
+        simulates_links=True,
+        has_faults_outside_nodes=True,
     ),
 }
 ATTACHED = "attach"

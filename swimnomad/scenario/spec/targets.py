@@ -155,7 +155,9 @@ class Names:
     """A membership test for targets that also covers future nodes. `random` matches nothing."""
 
     def __init__(self, targets: Sequence[str], places: Places = NO_PLACES) -> None:
-        self._targets = tuple(targets)
+        self._targets = dict.fromkeys(targets)
+        # A target that is a node's name selects nothing else, and there may be thousands.
+        self._groups = [one for one in targets if one not in places]
         self._places = places
         self._known: dict[str, bool] = {}
 
@@ -163,9 +165,15 @@ class Names:
         # Cache the answer: checks ask this for every pair of nodes.
         known = self._known.get(name)
         if known is None:
-            known = any(matching(one, (name,), self._places) for one in self._targets)
-            self._known[name] = known
+            known = self._known[name] = bool(self.among((name,)))
         return known
+
+    def among(self, names: Sequence[str]) -> list[str]:
+        """Return those of some names that are selected, in any order and with repetitions."""
+        found = list(filter(self._targets.__contains__, names))
+        for target in self._groups:
+            found += matching(target, names, self._places)
+        return found
 
 
 def resolve(

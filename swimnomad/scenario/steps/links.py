@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterator
-from itertools import chain
+from itertools import chain, filterfalse
 from statistics import fmean
 from typing import ClassVar, Literal
 
@@ -73,8 +73,8 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
         against = survey.matching(self.against)
         if not any(map(is_late, self.side + self.against)) and against <= side:
             yield Problem(key, "there is no node on the other side")
-        if self.groups and (self.one_way or self.against == ALL_NODES or survey.on == "model"):
-            text = "requires `against`, and is not supported with `one-way` or on the model"
+        if self.groups and (self.one_way or self.against == ALL_NODES):
+            text = "requires `against`, and is not supported with `one-way`"
             yield Problem(f"{key}.groups", text)
         taken = side | against
         for nodes in map(survey.matching, self.groups):
@@ -88,7 +88,7 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
         roles = (self.side, self.against, *self.groups)
         for targets in roles:
             sides.append(tuple(run.draw_ends(targets, free)))
-            free = [name for name in free if name not in sides[-1]]
+            free = list(filterfalse(set(sides[-1]).__contains__, free))
         run.note_hit(sides[0])
         run.stream.emit(PartitionStarted(run.backend.now, place, sides))
         way: Literal["out", "both"] = "out" if self.one_way else "both"

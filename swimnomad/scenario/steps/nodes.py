@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
-from functools import partial
+from collections.abc import Callable, Sequence
+from functools import cache, partial
 from typing import ClassVar, Literal, Protocol, runtime_checkable
 
 from swimnomad.base.prose import some_names
@@ -15,9 +15,10 @@ from swimnomad.scenario.facts.nodes import ForcedOut, LeavePending
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
-from swimnomad.scenario.spec.targets import Names, is_random
+from swimnomad.scenario.spec.targets import is_random
 from swimnomad.scenario.spec.units import show_short
 from swimnomad.scenario.steps.base.backend import Growth, SerfRequests, ability
+from swimnomad.scenario.steps.base.check_context import TargetNodes
 from swimnomad.scenario.steps.base.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.boots import BootStep, RestartStep
@@ -112,7 +113,10 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
         now = run.backend.now
         if run.facts.nodes.is_live(name):
             run.stream.emit(FaultInjected(now, self.fault_kind, (name,), end=now))
-        prunes, has_left = isinstance(self, PruneStep), "left" in run.facts.lists.peer_views(name)
+        prunes, has_left = (
+            isinstance(self, PruneStep),
+            "left" in run.facts.lists.tables.peers_by_status(name),
+        )
         run.stream.emit(ForcedOut(now, name, prunes, has_left))
         await ability(run.backend, SerfRequests).force_leave(by, name, prune=prunes)
 
@@ -261,7 +265,7 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
             new, self.applied(run, settings), run.facts.nodes.regions[name], replaces=name
         )
         limit = run.backend.now + JOIN_WAIT
-        while not run.facts.lists.has_peers(new) and run.backend.now < limit:
+        while not run.facts.lists.tables.has_peers(new) and run.backend.now < limit:
             await run.backend.wait_until(run.backend.now + JOIN_POLL)
 
     async def _stop(self, run: StepContext, names: tuple[str, ...], place: str) -> None:
@@ -313,19 +317,23 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         """Schedule all departures. Each node is picked only when its departure is due."""
         names, title = run.choose((await run.settled(self)).target), f"{place} (churn)"
         start = run.backend.now
-        depart = partial(self._depart, run.for_step(run.step), title)  # `of ID` keeps all `names`.
+        selections = cache(partial(TargetNodes, facts=run.facts))
+        # Without the step's ID, so that `of ID` keeps all `names`.
+        depart = partial(self._depart, run.for_step(run.step), title, selections)
         # Multiply rather than add: accumulated rounding errors could drop the last round.
         for turn in range(1, self.rounds + 1):
             run.agenda.add(start + turn * self.every, title, depart, is_background=True)
         return names
 
-    async def _depart(self, run: StepContext, title: str) -> None:
-        running = run.facts.nodes.running
+    async def _depart(
+        self, run: StepContext, title: str, selections: Callable[[Targets], TargetNodes]
+    ) -> None:
+        running = run.facts.nodes.with_life("running")
         try:
-            selected = Names((await run.settled(self)).target, run.facts.nodes.places)
+            selected = selections((await run.settled(self)).target)
         except UsageError:  # There is no leader at the moment.
             return
-        candidates = [name for name in running if name in selected]
+        candidates = selected.nodes() & running
         if not candidates or len(running) < 2:
             return
         name = run.rng.choice(candidates)

@@ -128,7 +128,7 @@ def _proposals(scenario: Scenario, facts: Facts) -> list[Expectation]:
         if step.at is not None and scenario.duration > step.at
     ]
     return [
-        Expectation(FalsePositivesCheck(max=len(facts.failures.false_positives))),
+        Expectation(FalsePositivesCheck(max=facts.failures.false_positives)),
         Expectation(FlapsCheck(max=facts.flaps.count)),
         Expectation(ConvergedCheck()),
         *([Expectation(LeaderCheck())] if scenario.cluster.raft else ()),

@@ -372,11 +372,11 @@ def figures_of(stage: SimStage) -> Json:
     closest = facts.failures.close_calls.closest
     usage = run_to_end(stage.sim.total_usage())
     return {
-        "detection_s": detection_of(facts.detection.times).p50_s,
+        "detection_s": detection_of(facts.detection.delay_counts).p50_s,
         "close_calls": facts.failures.close_calls.count,
         "closest_call_s": None if closest is None else closest.left_s,
         "flaps": facts.flaps.count,
-        "false_positives": len(facts.failures.false_positives),
+        "false_positives": facts.failures.false_positives,
         "excused": facts.failures.during_faults,
         "messages": None if usage is None else usage.messages,
         "bytes": None if usage is None else usage.bytes,

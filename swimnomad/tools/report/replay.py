@@ -161,7 +161,7 @@ class Replay:
         word = self._facts.faults.of_process[name].kind.word
         incident = self._down[name] = Incident(word, life, [name], now, life=life)
         if life != "left":
-            incident.detections[name] = self._facts.detection.of(name)[-1].reported
+            incident.detections[name] = self._facts.detection.latest_stop(name).failed.delays(name)
             incident.suspicions[name] = {}
         self._stopped.append(incident)
         self._stops[name].append(incident)

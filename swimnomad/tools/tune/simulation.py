@@ -250,7 +250,7 @@ class _WatchedCluster:
 
     @property
     def _failure_events(self) -> int:
-        return len(self._facts.failures.false_positives) + self._facts.failures.during_faults
+        return self._facts.failures.false_positives + self._facts.failures.during_faults
 
     def idle(self) -> TrialResult:
         """Measure the traffic of the undisturbed cluster."""

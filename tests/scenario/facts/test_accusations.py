@@ -11,7 +11,7 @@ def feed():
 
 
 def counts(feed):
-    return len(feed.facts.failures.false_positives), feed.facts.failures.during_faults
+    return feed.facts.failures.false_positives, feed.facts.failures.during_faults
 
 
 def test_stale_failure_from_a_partition_is_excused_however_late(feed):

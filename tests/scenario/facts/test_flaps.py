@@ -65,7 +65,7 @@ def test_graceful_leave_seen_as_failure_is_neither_a_flap_nor_a_false_positive(f
     feed.see(1.5, "cd", "a", "left")
     feed.see(5.0, "b", "a", "failed")
     feed.see(9.0, "b", "a", "left")
-    assert (feed.facts.flaps.episodes, feed.facts.failures.false_positives) == ([], [])
+    assert (feed.facts.flaps.episodes, feed.facts.failures.false_positives) == ([], 0)
     assert (feed.facts.leaves.noticed, feed.facts.leaves.mistaken) == (3, {"a": 1})
 
 

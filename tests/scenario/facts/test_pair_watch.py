@@ -29,7 +29,7 @@ def test_grouped_count_matches_pairwise_count(seed):
             (one, other, feed.facts.lists.views[one].get(other, "none"), allowed)
             for one in names
             for other in names
-            if (allowed := feed.facts.lists.allowed(one, other)) is not None
+            if (allowed := feed.correct.allowed(one, other)) is not None
         ]
         wrong = [(one, other, seen) for one, other, seen, allowed in counted if seen not in allowed]
         assert (feed.facts.lists.converged.pairs, feed.facts.lists.converged.wrong) == (
@@ -46,9 +46,9 @@ def test_rule_is_evaluated_only_a_few_times_per_node():
 
     def allowed(observer, subject):
         asked.append(observer)
-        return feed.facts.lists.allowed(observer, subject)
+        return feed.correct.allowed(observer, subject)
 
-    watch = feed.watch(Rule(allowed, feed.facts.lists.kind_of), 1.0)
+    watch = feed.watch(Rule(allowed, feed.correct.kind_of), 1.0)
     assert (watch.pairs, watch.wrong) == (1999 * 1999, 1995)
     assert len(list(watch.differences(names))) == 1995
     assert len(asked) < 10 * len(names)

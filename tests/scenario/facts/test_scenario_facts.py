@@ -6,7 +6,6 @@ import random
 import pytest
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.facts.lists import ALIVE
 from swimnomad.scenario.results.result import detection_of
 from swimnomad.scenario.spec.bounds import convergence_bound, push_pull_scale
 from swimnomad.scenario.spec.targets import resolve
@@ -34,18 +33,18 @@ def test_detection_time_is_measured_per_observer_from_the_kill(feed) -> None:
     feed.see(8.0, "a", "c", "failed")
     feed.see(9.5, "b", "c", "failed")
     feed.see(9.9, "b", "c", "failed")  # Only the first event counts.
-    assert feed.facts.detection.times == [3.0, 4.5]
-    assert feed.facts.detection.kills[0].reported == {"a": 3.0, "b": 4.5}
+    assert feed.facts.detection.delay_counts == {3.0: 1, 4.5: 1}
+    assert feed.facts.detection.kills[0].failed.delays("c") == {"a": 3.0, "b": 4.5}
     assert feed.facts.lists.converged_since == 9.5
-    assert feed.facts.failures.false_positives == []
+    assert feed.facts.failures.false_positives == 0
 
 
 def test_failure_event_for_a_running_member_is_a_false_positive(feed) -> None:
     feed.see(5.0, "a", "b", "failed")
     assert [
-        (one.observer, one.subject, one.time) for one in feed.facts.failures.false_positives
+        (one.observer, one.subject, one.time) for one in feed.facts.failures.examples.values()
     ] == [("a", "b", 5.0)]
-    assert feed.facts.detection.times == []
+    assert feed.facts.detection.delay_counts == {}
 
 
 def test_paused_member_is_exempt_until_grace_period_ends_and_views_agree(feed) -> None:
@@ -55,19 +54,19 @@ def test_paused_member_is_exempt_until_grace_period_ends_and_views_agree(feed) -
     feed.see(7.0, "c", "b", "failed")
     feed.see(20.0, "c", "b", "alive")
     feed.see(20.5, "c", "b", "failed")  # The grace period is over, but node a's view is stale.
-    assert feed.facts.failures.false_positives == []
+    assert feed.facts.failures.false_positives == 0
     assert feed.facts.failures.during_faults == 3
     feed.see(21.0, "c", "b", "alive")
     feed.see(21.0, "a", "b", "alive")
     feed.see(22.0, "a", "b", "failed")
-    assert len(feed.facts.failures.false_positives) == 1
+    assert feed.facts.failures.false_positives == 1
 
 
 def test_failure_is_a_false_positive_unless_the_member_is_partitioned(feed) -> None:
     feed.fault("partition", 2.0, {"b"}, {"d"})
     feed.see(100.0, "a", "b", "failed")
     feed.see(100.0, "a", "c", "failed")
-    assert [one.subject for one in feed.facts.failures.false_positives] == ["c"]
+    assert [one.subject for one in feed.facts.failures.examples.values()] == ["c"]
 
 
 def test_events_from_dead_or_paused_observers_are_ignored(feed) -> None:
@@ -75,14 +74,14 @@ def test_events_from_dead_or_paused_observers_are_ignored(feed) -> None:
     feed.lives(2.0, "b", "killed")
     feed.see(3.0, "a", "c", "failed")
     feed.see(3.0, "b", "c", "failed")
-    assert feed.facts.failures.false_positives == []
+    assert feed.facts.failures.false_positives == 0
 
 
 def test_late_failure_event_after_a_restart_is_not_a_false_positive(feed) -> None:
     feed.lives(2.0, "c", "killed")
     feed.lives(3.0, "c", "running")
     feed.see(4.0, "a", "c", "failed")
-    assert feed.facts.failures.false_positives == []
+    assert feed.facts.failures.false_positives == 0
     assert feed.facts.lists.views["c"] == {}
 
 
@@ -91,9 +90,10 @@ def test_later_node_is_an_observer_only_if_it_lists_the_killed_node_as_alive(fee
     feed.lives(3.0, "d", "running")
     feed.lives(3.0, "e", "running")
     feed.see(3.5, "e", "c", "alive")
-    assert feed.facts.detection.observers(feed.facts.detection.kills[0]) == ["a", "b", "e"]
+    (observers,) = feed.facts.detection.observers(feed.facts.detection.kills[0], "c")
+    assert list(observers.peers) == ["a", "b", "e"]
     feed.see(4.0, "de", "c", "failed")
-    assert feed.facts.detection.times == [2.0]
+    assert feed.facts.detection.delay_counts == {2.0: 1}
 
 
 def test_left_member_may_have_any_status_except_alive(feed) -> None:
@@ -108,7 +108,7 @@ def test_incremental_watch_matches_a_full_recount() -> None:
     rng, names = random.Random(4), "abcde"
     feed = Feed(names, is_converged=False)
     lists = feed.facts.lists
-    watch = feed.watch(Rule(lists.allowed), 0.0)
+    watch = feed.watch(Rule(feed.correct.allowed), 0.0)
     for step in range(2000):
         if rng.random() < 0.1:
             feed.lives(step, rng.choice(names), rng.choice(["running", "paused", "killed", "left"]))
@@ -119,10 +119,11 @@ def test_incremental_watch_matches_a_full_recount() -> None:
 
 
 def test_percentiles_use_nearest_rank() -> None:
-    detection = detection_of([float(n) for n in range(100, 0, -1)])
+    detection = detection_of({float(n): 1 for n in range(100, 0, -1)})
     assert (detection.count, detection.p50_s, detection.p90_s) == (100, 50.0, 90.0)
     assert (detection.p99_s, detection.max_s) == (99.0, 100.0)
-    assert detection_of([]).p50_s is None
+    assert detection_of({1.0: 89, 2.0: 1, 3.0: 10}).p90_s == 2.0
+    assert detection_of({}).p50_s is None
 
 
 def test_convergence_bound_is_the_sum_of_its_terms() -> None:
@@ -182,7 +183,7 @@ def test_durations_must_be_finite() -> None:
 
 
 def test_check_may_refer_to_a_node_started_later(feed) -> None:
-    watch = feed.watch(Rule(lambda _, subject: ALIVE if subject == "late" else None), 1.0)
+    watch = feed.watch(Rule(lambda _, subject: {"alive"} if subject == "late" else None), 1.0)
     assert (watch.pairs, watch.wrong) == (0, 0)
     feed.set_life(2.0, "late", "running")
     assert (watch.pairs, watch.wrong) == (

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import ConfigError
-from swimnomad.scenario.backends.model.checks import MODEL_CHECKS
 from swimnomad.scenario.files import model_vocabulary as vocabulary
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
@@ -71,7 +70,6 @@ def test_every_check_can_pass_and_fail() -> None:
         assert {check.name for check in result.checks} == set(vocabulary.CHECK_WORDS)
         assert [check.passed for check in result.checks] == [True, False] * 10
         assert result.detection.count == 7
-    assert set(MODEL_CHECKS) == set(vocabulary.CHECK_WORDS)
 
 
 def test_partition_is_detected_on_both_sides_without_false_positives() -> None:

@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-import numpy as np
 import pytest
 
 from reproduce.scale import storms
-from swimnomad.scenario.backends.model.lists import ViewWatch, correct_views
-from swimnomad.scenario.backends.model.runner import ModelRun
-from swimnomad.scenario.facts.events import PoolSampled
-from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.shipped import shipped_scenarios
 from swimnomad.scenario.files.storms import storm_of
-from swimnomad.scenario.run import RunOptions, probe_timing, run_scenario
+from swimnomad.scenario.run import RunOptions, run_scenario
 
 BOTH = pytest.mark.parametrize("on", ["sim", "model"])
 CONVERGES = "{converged: , within: 90s}"
@@ -116,33 +111,6 @@ def test_product_without_serf_has_only_broadcasts_and_still_sees_a_leave(on):
 def test_event_that_is_too_large_fails_its_step_as_on_sim():
     steps = f"event: {{name: x, payload: {'y' * 600}}}"
     assert run("model", steps).checks[0] == run("sim", steps).checks[0]
-
-
-@pytest.mark.parametrize("seed", [1, 2])
-def test_count_of_wrong_entries_equals_a_fresh_count(seed):
-    steps = (
-        "churn: {how: kill, every: 3s, down: 7s, for: 12s},"
-        " churn: {how: pause, every: 5s, down: 6s, for: 10s}, {at: 1s, replace: node-1},"
-        " restart: node-2, {after: 20s, start: 2}"
-    )
-    overrides = "{gossip_to_the_dead_time: 2s, tombstone_timeout: 9s, reap_interval: 2s}"
-    cluster = f"nodes: 6, overrides: {overrides}"
-    scenario, counts = load_text(text_of(steps, cluster=cluster), "model"), []
-
-    def compare(event):
-        if isinstance(event, PoolSampled):
-            facts = model.backend.facts
-            wanted = correct_views(facts.nodes)
-            lists = np.array([facts.cluster.lists.of(one) for one in range(len(wanted.allowed))])
-            is_wrong = (wanted.allowed[:, None] >> lists & 1 == 0) & wanted.observers
-            np.fill_diagonal(is_wrong, False)
-            fresh = ViewWatch(facts.cluster, facts.nodes, lambda: wanted).wrong
-            counts.append((facts.converged.wrong, fresh, is_wrong.sum()))
-
-    model = ModelRun(scenario, seed, EventStream(probe_timing(scenario), compare))
-    model.complete()
-    assert all(len(set(three)) == 1 for three in counts), counts
-    assert len(set(counts)) > 5
 
 
 @pytest.mark.parametrize(

@@ -51,7 +51,7 @@ async def test_crash_lesson() -> None:
     await go_to(session, 4)
     assert [one.name for one in (await session.node("node-2")).suspicions] == ["node-5"]
     await go_to(session, 5)
-    assert len(session.stage.facts.detection.times) == 4
+    assert sum(session.stage.facts.detection.delay_counts.values()) == 4
     await go_to(session, 7)
     assert (await session.node("node-1")).table[4].incarnation == 2
     assert session.revision == 0  # the restart is part of the lesson

@@ -173,7 +173,7 @@ class AgentsWatch:
 
     def is_silent(self, name: str) -> bool:
         """Return whether a running node has stopped responding, or is no longer seen as alive."""
-        views = self._facts.lists.peer_views(name)
+        views = self._facts.lists.tables.peers_by_status(name)
         return self._silences.is_silent(name) or "left" in views or "failed" in views
 
     def expire(self) -> None:

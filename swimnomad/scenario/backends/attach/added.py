@@ -50,7 +50,7 @@ class AddedMembers:
         elif facts.nodes.lives[node.name] == "running" and self._watch.is_silent(node.name):
             await self._place.refresh()
             if node.condition == "stopped" and facts.nodes.lives[node.name] == "running":
-                has_left = "left" in facts.lists.peer_views(node.name)
+                has_left = "left" in facts.lists.tables.peers_by_status(node.name)
                 self._stream.set_life(self._watch.now, node.name, "left" if has_left else "killed")
                 self._watch.stopped(node.name)
 

@@ -91,7 +91,7 @@ class OtherRuns:
             self._stream.emit(RestartFinished(watch.now, name, is_reachable=False))
         elif node.condition == "stopped" or (life == "running" and name in watch.disconnected):
             # After a quick restart, only the end of the event stream shows that the process exited.
-            if not node.is_client and "left" in self._facts.lists.peer_views(name):
+            if not node.is_client and "left" in self._facts.lists.tables.peers_by_status(name):
                 self._change(watch.now, name, "left", "leave")
             else:
                 self._change(watch.now, name, "killed", "kill")

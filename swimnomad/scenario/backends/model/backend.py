@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import numpy as np
 
@@ -15,50 +14,51 @@ from swimnomad.protocol.wire.compound import PART_OVERHEAD_BYTES
 from swimnomad.protocol.wire.serf_bodies import UserEvent
 from swimnomad.protocol.wire.serf_messages import encode_serf
 from swimnomad.scenario.backends.model.building import build_cluster
-from swimnomad.scenario.backends.model.facts import ModelFacts
+from swimnomad.scenario.backends.model.links import ModelLinks
 from swimnomad.scenario.backends.model.network import ModelPlaces
-from swimnomad.scenario.backends.model.nodes import NodeNumbers
+from swimnomad.scenario.backends.model.nodes import NodeArrays
+from swimnomad.scenario.backends.model.observer import ModelObserver
 from swimnomad.scenario.backends.model.samples import PoolSampler
-from swimnomad.scenario.backends.model.stalls import ModelStalls
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
-from swimnomad.scenario.facts.lists import ModelAdvancing
-from swimnomad.scenario.facts.nodes import ClusterDeclared, NodeAdded
+from swimnomad.scenario.facts.nodes import NodeAdded
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.capacity import check_model_memory
 from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
-from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
+from swimnomad.scenario.steps.base.agenda import Agenda
+from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
 from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.links import LinkRule
 from swimnomad.sim.cluster import BOOT_SPACING
 from swimnomad.sim.model.loops import layout
 
 
 class ModelBackend(Backend):
-    """Implements `Backend` on top of a `ModelCluster`, except for the faults of links."""
+    """Implements `Backend` on top of a `ModelCluster`."""
 
     name = "model"
 
     def __init__(self, scenario: Scenario, stream: EventStream, seed: int) -> None:
         self._spec = spec = scenario.cluster
-        self._stream, self._table = stream, stream.facts.nodes
-        stream.emit(ClusterDeclared(0.0, spec.node_regions, spec.node_places))
+        self._stream, self._settle = stream, scenario.settle
         storm, has_serf = storm_of(scenario), spec.definition.serf
-        self._nodes = NodeNumbers(self._table, storm.nodes)
-        self._places = ModelPlaces(scenario.network, self._table.places, storm.nodes)
+        self._nodes = nodes = NodeArrays(stream, storm.nodes)
+        self._places = ModelPlaces(scenario.network, spec.node_places, storm.nodes)
         self._starts_empty = spec.start == "empty" and not skips_joins(scenario)
-        count = 0 if self._starts_empty else len(self._nodes.names)
-        self.cluster = build_cluster(scenario, count, storm.nodes, self._places.paths(), seed)
-        self.cluster.tables.check_memory = check_model_memory
-        self.cluster.tables.reserve(storm.in_flux)
-        self.facts = ModelFacts(self.cluster, self._nodes, stream, has_serf=has_serf)
-        self._sampler = PoolSampler(self.facts, has_serf=has_serf) if stream.is_watched else None
-        self._next_sample = 0.0
-        self._stalls = [
-            ModelStalls(scenario.network, number, self._places, self.facts, seed)
-            for number in range(len(scenario.network.stalls))
-        ]
+        count = 0 if self._starts_empty else sum(spec.sizes.values())
+        self.cluster = cluster = build_cluster(
+            scenario, count, storm.nodes, self._places.paths(), seed
+        )
+        cluster.tables.check_memory = check_model_memory
+        cluster.tables.reserve(storm.in_flux)
+        self._observer = ModelObserver(cluster, nodes, stream, has_serf=has_serf)
+        self._links = ModelLinks(cluster.network, nodes)
+        self._actions = Agenda()
+        if stream.is_watched:
+            self._sampler = PoolSampler(cluster, nodes, has_serf=has_serf)
+            self.do_at(0.0, self._sample)
         self._event_numbers: dict[tuple[str, bytes, int], int] = {}
-        self.node_seconds = 0.0
+        self._node_seconds = 0.0
         """Total running time of all nodes, in seconds."""
         self.tasks = VirtualTasks(self)
         stream.listen(NodeAdded, self._on_added)
@@ -70,6 +70,7 @@ class ModelBackend(Backend):
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Boot the nodes one after the other, unless the cluster starts converged."""
+        self.do_at(self._settle, self._sample_queues)
         for member in range(len(self._nodes.names) if self._starts_empty else 0):
             self.cluster.start(member, [0] if member else [])
             await self.wait_until(self.now + BOOT_SPACING)
@@ -85,37 +86,38 @@ class ModelBackend(Backend):
     async def start_task(self, work: Work) -> None:
         self.tasks.start(work())
 
-    def inspect_nodes(self) -> None:
-        self.facts.update()
+    def do_at(self, time: float, action: Work) -> None:
+        self._actions.add(time, "", action)
 
     def run(self, until: float, must_stop: Callable[[], object] | None, /) -> bool:
         """Advance to `until` and return True, unless a leave has made `must_stop` true."""
-        cluster, start = self.cluster, self.now
-        self.facts.update()
+        start, running = self.now, int(np.count_nonzero(self._nodes.running))
         while True:
-            next_stall = min((one.next_time for one in self._stalls), default=math.inf)
-            has_arrived = cluster.run_until(min(until, next_stall, self._next_sample), must_stop)
-            self._stream.emit(ModelAdvancing(self.now))
-            self._do_periodic_work()
+            if (stop := min(until, self._actions.next_time)) > self.now:
+                self._stream.end_moment(self.now)
+            has_arrived = self.cluster.run_until(stop, must_stop)
+            while entry := self._actions.take(self.now):
+                run_to_end(entry.action())
             if not has_arrived or self.now >= until:
                 break
-        self.node_seconds += (self.now - start) * int(np.count_nonzero(self._nodes.running))
-        self.facts.report()
+        self._node_seconds += (self.now - start) * running
+        self._observer.queues.report_drops()
         return has_arrived
 
-    def _do_periodic_work(self) -> None:
-        for stalls in self._stalls:
-            while stalls.next_time <= self.now:
-                stalls.begin()
-        if self._next_sample <= self.now:
-            self._next_sample += self._spec.scale
-            self.facts.outages.forget_settled()
-            if self._sampler is not None:
-                self._stream.emit(self._sampler.sample())
+    async def _sample(self) -> None:
+        self._stream.emit(self._sampler.sample())
+        self.do_at(self.now + self._spec.scale, self._sample)
+
+    async def _sample_queues(self) -> None:
+        self._observer.queues.sample()
+
+    def set_rules(self, rules: Mapping[str, LinkRule]) -> None:
+        """Replace all active link rules."""
+        self._links.set_rules(rules)
 
     def _on_added(self, added: NodeAdded) -> None:
         replaced = self._nodes.number_of(added.replaces) if added.replaces else None
-        member = self._nodes.add(added.node)
+        member = self._nodes.number_of(added.node)
         self.cluster.network.place(member, self._places.add(member, added.region, replaced))
 
     async def start(
@@ -123,6 +125,7 @@ class ModelBackend(Backend):
     ) -> None:
         """Boot a new node."""
         self.cluster.start(self._nodes.number_of(name), self._numbers(join))
+        self._observer.update()
 
     async def restart(
         self,
@@ -138,10 +141,10 @@ class ModelBackend(Backend):
         has_left = self.cluster.members["leave_phase"][member] != layout.NOT_LEAVING
         rejoins = not (product.serf and has_left) or values["rejoin_after_leave"]
         snapshot = layout.FULL_SNAPSHOT if rejoins else layout.CLOCK_ONLY
-        self.facts.before_restart(member)
         self.cluster.start(
             member, self._numbers(join), snapshot if same_data else layout.NO_SNAPSHOT
         )
+        self._observer.update()
 
     async def leave(self, names: Sequence[str]) -> None:
         """Make nodes leave gracefully, then stop them as a real agent would."""
@@ -155,25 +158,30 @@ class ModelBackend(Backend):
             return bool(leaving)
 
         self.cluster.leave(members)
+        self._observer.update()
         await VirtualAlarm().wait(self.now + OPERATION_TIMEOUT * self._spec.scale, is_any_leaving)
         is_late = is_any_leaving()
         self.cluster.kill(members)
+        self._observer.update()
         if is_late:
             text = f"leave at {names[-len(leaving)]} timed out after {OPERATION_TIMEOUT:g} s"
             raise OperationError(text, may_have_happened=True)
 
     async def kill(self, name: str) -> None:
         self.cluster.kill(self._numbers([name]))
+        self._observer.update()
 
     async def pause(self, name: str) -> None:
         self.cluster.pause(self._numbers([name]))
+        self._observer.update()
 
     async def resume(self, name: str) -> None:
         self.cluster.resume(self._numbers([name]))
+        self._observer.update()
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
         """Broadcast a user event. Serf identifies it by its name, payload and Lamport time."""
-        member, known = self._nodes.number_of(name), self.facts.user_events
+        member, known = self._nodes.number_of(name), self._observer.user_events
         ltime = int(self.cluster.members["event_clock"][member])
         message = encode_serf(UserEvent(ltime, event, payload, False))
         if error := why_too_large(
@@ -184,14 +192,16 @@ class ModelBackend(Backend):
         if number == len(known):
             known.append((event, payload))
         self.cluster.send_event(member, number, len(USER_PREFIX + message) + PART_OVERHEAD_BYTES)
-
-    async def take_samples(self) -> None:
-        self.facts.update()
+        self._observer.update()
 
     async def total_usage(self) -> Usage:
         """Return the total traffic sent by all nodes."""
+        return self.pool_traffic()[0]
+
+    def pool_traffic(self) -> tuple[Usage, float]:
+        """Return the traffic so far, and the seconds for which all nodes together have run."""
         state = self.cluster.state
-        return Usage(state.datagrams + state.streams, round(state.bytes))
+        return Usage(state.datagrams + state.streams, round(state.bytes)), self._node_seconds
 
     def _numbers(self, names: Sequence[str]) -> list[int]:
         return list(map(self._nodes.number_of, names))

@@ -1,152 +1,231 @@
-"""False positives and close calls in a model run, by the rules of `scenario/facts/failures.py`."""
+"""Passes the model's failure events and close calls to the facts, without Python seeing each pair.
+
+The rules are those of `facts/failures.py` and `facts/flaps.py`. A *case* is a live subject at one
+incarnation, with the observers that all faults treat alike. The facts classify one event of each
+case, and the others are counted. An event is reported by itself only if its subject has an episode
+that may start or end in this batch.
+"""
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from collections import deque
+from collections.abc import Callable, Collection
+from itertools import repeat
 
 import numpy as np
 
-from swimnomad.scenario.backends.model.flaps import ModelFlaps
-from swimnomad.scenario.backends.model.nodes import MaskedNames, NodeNumbers
-from swimnomad.scenario.facts.failures import CloseCall, CloseCalls
-from swimnomad.scenario.facts.faults import Accusation, Blame
+from swimnomad.protocol.cluster_events import LifeChanged, SuspicionResolved
+from swimnomad.protocol.swim.remarks import SuspicionEnded
+from swimnomad.scenario.backends.model.marks import NO_EPISODE
+from swimnomad.scenario.backends.model.nodes import NodeArrays
+from swimnomad.scenario.backends.model.tables import SEEN, ArrayTables
+from swimnomad.scenario.facts.failures import FailuresCounted, SuspicionTraced
+from swimnomad.scenario.facts.faults import FaultInjected, FaultRemoved, FaultWidened
+from swimnomad.scenario.facts.lists import ReportSingledOut
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.sim.model.arrays import Mask, Records, where
+from swimnomad.scenario.facts.tables import Report
+from swimnomad.sim.model.arrays import Ints, Mask, Records, where
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.log import StatusChanges
 from swimnomad.sim.model.loops.layout import LISTED_FAILED, LISTED_LEFT
 
+ACROSS_PARTITION, FALSE_POSITIVE, AFTER_EXIT = 1, 2, 4
+"""The bits of a failure event's classification."""
+UNCLASSIFIED = -1
+KEY_BITS = 20
+"""The bits of a case's key for the incarnation, and for the group of the observer."""
 
-class _Verdict(NamedTuple):
-    blame: Blame
-    is_during_fault: bool
 
+class _Cases:
+    """Remembers the classification of each case for as long as it cannot change."""
 
-class _Case:
-    """The failure events that follow from one accusation.
+    def __init__(self, nodes: NodeArrays, stream: EventStream) -> None:
+        self._nodes, self._faults = nodes, stream.facts.faults
+        self._serials = np.arange(nodes.capacity)
+        """A number for each subject, which is replaced to forget its cases."""
+        self._next_serial = nodes.capacity
+        self._groups: Ints | None = None
+        self._masks: dict[int, tuple[Collection[str], Mask]] = {}
+        """The sides of the recent faults, by their `id`."""
+        self.failures: dict[int, int] = {}
+        self.close_calls: dict[int, int] = {}
+        self._young: deque[tuple[float, int | None]] = deque()
+        """The start of each fault that is still too short to fail a probe, with its process."""
+        stream.listen(LifeChanged, lambda event: self._add(event.time, nodes.number_of(event.node)))
+        stream.listen(FaultInjected, lambda event: self._add(event.time, None))
+        for kind in (FaultRemoved, FaultWidened):
+            stream.listen(kind, lambda _: self.forget(None))
 
-    The faults treat all observers on the same `sides` alike, so each group is classified once.
-    """
+    def forget(self, subject: int | None) -> None:
+        """Forget the cases of one subject, or of all."""
+        if subject is None:
+            self.failures.clear()
+            self.close_calls.clear()
+            self._groups = None
+        else:
+            self._serials[subject] = self._next_serial
+            self._next_serial += 1
 
-    def __init__(self, accusation: Accusation, sides: list[Mask]) -> None:
-        self.accusation, self.sides = accusation, sides
-        self.verdicts: dict[tuple[bool, ...], _Verdict] = {}
+    def classify(
+        self,
+        known: dict[int, int],
+        events: tuple[Ints, Ints, Ints],
+        now: float,
+        classify_row: Callable[[int], int],
+    ) -> Ints:
+        """Return the classification of events, given their observers, subjects and incarnations."""
+        while self._young and not self._faults.timing.is_too_short(now - self._young[0][0]):
+            self.forget(self._young.popleft()[1])
+        if self._groups is None:
+            self._groups = self._find_groups(now)
+        observers, subjects, incarnations = events
+        keys = self._serials[subjects] << KEY_BITS | incarnations & (1 << KEY_BITS) - 1
+        keys = keys << KEY_BITS | self._groups[observers]
+        cases, rows, places = np.unique(keys, return_index=True, return_inverse=True)
+        found = np.array(list(map(known.get, cases.tolist(), repeat(UNCLASSIFIED))), np.int8)
+        for case in where(found == UNCLASSIFIED).tolist():
+            found[case] = known[int(cases[case])] = classify_row(int(rows[case]))
+        return found[places]
+
+    def _add(self, now: float, subject: int | None) -> None:
+        self.forget(subject)
+        self._young.append((now, subject))
+
+    def _find_groups(self, now: float) -> Ints:
+        """Return equal numbers for the nodes that are on the same sides of all recent faults."""
+        faults = self._faults.involving((), now - 2 * self._faults.timing.grace)
+        self._masks = {
+            id(side): self._masks.get(id(side)) or (side, self._nodes.mask_of(side))
+            for fault in faults
+            for side in fault.links or ()
+        }
+        groups: Ints = np.zeros(self._nodes.capacity, int)
+        for _, mask in self._masks.values():
+            groups = np.unique(2 * groups + mask, return_inverse=True)[1]
+        return groups
 
 
 class ModelFailures:
-    """Traces the failure events about live nodes, and the close calls, to their accusations."""
+    """Takes the rows of the model's log that are about suspicions and failure events."""
 
-    def __init__(self, cluster: ModelCluster, nodes: NodeNumbers, stream: EventStream) -> None:
-        self._cluster, self._nodes, self._faults = cluster, nodes, stream.facts.faults
-        self.flaps = ModelFlaps(nodes, stream)
-        self.false_positives = 0
-        self._last_false_positive = 0.0, 0, 0
-        self.during_faults = 0
-        self.close_calls = CloseCalls()
-        self._accusations: dict[tuple[int, int], Accusation] = {}
-        """The first accusation of each member, by its number and incarnation."""
-        self._cases: dict[tuple[int, int], _Case] = {}
-
-    @property
-    def last_false_positive(self) -> str:
-        """A description of the latest false positive."""
-        (now, observer, subject), names = self._last_false_positive, self._nodes.names
-        return f"{names[observer]} about {names[subject]} at {show_seconds(now)}"
-
-    def forget_verdicts(self) -> None:
-        """Note that the faults have changed."""
-        self._cases.clear()
+    def __init__(
+        self, cluster: ModelCluster, nodes: NodeArrays, tables: ArrayTables, stream: EventStream
+    ) -> None:
+        self._cluster, self._nodes, self._tables = cluster, nodes, tables
+        self._facts, self._note = stream.facts, stream.note
+        self._cases = _Cases(nodes, stream)
+        self._accused: dict[tuple[int, int], float] = {}
+        """The `since` of the first accusation of each member, by its number and incarnation."""
 
     def on_accusations(self, rows: Records) -> None:
-        """Take a batch of failed probes."""
-        started = self._cluster.members["started"]
-        columns = (
-            rows[name].tolist() for name in ("time", "observer", "subject", "value", "detail")
-        )
-        for now, accuser, subject, incarnation, score in zip(*columns, strict=True):
-            known = self._accusations.get((subject, incarnation))
-            new = self._faults.accusation(now, self._nodes.names[accuser], score)
+        """Take a batch of failed probes. The first at an incarnation is behind all that follows."""
+        names, started = self._nodes.names, self._cluster.members["started"]
+        columns = [rows[name] for name in ("time", "observer", "subject", "value", "detail")]
+        columns.append(started[rows["subject"]])
+        for now, accuser, subject, incarnation, score, start in zip(
+            *(column.tolist() for column in columns), strict=True
+        ):
             # A new process may have the incarnation of an earlier one.
-            if known is None or known.since < started[subject] <= new.since:
-                self._accusations[subject, incarnation] = new
-                self._cases.pop((subject, incarnation), None)
-
-    def on_changes(self, changes: StatusChanges) -> None:
-        """Take a batch of changes to and from `failed`, about live members."""
-        is_running = self._nodes.running.item
-        is_stale: dict[int, bool] = {}
-        rows = zip(*(column.tolist() for column in changes), strict=True)
-        for row, (now, observer, subject, _, after, incarnation) in enumerate(rows):
-            if after != LISTED_FAILED:
-                self.flaps.unmark(now, observer, subject)
-                continue
-            blame, is_during_fault = self._verdict(now, observer, subject, incarnation)
-            if is_running(subject) and not is_during_fault:
-                self.false_positives += 1
-                self._last_false_positive = now, observer, subject
-            else:
-                self.during_faults += 1
-            if not self.flaps.is_open(subject, blame):
-                if subject not in is_stale:
-                    is_stale[subject] = self._is_stale(changes, row, blame)
-                if is_stale[subject]:
-                    continue
-            self.flaps.mark(now, observer, subject, blame)
-        self.flaps.publish(self._cluster.now)
+            if (known := self._accused.get((subject, incarnation))) is None or known < start:
+                accusation = self._facts.faults.accusation(now, names[accuser], score)
+                if known is None or start <= accusation.since:
+                    self._accused[subject, incarnation] = accusation.since
+                    self._cases.forget(subject)
+                    self._note(SuspicionTraced(names[subject], incarnation, accusation))
 
     def on_refutations(self, rows: Records) -> None:
         """Take a batch of suspicions that were refuted."""
-        keys, cases = np.unique(
-            rows["subject"] * np.int64(2**32) + rows["value"], return_inverse=True
-        )
-        now, started = self._cluster.now, self._cluster.members["started"]
-        accusations = [self._accusation(now, *divmod(key, 2**32)) for key in keys.tolist()]
-        # The suspicion of a node that has been restarted since was correct.
-        is_close = np.array([one.since for one in accusations])[cases] > started[rows["subject"]]
-        if not len(close := where(is_close)):
-            return
-        calls, margins = self.close_calls, rows["margin"][close]
-        reserves = np.where(rows["detail"][close] > 0, rows["reserve"][close], margins)
-        # Only the two extremes of a batch can matter; the others are just counted.
-        extremes = sorted({int(margins.argmin()), int(reserves.argmin())})
-        calls.count += len(close) - len(extremes)
-        for one in extremes:
-            row, names = rows[close[one]], self._nodes.names
-            observer, member = names[row["observer"]], names[row["subject"]]
-            time = float(row["time"])
-            blame = self._faults.blame(accusations[cases[close[one]]], time, observer, member)
-            margin, confirmations = round(float(margins[one]), 6), int(row["detail"])
-            call = CloseCall(
-                round(time, 6), observer, member, margin, confirmations, *blame.cause(time)
+        failures, names = self._facts.failures, self._nodes.names
+
+        def event(row: int) -> SuspicionResolved:
+            its = rows[row]
+            margin, reserve = float(its["margin"]), float(its["reserve"])
+            ended = SuspicionEnded(
+                names[its["subject"]], int(its["detail"]), margin, "refuted", reserve
             )
-            calls.add(call, round(float(reserves[one]), 6))
+            return SuspicionResolved(float(its["time"]), names[its["observer"]], ended)
 
-    def _accusation(self, now: float, subject: int, incarnation: int) -> Accusation:
-        """Return the accusation behind a view. A dead message of a graceful leave has none."""
-        known = self._accusations.get((subject, incarnation))
-        return known or Accusation(now - self._faults.timing.grace, None)
+        def is_close_call(row: int) -> int:
+            return bool(failures.classified(event(row)).is_close_call)
 
-    def _verdict(self, now: float, observer: int, subject: int, incarnation: int) -> _Verdict:
-        if (case := self._cases.get((subject, incarnation))) is None:
-            accusation = self._accusation(now, subject, incarnation)
-            faults = self._faults.involving((), accusation.since)
-            groups = (side for fault in faults for side in fault.links or ())
-            sides = [side.mask for side in groups if isinstance(side, MaskedNames)]
-            case = self._cases[subject, incarnation] = _Case(accusation, sides)
-        group = tuple([side.item(observer) for side in case.sides])
-        if (verdict := case.verdicts.get(group)) is None:
-            event = case.accusation, now, self._nodes.names[observer], self._nodes.names[subject]
-            verdict = _Verdict(self._faults.blame(*event), self._faults.excuses(*event))
-            case.verdicts[group] = verdict
-        return verdict
+        cases, now = self._cases, self._cluster.now
+        events = rows["observer"], rows["subject"], rows["value"]
+        close = where(cases.classify(cases.close_calls, events, now, is_close_call) > 0)
+        if not len(close):
+            return
+        # Only the two extremes of a batch can be those of the run.
+        margins = rows["margin"][close]
+        reserves = np.where(rows["detail"][close] > 0, rows["reserve"][close], margins)
+        extremes = sorted({int(margins.argmin()), int(reserves.argmin())})
+        for place in extremes:
+            self._note(event(close[place]))
+        self._note(FailuresCounted(close_calls=len(close) - len(extremes)))
 
-    def _is_stale(self, changes: StatusChanges, row: int, blame: Blame) -> bool:
-        """Return whether a failure event is news of a restarted node's crash or leave."""
-        fault, subject = blame.fault, int(changes.subjects[row])
-        if fault is None or not fault.kind.ends_process:
-            return False
-        statuses = self._cluster.lists.of(subject)
-        later = row + where(changes.subjects[row:] == subject)[::-1]
-        statuses[changes.observers[later]] = changes.before[later]
-        return bool(np.isin(statuses[self._nodes.running], (LISTED_FAILED, LISTED_LEFT)).any())
+    def on_changes(self, changes: StatusChanges) -> None:
+        """Take a batch of changes to and from `failed`, by running nodes about live ones."""
+        table, is_mark = self._tables.marks, changes.after == LISTED_FAILED
+        marks, unmarks = changes.select(is_mark), changes.select(~is_mark)
+        kinds = self._classify(marks)
+        rows = table.open_rows[kinds & ACROSS_PARTITION, marks.subjects]
+        is_followed, is_repeated = _repetitions(changes, is_mark, self._nodes.capacity)
+        starts = table.has_marked(rows, marks.observers) | is_repeated[is_mark]
+        starts |= (rows == NO_EPISODE) & ~self._is_stale(marks, kinds)
+        is_singled_out = self._nodes.none()
+        is_singled_out[marks.subjects[starts]] = True
+        is_singled_out[unmarks.subjects[table.may_end(unmarks)]] = True
+        for subject in np.unique(unmarks.subjects[unmarks.after == LISTED_LEFT]).tolist():
+            is_singled_out[subject] |= self._nodes.names[subject] not in self._facts.flaps.then_left
+
+        is_plain = ~is_singled_out[changes.subjects]
+        is_counted = is_plain[is_mark]
+        is_added = is_counted & (rows != NO_EPISODE)
+        table.unmark(changes.select(is_plain & ~is_mark & is_followed))
+        table.mark(rows[is_added], marks.observers[is_added])
+        table.unmark(changes.select(is_plain & ~is_mark & ~is_followed))
+        self._report(changes.select(~is_plain))
+        false_positives = int(np.count_nonzero(kinds[is_counted] & FALSE_POSITIVE))
+        self._note(FailuresCounted(false_positives, int(is_counted.sum()) - false_positives))
+
+    def _classify(self, marks: StatusChanges) -> Ints:
+        def classify_row(row: int) -> int:
+            report = self._as_report(*(column[row].item() for column in marks))
+            is_false_positive, blame = self._facts.failures.classify(report)
+            bits = ACROSS_PARTITION * blame.across_partition | AFTER_EXIT * blame.is_exit
+            return bits | FALSE_POSITIVE * is_false_positive
+
+        events, cases = (marks.observers, marks.subjects, marks.incarnations), self._cases
+        return cases.classify(cases.failures, events, self._cluster.now, classify_row)
+
+    def _is_stale(self, marks: StatusChanges, kinds: Ints) -> Mask:
+        """Return the events that are news of an exit, of which another peer knew all the time."""
+        is_stale: Mask = kinds & AFTER_EXIT > 0
+        if is_stale.any():
+            lists, subjects = self._cluster.lists, marks.subjects
+            gone = sum(lists.count_listing(subjects, one) for one in (LISTED_FAILED, LISTED_LEFT))
+            is_stale &= gone > np.bincount(subjects)[subjects]
+        return is_stale
+
+    def _report(self, changes: StatusChanges) -> None:
+        rows = zip(*(column.tolist() for column in changes), strict=True)
+        for next_row, row in enumerate(rows, 1):
+            self._tables.unreported = changes, next_row
+            self._note(ReportSingledOut(self._as_report(*row)))
+        self._tables.unreported = None
+
+    def _as_report(
+        self, now: float, observer: int, subject: int, before: int, after: int, incarnation: int
+    ) -> Report:
+        names = self._nodes.names
+        return Report(now, names[observer], names[subject], SEEN[after], SEEN[before], incarnation)
+
+
+def _repetitions(changes: StatusChanges, is_mark: Mask, capacity: int) -> tuple[Mask, Mask]:
+    """Return the changes that another of their pair follows, and those that follow two others."""
+    is_followed, is_third = np.zeros((2, len(is_mark)), np.bool_)
+    if is_mark.any() and not is_mark.all():  # The changes of a pair alternate.
+        pairs = changes.subjects * np.int64(capacity) + changes.observers
+        order = pairs.argsort(kind="stable")
+        pairs = pairs[order]
+        is_followed[order[:-1]] = pairs[:-1] == pairs[1:]
+        is_third[order[2:]] = pairs[:-2] == pairs[2:]
+    return is_followed, is_third

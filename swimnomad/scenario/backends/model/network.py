@@ -15,7 +15,6 @@ from swimnomad.scenario.spec.wiring import (
     places_of,
     sites_in_turn,
 )
-from swimnomad.sim.model.arrays import Mask
 from swimnomad.sim.model.network import ModelLink, Topology
 
 
@@ -56,8 +55,3 @@ class ModelPlaces:
             number = self._numbers.get(next(self._later_sites, region), self._elsewhere)
         self._of_member[member] = number
         return number
-
-    def members_in(self, place: str) -> Mask:
-        """Return the members in a place."""
-        is_there: Mask = self._of_member == self._numbers.get(place, -1)
-        return is_there

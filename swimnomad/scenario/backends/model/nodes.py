@@ -1,132 +1,78 @@
-"""Maps scenario targets to the model's member numbers, and those numbers back to names."""
+"""The nodes of a model run as arrays, and the model's statuses as sets of bits."""
 
 from __future__ import annotations
 
-import random
-from collections.abc import Collection, Iterable, Iterator, Sequence
-from functools import cached_property
+from collections.abc import Iterable
+from typing import get_args
 
 import numpy as np
 
-from swimnomad.errors import UsageError
-from swimnomad.scenario.facts.nodes import NodeTable
-from swimnomad.scenario.spec.targets import matching, of_step, random_pick
-from swimnomad.scenario.steps.base.check_context import EXAMPLES_SHOWN_MAX
+from swimnomad.protocol.cluster_events import Life, LifeChanged
+from swimnomad.scenario.facts.node_set import NodeSet
+from swimnomad.scenario.facts.nodes import AllStarted
+from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.sim.model.arrays import Ints, Mask, where
 
+STATUS_NAMES = ("none", "alive", "leaving", "failed", "left")
+"""The name of each of Serf's statuses in the model."""
+LIVES: tuple[Life, ...] = get_args(Life)
 
-class NodeNumbers:
-    """The nodes of a run in boot order. Each mask has room for all that the run can ever have.
+
+def status_bits(names: Iterable[str]) -> int:
+    """Return a set of statuses as a bit for each."""
+    return sum(1 << STATUS_NAMES.index(name) for name in set(names))
+
+
+ANY_STATUS = status_bits(STATUS_NAMES)
+
+
+class NodeArrays:
+    """The nodes of a run, by their `Numbering`. Each array has room for all that it can ever have.
 
     Attributes:
-        all_nodes: The nodes so far.
+        lives: The index in `LIVES` of each node's process.
         running: The nodes that are running, and have not started to leave.
-        paused: The nodes that are paused.
-        killed: The nodes that were killed. Any other has left, or is leaving.
+        live: The nodes that are running or paused.
     """
 
-    def __init__(self, table: NodeTable, capacity: int) -> None:
-        self._table = table
-        self.names = list(table.places)
-        self.all_nodes: Mask = np.arange(capacity) < len(self.names)
-        self.running, self.paused, self.killed = self.all_nodes.copy(), self.none(), self.none()
-        self._globs = {"*": self.all_nodes}
-        self._steps: dict[str, tuple[tuple[str, ...], Mask]] = {}
-
-    def add(self, name: str) -> int:
-        """Give a new node its number, and return it."""
-        number = self._numbers[name] = len(self.names)
-        self.names.append(name)
-        for target, mask in self._globs.items():
-            mask[number] = bool(matching(target, (name,), self._table.places))
-        return number
+    def __init__(self, stream: EventStream, capacity: int) -> None:
+        self._numbering = stream.facts.nodes.numbering
+        self.names, self.capacity = self._numbering.names, capacity
+        self.lives = np.full(capacity, LIVES.index("absent"), np.int8)
+        self.running, self.live = self.none(), self.none()
+        stream.listen(AllStarted, lambda _: self._set(slice(len(self.names)), "running"))
+        stream.listen(LifeChanged, lambda event: self._set(self.number_of(event.node), event.life))
 
     def none(self) -> Mask:
         """Return a new mask without any node."""
-        return np.zeros_like(self.all_nodes)
-
-    def selected(self, targets: Sequence[str]) -> Mask:
-        """Return the nodes that names, globs and `of ID` targets currently match."""
-        found = self.none()
-        for target in targets:
-            found |= self._one(target)
-        return found
-
-    def draw(self, targets: Sequence[str], eligible: Mask, rng: random.Random) -> Mask:
-        """Resolve targets like `targets.resolve`, so that a seed selects the same nodes as `sim`.
-
-        Raises:
-            UsageError: If a target matches no node, or asks for more nodes than are eligible.
-        """
-        chosen = self.none()
-        for target in targets:
-            if pick := random_pick(target):
-                free = where(self._one(pick.among) & eligible & ~chosen)
-                count = pick.size(len(free))
-                if count > len(free):
-                    raise UsageError(f"{target}: only {len(free)} nodes to choose from")
-                chosen[free[rng.sample(range(len(free)), count)]] = True
-                continue
-            is_group = target not in self._table.places and of_step(target) is None
-            found = self._one(target) & eligible if is_group else self._one(target)
-            if not found.any():
-                raise UsageError(f"{target}: no such node at this point of the run")
-            chosen |= found
-        return chosen
-
-    def names_of(self, nodes: Mask) -> tuple[str, ...]:
-        """Return the names of the nodes in a mask."""
-        return tuple(map(self.names.__getitem__, where(nodes).tolist()))
-
-    def some(self, numbers: Ints) -> str:
-        """Format the first few node names, followed by a count of the rest."""
-        shown = ", ".join(self.names[number] for number in numbers[:EXAMPLES_SHOWN_MAX])
-        more = len(numbers) - EXAMPLES_SHOWN_MAX
-        return f"{shown} and {more:,} more" if more > 0 else shown
-
-    def mask_of(self, names: Iterable[str]) -> Mask:
-        """Return a mask of the nodes with these names."""
-        mask = self.none()
-        mask[list(map(self.number_of, names))] = True
-        return mask
+        return np.zeros(self.capacity, np.bool_)
 
     def number_of(self, name: str) -> int:
         """Return a node's index."""
-        return self._numbers[name]
+        return self._numbering.numbers[name]
 
-    def _one(self, target: str) -> Mask:
-        if (step := of_step(target)) is None:
-            if target not in self._globs:
-                places = self._table.places
-                self._globs[target] = self.mask_of(matching(target, self._numbers, places))
-            return self._globs[target]
-        if (hit := self._table.hits.get(step.step)) is None:
-            return self.none()
-        known = self._steps.get(step.step)
-        # A step names its new nodes before it starts them.
-        if known is None or known[0] is not hit or np.count_nonzero(known[1]) < len(hit):
-            mask = self.mask_of(name for name in hit if name in self._numbers)
-            known = self._steps[step.step] = hit, mask
-        return self.all_nodes & ~known[1] if step.others else known[1]
+    def numbers_of(self, names: Iterable[str]) -> Ints:
+        """Return the indices of some nodes."""
+        if isinstance(names, NodeSet):
+            return where(self.mask_of(names))
+        return np.array(list(map(self.number_of, names)), int)
 
-    @cached_property
-    def _numbers(self) -> dict[str, int]:
-        return dict(zip(self.names, range(len(self.names)), strict=True))
+    def mask_of(self, names: Iterable[str]) -> Mask:
+        """Return a mask of the nodes with these names."""
+        packed = self._numbering.set_of(names).bits.to_bytes(self.capacity // 8 + 1, "little")
+        bits = np.unpackbits(
+            np.frombuffer(packed, np.uint8), count=self.capacity, bitorder="little"
+        )
+        return bits.view(np.bool_)
 
+    def set_of(self, mask: Mask) -> NodeSet:
+        """Return the nodes in a mask."""
+        return self.unpacked(np.packbits(mask, bitorder="little").tobytes())
 
-class MaskedNames(Collection[str]):
-    """A lazy collection of the names of the nodes in a mask."""
+    def unpacked(self, packed: bytes) -> NodeSet:
+        """Return the nodes whose bits are set, starting with the lowest bit of the first byte."""
+        return NodeSet(self._numbering, int.from_bytes(packed, "little"))
 
-    def __init__(self, nodes: NodeNumbers, mask: Mask) -> None:
-        self._nodes = nodes
-        self.mask = mask
-
-    def __contains__(self, name: object) -> bool:
-        return bool(self.mask[self._nodes.number_of(str(name))])
-
-    def __iter__(self) -> Iterator[str]:
-        """Yield the names in boot order."""
-        return (self._nodes.names[number] for number in where(self.mask))
-
-    def __len__(self) -> int:
-        return int(np.count_nonzero(self.mask))
+    def _set(self, members: int | slice, life: Life) -> None:
+        self.lives[members], self.running[members] = LIVES.index(life), life == "running"
+        self.live[members] = life in ("running", "paused")

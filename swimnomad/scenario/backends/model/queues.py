@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from swimnomad.scenario.backends.model.nodes import NodeNumbers
+from collections.abc import Iterator
+
+from swimnomad.scenario.backends.model.nodes import NodeArrays
 from swimnomad.scenario.facts.events import StepStarted
 from swimnomad.scenario.facts.queues import QUEUE_NAMES, QueueDepthSeen, QueueTrimmed
 from swimnomad.scenario.facts.stream import EventStream
@@ -14,7 +16,7 @@ class ModelQueues:
     """Watches the queues of one modelled cluster."""
 
     def __init__(
-        self, cluster: ModelCluster, nodes: NodeNumbers, stream: EventStream, *, has_serf: bool
+        self, cluster: ModelCluster, nodes: NodeArrays, stream: EventStream, *, has_serf: bool
     ) -> None:
         self._cluster, self._names, self._emit = cluster, nodes.names, stream.emit
         self._dropped = dict.fromkeys(QUEUE_NAMES if has_serf else QUEUE_NAMES[:1], 0)
@@ -23,12 +25,12 @@ class ModelQueues:
             self._emit(QueueTrimmed(0.0, name, 0))
         stream.listen(StepStarted, lambda _: self.sample())
 
-    def listen(self, rows: Records) -> None:
-        """Emit a batch of depths: new peaks, and the times at which all queues were empty."""
+    def events(self, rows: Records) -> Iterator[QueueDepthSeen]:
+        """Yield a batch of depths: new peaks, and the times at which all queues were empty."""
         columns = (rows[name].tolist() for name in ("time", "observer", "subject", "value"))
         for now, member, queue, depth in zip(*columns, strict=True):
             node = self._names[member] if depth else ""
-            self._emit(QueueDepthSeen(now, QUEUE_NAMES[queue], depth, node))
+            yield QueueDepthSeen(now, QUEUE_NAMES[queue], depth, node)
 
     def report_drops(self) -> None:
         """Emit the messages that were dropped since the last call."""

@@ -4,25 +4,26 @@ from __future__ import annotations
 
 import numpy as np
 
-from swimnomad.scenario.backends.model.facts import ModelFacts
-from swimnomad.scenario.backends.model.lists import STATUS_NAMES
+from swimnomad.scenario.backends.model.nodes import LIVES, STATUS_NAMES, NodeArrays
 from swimnomad.scenario.facts.events import PoolSampled
 from swimnomad.scenario.facts.queues import QUEUE_NAMES
+from swimnomad.scenario.facts.tables import CORRECT
+from swimnomad.sim.model.arrays import where
+from swimnomad.sim.model.cluster import ModelCluster
 
 
 class PoolSampler:
     """The samples of one run, whose product may have only the queue of broadcasts."""
 
-    def __init__(self, facts: ModelFacts, *, has_serf: bool) -> None:
-        self._facts = facts
+    def __init__(self, cluster: ModelCluster, nodes: NodeArrays, *, has_serf: bool) -> None:
+        self._cluster, self._nodes = cluster, nodes
         self._queues = QUEUE_NAMES if has_serf else QUEUE_NAMES[:1]
         self._previous = 0.0, 0, 0.0
         """The time of the previous sample, and the packets and bytes until then."""
 
     def sample(self) -> PoolSampled:
         """Return the state of the pool now, and its traffic since the previous sample."""
-        cluster, watch = self._facts.cluster, self._facts.converged
-        running, state = self._facts.nodes.running, cluster.state
+        cluster, running, state = self._cluster, self._nodes.running, self._cluster.state
         nodes = max(int(np.count_nonzero(running)), 1)
         listed = cluster.members["statuses"][running].sum(0) / nodes
         since, packets, size = self._previous
@@ -31,7 +32,7 @@ class PoolSampler:
         return PoolSampled(
             cluster.now,
             statuses=dict(zip(STATUS_NAMES[1:], listed[1:].round(1).tolist(), strict=True)),
-            stale=watch.wrong / (watch.wanted.pairs or 1),
+            stale=self._stale(),
             depths={
                 name: int(cluster.depths(queue).max()) if state.queues[queue].busy else 0
                 for queue, name in enumerate(self._queues)
@@ -39,3 +40,19 @@ class PoolSampler:
             messages=round((self._previous[1] - packets) / node_seconds, 2),
             bytes=round((self._previous[2] - size) / node_seconds),
         )
+
+    def _stale(self) -> float:
+        """Return the fraction of wrong entries, from the loops' totals for each subject."""
+        cluster, lives = self._cluster, self._nodes.lives
+        in_flux, is_live = cluster.lists.in_flux(), cluster.is_live
+        without_roster = np.count_nonzero(is_live & ~cluster.members["has_roster"])
+        wrong = without_roster * np.count_nonzero(is_live & ~in_flux)
+        subjects = 0
+        for life, allowed in CORRECT.allowed.items():
+            has_life = lives == LIVES.index(life)
+            subjects += int(np.count_nonzero(has_life))
+            tracked = where(has_life & in_flux)
+            for status, name in enumerate(STATUS_NAMES):
+                if name not in allowed:
+                    wrong += cluster.lists.count_listing(tracked, status).sum()
+        return float(wrong / (cluster.state.live * subjects or 1))

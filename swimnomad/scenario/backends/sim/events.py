@@ -166,7 +166,7 @@ class SimEvents:
     def _listed_as_alive(self, node: str, member: str) -> str | None:
         """Return a member's node, unless Serf has removed it while memberlist still probes it."""
         subject = self._names.get(member)
-        return subject if subject and self._lists.status(node, subject) == "alive" else None
+        return subject if subject and self._lists.tables.status(node, subject) == "alive" else None
 
     def _on_health(self, now: float, node: str, event: HealthChanged) -> None:
         self._emit(HealthScoreChanged(now, node, event.score))

@@ -11,9 +11,12 @@ round's fault ends on its own schedule.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
+
+from msgspec.structs import replace
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import OUTSIDE, OUTSIDE_HOST, Value
@@ -32,7 +35,7 @@ from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.base.agenda import Agenda
-from swimnomad.scenario.steps.base.backend import Backend
+from swimnomad.scenario.steps.base.backend import Backend, LinkRules
 from swimnomad.scenario.steps.base.links import LinkRule, lossy_links, standing_rules
 
 Undo = Callable[[str], Awaitable[None]]
@@ -75,6 +78,7 @@ class LastingFaults:
     def __post_init__(self) -> None:
         self.facts = self.stream.facts
         self.stream.listen(NodeAdded, self._admit)
+        self._takes_rules = self.backend if isinstance(self.backend, LinkRules) else None
         self._turns = 0
         self._logged: dict[Cause, int] = {}
         """The index of each active fault in the run's `FaultLog`."""
@@ -119,7 +123,7 @@ class LastingFaults:
         name = f"{cause.step.name}~part{part}" if part else cause.step.name
         if lasting is not None and name in self._rules:
             name = f"{name}~{cause.turn}"  # The previous round's fault ends on its own schedule.
-        self._rules[name] = rule
+        self._rules[name] = replace(rule, until=self.backend.now + (lasting or math.inf))
         self._causes[name] = cause
         self._log(cause, *_scope_of(rule))
         await self.install()
@@ -163,6 +167,9 @@ class LastingFaults:
         Raises:
             OperationError: If a node could not be updated. The other nodes were.
         """
+        if self._takes_rules is not None:
+            self._takes_rules.set_rules(self._standing | self._rules)
+            return
         if not (self._standing or self._rules or self._installed or self._wanted):
             return
         all_nodes, installed = tuple(self.facts.nodes.link_ends), self._installed

@@ -21,6 +21,7 @@ from swimnomad.scenario.facts.history import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.steps.base.links import LinkRule
     from swimnomad.sim.excess import Excess
     from swimnomad.sim.idle import IdleSkipper
 
@@ -247,6 +248,24 @@ class Inspection(Protocol):
 
     def excesses(self) -> Sequence[Excess]:
         """Return the first faults that exceeded what the servers promise to survive."""
+        ...
+
+
+@runtime_checkable
+class PoolTraffic(Protocol):
+    """A backend that counts the traffic of all nodes together, and so has no `Backend.usage`."""
+
+    def pool_traffic(self) -> tuple[Usage, float]:
+        """Return the traffic so far, and the seconds for which all nodes together have run."""
+        ...
+
+
+@runtime_checkable
+class LinkRules(Protocol):
+    """A backend that applies each link rule as a whole, and so has no `Backend.set_fault`."""
+
+    def set_rules(self, rules: Mapping[str, LinkRule]) -> None:
+        """Replace all active rules. A rule keeps its name when it admits a new node."""
         ...
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from itertools import islice
 
 from swimnomad.base.names import Value
 from swimnomad.base.prose import some_names
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.pair_watch import PairWatch
+from swimnomad.scenario.facts.node_set import NodeSet
+from swimnomad.scenario.facts.tables import ListWatch
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.targets import Names, OfStep, of_step
 from swimnomad.scenario.spec.units import show_seconds
@@ -70,12 +72,12 @@ class Scene(Value, frozen=True):
     """The position of that step in the scenario file."""
 
 
-def some(items: Sequence[str], between: str = ", ") -> str:
-    """Join the first few items, followed by a count of the rest."""
-    more = len(items) - EXAMPLES_SHOWN_MAX
-    if more <= 1:
-        return between.join(items)
-    return f"{between.join(items[:EXAMPLES_SHOWN_MAX])} and {more} more"
+def some(items: Collection[str], between: str = ", ", total: int = 0) -> str:
+    """Join the first few items, followed by a count of the rest, or of the rest of a `total`."""
+    total = total or len(items)
+    shown = list(islice(items, EXAMPLES_SHOWN_MAX + (total == EXAMPLES_SHOWN_MAX + 1)))
+    more = total - len(shown)
+    return between.join(shown) + (f" and {more:,} more" if more else "")
 
 
 def grouped(claims: Iterable[tuple[str, str, str]], form: str, plural: str = "") -> str:
@@ -89,14 +91,22 @@ def grouped(claims: Iterable[tuple[str, str, str]], form: str, plural: str = "")
     observers: dict[tuple[str, str], list[str]] = {}
     for observer, subject, what in claims:
         observers.setdefault((subject, what), []).append(observer)
-    subjects: dict[tuple[tuple[str, ...], str], list[str]] = {}
-    for (subject, what), names in observers.items():
-        subjects.setdefault((tuple(names), what), []).append(subject)
+    by_subject = ((tuple(names), subject, what) for (subject, what), names in observers.items())
+    return grouped_by_observers(by_subject, form, plural)
+
+
+def grouped_by_observers(
+    claims: Iterable[tuple[Collection[str], str, str]], form: str, plural: str = ""
+) -> str:
+    """Like `grouped`, for claims that each have a hashable collection of observers."""
+    subjects: dict[tuple[Collection[str], str], list[str]] = {}
+    for names, subject, what in claims:
+        subjects.setdefault((names, what), []).append(subject)
     phrases = [
         (plural or form if len(names) > 1 else form).format(some(names), some(about), what)
-        for (names, what), about in subjects.items()
+        for (names, what), about in islice(subjects.items(), EXAMPLES_SHOWN_MAX + 1)
     ]
-    return some(phrases, "; ")
+    return some(phrases, "; ", len(subjects))
 
 
 class TargetNodes:
@@ -106,6 +116,8 @@ class TargetNodes:
         self.targets = tuple(targets)
         self._facts = facts
         self._names = Names([one for one in targets if of_step(one) is None], facts.nodes.places)
+        self._matched, self._compared = facts.nodes.numbering.none(), 0
+        """The nodes that those targets select, and the number of nodes that were compared."""
         self._steps = [step for one in targets if (step := of_step(one)) is not None]
         self._hits: dict[OfStep, tuple[tuple[str, ...], frozenset[str]]] = {}
 
@@ -120,6 +132,22 @@ class TargetNodes:
 
     def __contains__(self, name: str) -> bool:
         return name in self._names or any(self._is_hit(name, step) for step in self._steps)
+
+    def nodes(self) -> NodeSet:
+        """Return all members that are selected."""
+        nodes = self._facts.nodes
+        numbering, existing = nodes.numbering, nodes.existing()
+        if "*" in self.targets:
+            return existing
+        if self._compared < len(numbering.names):
+            self._matched |= numbering.set_of(self._names.among(numbering.names[self._compared :]))
+            self._compared = len(numbering.names)
+        selected = self._matched
+        for step in self._steps:
+            if (hits := nodes.hits.get(step.step)) is not None:
+                hit = numbering.set_of(hits)
+                selected |= existing - hit if step.others else hit
+        return selected & existing
 
     def _is_hit(self, name: str, step: OfStep) -> bool:
         hits = self._facts.nodes.hits.get(step.step)
@@ -138,15 +166,19 @@ def since_text(time: float, scene: Scene) -> str:
     return f"{'after' if scene.place else 'at'} {show_seconds(time - scene.start)}"
 
 
-def wrong_views(watch: PairWatch, facts: Facts, *, alive: str = "alive") -> str:
+def wrong_views(watch: ListWatch, facts: Facts, *, alive: str = "alive") -> str:
     """Describe the first few views that a watch does not allow. `alive` names that status."""
     wrong = [
-        (observer, _with_life(subject, facts), _status_text(observer, subject, seen, facts, alive))
-        for observer, subject, seen in watch.differences(facts.nodes.lives)
+        (
+            observers,
+            _with_life(subject, facts),
+            _status_text(observers, subject, seen, facts, alive),
+        )
+        for observers, subject, seen in watch.wrong_entries()
     ]
-    listed = grouped([one for one in wrong if one[2]], "{} lists {}{}", "{} list {}{}")
-    missing = [one for one in wrong if not one[2]]
-    absent = grouped(missing, "{} does not list {}{}", "{} do not list {}{}")
+    present, missing = [one for one in wrong if one[2]], [one for one in wrong if not one[2]]
+    listed = grouped_by_observers(present, "{} lists {}{}", "{} list {}{}")
+    absent = grouped_by_observers(missing, "{} does not list {}{}", "{} do not list {}{}")
     return "; ".join(filter(None, (listed, absent)))
 
 
@@ -155,10 +187,13 @@ def _with_life(name: str, facts: Facts) -> str:
     return name if life == "running" else f"{name} ({life})"
 
 
-def _status_text(observer: str, subject: str, seen: str, facts: Facts, alive: str) -> str:
+def _status_text(
+    observers: Iterable[str], subject: str, seen: str, facts: Facts, alive: str
+) -> str:
     if seen == "none":
         return ""
-    if facts.lists.has_wrong_address(observer, subject):
+    has_moved = subject in facts.lists.wrong_addresses
+    if has_moved and facts.lists.has_wrong_address(next(iter(observers)), subject):
         return f" as {seen} at an outdated address"
     return f" as {alive if seen == 'alive' else seen}"
 
@@ -167,8 +202,7 @@ def named(targets: Sequence[str], facts: Facts, everyone: str = "all nodes") -> 
     """Return targets as part of a sentence, with the names of the nodes if there are few."""
     if tuple(targets) == ("*",):
         return everyone
-    selected = TargetNodes(targets, facts)
-    names = [name for name in facts.nodes.lives if name in selected]
+    names = list(TargetNodes(targets, facts).nodes())
     return some_names(names) if names else ", ".join(map(target_text, targets))
 
 

@@ -7,6 +7,7 @@ outgoing traffic is left alone if the receiver is a target too.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Literal
 
@@ -54,6 +55,8 @@ class LinkRule(Value, frozen=True):
     target_roles: tuple[str, ...] = ()
     """The globs, zones and regions by which a node that starts later becomes a target."""
     peer_roles: tuple[str, ...] = ()
+    until: float = math.inf
+    """The time at which it is planned to end."""
 
     @property
     def blocks(self) -> bool:

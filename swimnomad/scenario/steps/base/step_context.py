@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
-from operator import countOf
 from typing import Self, TypeVar
 
 import msgspec
@@ -19,7 +18,7 @@ from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.limits import exceeded_limit
-from swimnomad.scenario.spec.targets import TARGET_FIELDS, of_step, raft_role, resolve
+from swimnomad.scenario.spec.targets import TARGET_FIELDS, is_random, of_step, raft_role, resolve
 from swimnomad.scenario.steps.base.active_faults import LastingFaults, StepIdentity
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, Growth, RaftAccess, ability
@@ -122,13 +121,8 @@ class StepContext:
         """
         facts, lives = self.facts, lives or ANY_LIFE
         known = facts.nodes.processes if has_clients else facts.nodes.lives
-        eligible = [name for name, life in known.items() if life in lives]
-        if facts.nodes.successors:
-            eligible = [name for name in eligible if name not in facts.nodes.successors]
-        if facts.nodes.tests:
-            eligible = [name for name in eligible if name not in facts.nodes.tests]
-        if among is not None:
-            eligible = [name for name in eligible if name in among]
+        are_all_names = all(target in known and not is_random(target) for target in targets)
+        eligible = [] if are_all_names else self._eligible(known, lives, among)
         names = resolve(targets, known, eligible, self.rng, facts.nodes.places)
         for name in names:
             if name in facts.nodes.successors and lives is not ANY_LIFE:
@@ -138,6 +132,18 @@ class StepContext:
                 raise UsageError(f"{name} is {known[name]}; it must be {allowed}")
         self.note_hit(names)
         return tuple(names)
+
+    def _eligible(
+        self, known: Mapping[str, Life], lives: Container[Life], among: Container[str] | None
+    ) -> list[str]:
+        """Return the nodes that a glob or a random pick may select."""
+        nodes = self.facts.nodes
+        eligible = [name for name, life in known.items() if life in lives]
+        if nodes.successors:
+            eligible = [name for name in eligible if name not in nodes.successors]
+        if nodes.tests:
+            eligible = [name for name in eligible if name not in nodes.tests]
+        return eligible if among is None else [name for name in eligible if name in among]
 
     def draw(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
         """Resolve targets, limiting globs and random picks to the eligible nodes."""
@@ -161,8 +167,8 @@ class StepContext:
     def check_limits(self, added: int, server_regions: Sequence[str]) -> None:
         """Raise `UsageError` if further nodes would exceed a limit; see `exceeded_limit`."""
         nodes = self.facts.nodes
-        lives = nodes.processes.values()
-        live = countOf(lives, "running") + countOf(lives, "paused")
+        live = len(nodes.with_life("running")) + len(nodes.with_life("paused"))
+        live += sum(life in ("running", "paused") for life in self.facts.clients.lives.values())
         regions = nodes.server_regions(filter(nodes.is_live, nodes.places.servers))
         regions += server_regions
         if text := exceeded_limit(self.cluster, self.backend.name, live + added, sorted(regions)):

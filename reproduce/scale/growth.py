@@ -12,6 +12,8 @@ from swimnomad.protocol.swim.broadcasts import retransmit_limit
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.scenario.backends.model.sizes import message_sizes
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.crash import crash_one
 from swimnomad.sim.model.loops.layout import ALIVE_MESSAGE
@@ -34,7 +36,8 @@ def growth_lines(sizes: Sequence[tuple[int, int]] = SIZES) -> Iterator[str]:
 
 
 def _cells(members: int, seeds: int) -> Iterator[str]:
-    sizes = message_sizes(members, is_compressed=True)
+    scenario = Scenario("growth", "", ScenarioCluster(nodes=members), NetworkSpec(), (), ())
+    sizes = message_sizes(scenario, is_compressed=True)
     crashes, seconds = [], []
     for seed in range(seeds):
         gc.collect()

@@ -20,14 +20,6 @@ def build_cluster(
     """Return the cluster of a scenario. The other arguments are those of `ModelCluster`."""
     spec, product = scenario.cluster, scenario.cluster.definition
     swim = replace(gossip_settings(spec.profile, spec.scale, spec.settings), compat=spec.compat)
-    sizes = message_sizes(
-        sum(spec.sizes.values()),
-        is_compressed=swim.compression,
-        is_encrypted=bool(spec.encrypt),
-        compat=spec.compat,
-        product=spec.product,
-        ack_payload=spec.added_probe_bytes,
-    )
     return ModelCluster(
         count,
         serf_settings(spec.settings, SerfConfig(swim=swim)),
@@ -35,7 +27,7 @@ def build_cluster(
         capacity=capacity,
         has_serf=product.serf,
         paths=paths,
-        sizes=sizes,
+        sizes=message_sizes(scenario, is_compressed=swim.compression),
         joins=JoinRules(product.join_retry, product.ignores_old_events),
         tcp=tcp_settings(spec.settings) if product.packets == "tcp" else None,
     )

@@ -1,12 +1,15 @@
-"""Measures the sizes of a product's messages on a small pool of the exact simulator."""
+"""Measures the sizes of a scenario's messages on a small pool of the exact simulator."""
 
 from __future__ import annotations
 
+import random
 from collections.abc import Sequence
 from functools import lru_cache
+from itertools import cycle, islice
 from statistics import fmean
-from typing import Literal
+from typing import Literal, NamedTuple
 
+from swimnomad.products.product import Profile
 from swimnomad.protocol.swim.datagrams import USER_PREFIX
 from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.wire.codec import encode
@@ -16,79 +19,126 @@ from swimnomad.protocol.wire.encryption import OVERHEAD_BYTES
 from swimnomad.protocol.wire.messages import Ack, Alive, IndirectPing, Ping, Suspect
 from swimnomad.protocol.wire.serf_bodies import JoinIntent, LeaveIntent
 from swimnomad.protocol.wire.serf_messages import encode_serf
+from swimnomad.scenario.backends.model.names import NameSamples, Node, name_samples
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.base.backend import run_to_end
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.model.settings import MessageSizes
 
-SAMPLE_MAX = 200
-"""Maximum sample size. The LZW dictionary is full at this size, so compression levels off."""
 PACKET_BYTES = 1400
 """The size of the packets whose compression is measured."""
+PACKETS_MEASURED = 4
 COMPRESSION_OVERHEAD = 16
 """The bytes of the message that wraps a compressed packet."""
 
 
+class _Pool(NamedTuple):
+    """What the sizes depend on, apart from the names."""
+
+    product: str
+    profile: Profile
+    compat: Literal["safe", "upstream"]
+    regions: tuple[str, ...]
+    is_compressed: bool
+
+
+def message_sizes(scenario: Scenario, *, is_compressed: bool) -> MessageSizes:
+    """Return the mean message sizes for the names, the regions and the product of a scenario."""
+    cluster = scenario.cluster
+    regions = tuple(cluster.sizes)
+    pool = _Pool(cluster.product, cluster.profile, cluster.compat, regions, is_compressed)
+    return _measure(pool, name_samples(scenario))._replace(
+        encryption_overhead=OVERHEAD_BYTES[1] if cluster.encrypt else 0,
+        ack_payload=cluster.added_probe_bytes,
+    )
+
+
 @lru_cache(maxsize=32)
-def message_sizes(
-    nodes: int,
-    *,
-    is_compressed: bool,
-    is_encrypted: bool = False,
-    compat: Literal["safe", "upstream"] = "safe",
-    product: str = "",
-    ack_payload: int = 0,
-) -> MessageSizes:
-    """Return the message sizes in a cluster of `nodes` members."""
-    count = min(nodes, SAMPLE_MAX)
-    settings: dict[str, object] = {"compression": is_compressed, "probe_interval": 0.0}
+def _measure(pool: _Pool, samples: NameSamples) -> MessageSizes:
+    entries, state_bytes = _run_sample(pool, samples.members)
+    by_region: dict[str, list[NodeEntry]] = {}
+    for node, entry in zip(samples.members, entries, strict=True):
+        by_region.setdefault(node.region, []).append(entry)
+
+    def subjects(nodes: Sequence[Node]) -> list[tuple[str, NodeEntry]]:
+        """Pair the member name of each node with the address and tags of one in its region."""
+        found = []
+        for number, node in enumerate(nodes):
+            like = by_region.get(node.region, entries)
+            found.append((f"{node.name}.{node.region}", like[number % len(like)]))
+        return found
+
+    # A new node gossips every member that it learns of, and every member gossips the new node.
+    announced = [node for pair in zip(samples.members, cycle(samples.arriving)) for node in pair]
+    arriving, departing = subjects(samples.arriving), subjects(samples.departing)
+    pairs = list(zip(entries, reversed(entries), strict=True))
+    accusers = cycle(entry.name for entry in reversed(entries))
+    messages = (
+        [_alive(name, like) for name, like in subjects(announced)],
+        [encode(Suspect(name, 1, next(accusers))) for name, _ in departing],
+        [USER_PREFIX + encode_serf(LeaveIntent(1, name)) for name, _ in departing],
+        [USER_PREFIX + encode_serf(JoinIntent(1, name)) for name, _ in arriving],
+    )
+    return MessageSizes(
+        ping=round(fmean(len(_ping(*pair)) for pair in pairs)),
+        ack=len(encode(Ack(1))),
+        indirect_ping=round(fmean(len(_indirect_ping(*pair)) for pair in pairs)),
+        gossip=tuple(fmean(map(len, its)) for its in messages),
+        packed=tuple(map(_packed_size, messages)) if pool.is_compressed else None,
+        compression_overhead=COMPRESSION_OVERHEAD,
+        record=state_bytes / len(entries),
+    )
+
+
+def _run_sample(pool: _Pool, nodes: Sequence[Node]) -> tuple[list[NodeEntry], int]:
+    """Return the nodes' own entries in a converged pool, and the bytes of its first push/pull."""
     sample = ScenarioCluster(
-        nodes=count, product=product, overrides=settings, start="converged", compat=compat
+        regions={
+            region: tuple(node.name for node in nodes if node.region == region)
+            for region in pool.regions
+        },
+        product=pool.product,
+        profile=pool.profile,
+        overrides={"compression": pool.is_compressed, "probe_interval": 0.0},
+        start="converged",
+        compat=pool.compat,
     )
     backend = SimBackend(EventStream(), 0, has_journal=False)
     run_to_end(backend.open(sample, NetworkSpec()))
-    hosts = list(backend.world.hosts.values())
-    while not (state := max(host.traffic.stream_bytes_sent for host in hosts)):
+    hosts = [backend.host(node.name) for node in nodes]
+    while not (state_bytes := max(host.traffic.stream_bytes_sent for host in hosts)):
         backend.world.schedule.step()
     entries = [gossip_node(host.core).own for host in hosts]
     run_to_end(backend.close())
-    own = entries[-1]
-    name = own.name.replace(str(count), str(nodes // 2))
-    # The names of a large cluster are longer than those of the sample.
-    names = [
-        name.replace(str(nodes // 2), str(nodes - one * nodes // count)) for one in range(count)
-    ]
-    messages = list(zip(*map(_gossip_about, entries, names, reversed(names)), strict=True))
-    return MessageSizes(
-        ping=len(encode(Ping(1, name, own.ip, own.port, name))),
-        ack=len(encode(Ack(1))),
-        indirect_ping=len(
-            encode(IndirectPing(1, name, own.ip, own.port, True, own.ip, own.port, name))
-        ),
-        gossip=tuple(fmean(map(len, its)) for its in messages),
-        packed=tuple(map(_packed_size, messages)) if is_compressed else None,
-        compression_overhead=COMPRESSION_OVERHEAD,
-        encryption_overhead=OVERHEAD_BYTES[1] if is_encrypted else 0,
-        record=state / count,
-        ack_payload=ack_payload,
-    )
+    return entries, state_bytes
 
 
-def _gossip_about(entry: NodeEntry, name: str, accuser: str) -> tuple[bytes, ...]:
-    """Return a message of each type about a member, in the order of `MessageSizes.gossip`."""
-    return (
-        encode(Alive(name, 1, entry.ip, entry.port, entry.meta, entry.versions)),
-        encode(Suspect(name, 1, accuser)),
-        USER_PREFIX + encode_serf(LeaveIntent(1, name)),
-        USER_PREFIX + encode_serf(JoinIntent(1, name)),
+def _alive(name: str, like: NodeEntry) -> bytes:
+    return encode(Alive(name, 1, like.ip, like.port, like.meta, like.versions))
+
+
+def _ping(source: NodeEntry, target: NodeEntry) -> bytes:
+    return encode(Ping(1, target.name, source.ip, source.port, source.name))
+
+
+def _indirect_ping(source: NodeEntry, target: NodeEntry) -> bytes:
+    return encode(
+        IndirectPing(
+            1, target.name, target.ip, target.port, True, source.ip, source.port, source.name
+        )
     )
 
 
 def _packed_size(messages: Sequence[bytes]) -> float:
     """Return the compressed bytes of each message after the first in a full packet."""
-    first = len(messages[0]) + PART_OVERHEAD_BYTES
-    parts = list(messages[: max(PACKET_BYTES // first, 2)])
-    packed = len(wrap_if_shorter(make_compound(parts))) - COMPRESSION_OVERHEAD
-    return min((packed - first) / (len(parts) - 1), first)
+    first = fmean(map(len, messages)) + PART_OVERHEAD_BYTES
+    count = max(min(int(PACKET_BYTES / first), len(messages)), 2)
+    shuffled = random.Random(0).sample(messages, len(messages))
+    remaining, sizes = cycle(shuffled), []
+    for _ in range(PACKETS_MEASURED):
+        packet = make_compound(list(islice(remaining, count)))
+        sizes.append(len(wrap_if_shorter(packet)) - COMPRESSION_OVERHEAD)
+    return min((fmean(sizes) - first) / (count - 1), first)

@@ -38,6 +38,7 @@ from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.running.checker import Checker
 from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import B_co, Run
+from swimnomad.scenario.running.unsimulated import without_unsimulated_figures
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.steps.base.kinds import Scenario
@@ -267,6 +268,7 @@ def with_context(result: Result, scenario: Scenario, options: RunOptions) -> Res
         result = with_comparison(result, options.running.comparison)
     if changes := launch_changes(scenario):
         result = replace(result, settings={**(result.settings or {}), **changes})
+    result = without_unsimulated_figures(result, scenario)
     return with_notes(result, *program_notes(scenario, options.on))
 
 

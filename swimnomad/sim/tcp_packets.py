@@ -59,6 +59,11 @@ class TcpSettings(Value, frozen=True, kw_only=True):
         """The effective dial timeout, in seconds."""
         return min(self.packet_dial_timeout or math.inf, KERNEL_DIAL_TIMEOUT)
 
+    def is_reliable(self, delay: float) -> bool:
+        """Return whether probes find a writer and connect if no segment takes longer than this."""
+        # A ping may have to wait behind a heartbeat that is itself waiting for a writer.
+        return 2 * delay < self.dial_timeout and 6 * delay < self.acquire_writer_timeout
+
 
 TCP_TYPES: Mapping[str, Any] = {
     field.name: field.type
@@ -122,13 +127,8 @@ class TcpPackets:
         self._processes[name] = _Process(settings, swim, self._schedule.now)
 
     def is_reliable(self, delay: float) -> bool:
-        """Return whether probes find a writer and connect if no segment takes longer than this."""
-        # A ping may have to wait behind a heartbeat that is itself waiting for a writer.
-        return all(
-            2 * delay < one.settings.dial_timeout
-            and 6 * delay < one.settings.acquire_writer_timeout
-            for one in self._processes.values()
-        )
+        """Return whether `TcpSettings.is_reliable` is true for every node."""
+        return all(one.settings.is_reliable(delay) for one in self._processes.values())
 
     def send(self, sender: Endpoint, to: Address, data: bytes) -> None:
         """Send a packet; the sender is not notified if it is lost."""

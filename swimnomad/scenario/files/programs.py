@@ -18,6 +18,7 @@ from swimnomad.errors import UsageError
 from swimnomad.products.product import Product, is_before, version_in
 from swimnomad.products.program import OWN_AGENT, Program
 from swimnomad.protocol.swim.config import PROFILES, profile_settings
+from swimnomad.scenario.files.storms import skips_joins
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.kinds import Requirement, Scenario, StepKind
@@ -168,7 +169,13 @@ def program_notes(scenario: Scenario, on: str) -> list[str]:
     if found := scenario.attached:
         return [f"This ran on {found.title}.", *found.notes]
     if programs == [OWN_AGENT]:
-        return list(stand_in_notes(scenario, on))
+        notes = list(stand_in_notes(scenario, on))
+        if on == "model" and skips_joins(scenario):
+            notes.append(
+                "The cluster started converged, because the first step only waits for its joins. "
+                "They would dominate the queues and the total traffic, so those are unknown."
+            )
+        return notes
     titles = listed(list(dict.fromkeys(one.title for one in programs)))
     changes = [f"{name} = {value}" for name, value in launch_changes(scenario).items()]
     notes = [f"The nodes ran {titles}{f', started with {listed(changes)}' if changes else ''}."]
@@ -220,7 +227,10 @@ def stand_in_notes(scenario: Scenario, on: str) -> Iterator[str]:
     if cluster.clients and not capabilities(on).is_simulated:
         yield f"The clients ran swimnomad, which leaves a hung server sooner than {product.title}."
     if on == "model" and product.dskit:
-        yield f"The model does not simulate {product.title}'s limit on concurrent writers."
+        yield (
+            f"The model does not simulate {product.title}'s limit on concurrent writers. Under "
+            "network faults or high latency, it has too few suspicions and false positives."
+        )
     if not cluster.raft or product is OWN_AGENT.definition:
         return
     if not capabilities(on).is_simulated:

@@ -17,6 +17,9 @@ from swimnomad.scenario.steps.nodes import (
     ReplaceStep,
 )
 
+JOINING_MAX = 1000
+"""The largest cluster whose joins the model always simulates. They take a few seconds."""
+
 
 class Storm(NamedTuple):
     """The size of a scenario's changes.
@@ -40,6 +43,8 @@ def skips_joins(scenario: Scenario) -> bool:
     The joins of a million nodes would take days, and a file that first waits for them asks about
     something else.
     """
+    if sum(scenario.cluster.sizes.values()) <= JOINING_MAX:
+        return False
     first = scenario.steps[0].after if scenario.steps else None
     waits = isinstance(first, Condition) and isinstance(first.args, ConvergedCheck | AgreeCheck)
     return scenario.cluster.start == "empty" and waits

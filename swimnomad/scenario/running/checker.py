@@ -75,7 +75,7 @@ class Checker(CheckInputs):
         """The start time and place of the step that started last."""
 
     def _new_pending(self, expectation: Expectation) -> Pending:
-        return Pending(expectation, self._origin, self._stream, self._followers)
+        return Pending(expectation, self._scenario, self._origin, self._stream, self._followers)
 
     @property
     def _is_converged(self) -> bool:

@@ -18,11 +18,11 @@ from swimnomad.scenario.facts.faults import CRASH, LEAVE, NETWORK_STALL, Fault
 from swimnomad.scenario.facts.history import DataLossFound
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.facts.topic import Aspect, Change
-from swimnomad.scenario.running.unsimulated import unsimulated_traffic
+from swimnomad.scenario.running.unsimulated import as_far_as_simulated
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, since_text
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, TimedStep
+from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Scenario, TimedStep
 
 Phase = Literal["started", "returned", "failed", "ended"]
 SAMPLE_INTERVAL = 1.0
@@ -68,8 +68,14 @@ class Pending:
     """The state of one expectation. `at` counts from `origin`."""
 
     def __init__(
-        self, expectation: Expectation, origin: float, stream: EventStream, followers: Followers
+        self,
+        expectation: Expectation,
+        scenario: Scenario,
+        origin: float,
+        stream: EventStream,
+        followers: Followers,
     ) -> None:
+        self._scenario = scenario
         self.expectation, self.origin = expectation, origin
         self._stream, self._followers = stream, followers
         self._nodes = stream.facts.nodes
@@ -363,9 +369,7 @@ class Pending:
         )
         if not self.has_looked or self._latest.is_unknown:
             return result.as_unknown(measured)
-        if passed and self.check.NEEDS_TRAFFIC and (gap := unsimulated_traffic(self.check.scene)):
-            return result.as_unknown(f"{measured}, but {gap}")
-        return result
+        return as_far_as_simulated(result, self.expectation, self.check.scene, self._scenario)
 
     def _measured(self) -> str:
         check, since = self.check, self._since

@@ -52,9 +52,10 @@ def test_cluster_that_starts_empty_converges(on):
     assert (result.queues.broadcasts.peak, result.queues.intents.peak > 4) == (8, True)
 
 
-def test_joins_are_skipped_if_the_first_step_waits_for_them():
+def test_joins_are_skipped_if_the_first_step_waits_for_them(monkeypatch):
+    monkeypatch.setattr("swimnomad.scenario.files.storms.JOINING_MAX", 7)
     result = run("model", "{after: converged, kill: node-1}", cluster="nodes: 8")
-    assert result.queues.intents.peak == 0
+    assert result.queues.intents.peak is None
     assert result.notes[-1].startswith("The cluster started converged, because")
 
 

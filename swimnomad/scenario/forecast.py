@@ -1,18 +1,20 @@
 """Estimates how long runs will take, before the first has finished, and says what would be faster.
 
 The constants are CPU times on one core of a 2026 server, and only need to be right within a factor
-of three. Measured times replace them as results arrive.
+of three. Measured times replace them as results arrive. A single run on the model needs none of
+them, because `Pace` measures its speed.
 """
 
 from __future__ import annotations
 
 import math
+from collections import deque
 from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.storms import skips_joins, storm_of
-from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.files.validate import minimum_length, problems
 from swimnomad.scenario.results.skipping import planned_seconds, skipping_hint
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
@@ -34,6 +36,7 @@ START_COST, STOP_COST = 8e-4, 4e-4
 MODEL_COST, MODEL_NODE_COST = 1e-3, 1e-7
 """CPU seconds for one simulated second on the model, and what each node adds to that."""
 MODEL_START_COST, MODEL_STOP_COST = 6e-6, 4e-6
+"""As `START_COST` and `STOP_COST`. `python -m bench storms` prints the estimates that they give."""
 UNCOMPILED_FACTOR = 300
 """By how much the model is slower without Numba."""
 PROGRAM_COST = 0.3
@@ -46,6 +49,8 @@ HINT_SECONDS = 30.0
 """Estimated CPU seconds from which a faster way is suggested."""
 HINT_FRACTION = 1 / 3
 """The fraction of that time which it must undercut, with a margin for the estimate's error."""
+PACE_WINDOW = 10.0
+"""Seconds over which the speed of a run is measured."""
 
 
 def run_cost(scenario: Scenario, on: str) -> float:
@@ -61,6 +66,7 @@ def run_cost(scenario: Scenario, on: str) -> float:
     if on == "model":
         starts = storm.starts + nodes * (cluster.start == "empty" and not skips_joins(scenario))
         each = seconds * MODEL_NODE_COST + starts * MODEL_START_COST + storm.stops * MODEL_STOP_COST
+        each += storm.silenced * (MODEL_START_COST + MODEL_STOP_COST)
         return seconds * MODEL_COST + each * nodes * (1 if is_compiled() else UNCOMPILED_FACTOR)
     loss = max((step.share for step in steps if isinstance(step, LossStep)), default=0.0)
     has_writes = any(step.WRITES for step in steps)
@@ -76,6 +82,33 @@ def _length(step: StepKind, nodes: int) -> float:
         each = RESTART_SECONDS + step.downtime + step.ready_after + step.pause
         return math.ceil(nodes / step.batch) * each
     return step.span
+
+
+def least_length(scenario: Scenario) -> float:
+    """Return the simulated seconds until the `duration`, the steps and their faults are over."""
+    steps = scenario.steps
+    ends = [(step.at or 0.0) + step.args.span for step in steps]
+    ends += [minimum_length(steps) + step.args.span for step in steps[-1:] if step.args.length]
+    return scenario.settle + max([planned_seconds(scenario), *ends])
+
+
+class Pace:
+    """The recent speed of a run. A storm is much slower than the calm before and after it."""
+
+    def __init__(self) -> None:
+        self._samples: deque[tuple[float, float]] = deque()
+
+    def add(self, elapsed: float, simulated: float) -> None:
+        """Take a reading of the real and of the simulated time."""
+        self._samples.append((elapsed, simulated))
+        while len(self._samples) > 2 and self._samples[1][0] <= elapsed - PACE_WINDOW:
+            self._samples.popleft()
+
+    @property
+    def cost(self) -> float | None:
+        """The real seconds for one simulated second; None if no simulated time has passed."""
+        (start, first), (end, last) = self._samples[0], self._samples[-1]
+        return (end - start) / (last - first) if last > first else None
 
 
 class Forecast:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -13,6 +13,7 @@ from swimnomad.cli.common.options import option, option_reader
 from swimnomad.errors import UsageError
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.steps.base.kinds import Scenario
     from swimnomad.tools.engines import Engine
     from swimnomad.tools.sweep.store import RunStore
 
@@ -20,9 +21,13 @@ JOBS_MAX = 1024
 
 
 @option_reader
-def _check_address(text: str) -> str:
+def _use_cluster(text: str) -> str:
+    """Check the address, and let the command load scenarios that only the workers can hold."""
+    from swimnomad.scenario.files.capacity import running_elsewhere
     from swimnomad.tools.engines.dask_connection import scheduler_address
 
+    # The root context is closed even if a later option is invalid.
+    click.get_current_context().find_root().with_resource(running_elsewhere())
     return scheduler_address(text)
 
 
@@ -37,25 +42,30 @@ def engine_options(command: Callable[..., object]) -> Callable[..., object]:
     cluster = option(
         "--cluster",
         metavar="URL",
-        callback=_check_address,
+        callback=_use_cluster,
         help="Run on the Dask cluster with this scheduler address, such as tcp://HOST:8786.",
     )
     return jobs(cluster(command))
 
 
 @contextmanager
-def opened_engine(jobs: int | None, cluster: str | None) -> Iterator[Engine]:
+def opened_engine(
+    jobs: int | None, cluster: str | None, scenarios: Iterable[Scenario] = (), on: str = "sim"
+) -> Iterator[Engine]:
     """Open the engine that `--jobs` or `--cluster` selects, and close it after the block.
+
+    The workers of a cluster are checked for runs of `scenarios` on the simulator `on`.
 
     Raises:
         click.UsageError: If both are given.
+        UsageError: If a worker has too little memory.
     """
     from swimnomad.tools.engines import open_engine
 
     if jobs is not None and cluster is not None:
         text = "--jobs and --cluster cannot be combined: the cluster's workers set the parallelism"
         raise click.UsageError(text)
-    with open_engine(jobs, cluster, _notify) as engine:
+    with open_engine(jobs, cluster, _notify, scenarios, on) as engine:
         yield engine
 
 

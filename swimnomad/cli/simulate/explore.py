@@ -137,7 +137,7 @@ def command(
     stops = scenario.cluster.runs_commands if stops_at_first is None else stops_at_first
     start = perf_counter()
     progress = _progress(runs, runs_max(scenario.cluster))
-    with opened_engine(jobs, cluster) as engine, progress as (on_progress, on_shrink):
+    with opened_engine(jobs, cluster, [scenario]) as engine, progress as (on_progress, on_shrink):
         report = search(
             scenario,
             runs,

@@ -98,6 +98,7 @@ class Runs:
         """Run one scenario with one seed and return the exit status."""
         from swimnomad.cli.common.output import console
         from swimnomad.cli.common.progress import run_progress
+        from swimnomad.cli.simulate.model_progress import model_progress
         from swimnomad.scenario.forecast import advice_before_run, is_quick_on_sim
         from swimnomad.scenario.results.terminal import print_report
 
@@ -116,7 +117,8 @@ class Runs:
         elif is_quick or is_streamed:
             result = self._run(file, scenario, seed, directory)
         else:
-            with run_progress(1) as progress:
+            is_model = self.backend == "model"
+            with model_progress(scenario) if is_model else run_progress(1) as progress:
                 result = self._run(
                     file, scenario, seed, directory, progress.set_status, progress.set_clock
                 )
@@ -152,7 +154,7 @@ class Runs:
             processes = min(processes or core_count(), total)
         engine: AbstractContextManager[Engine | None] = nullcontext()
         if self._capabilities.is_simulated:
-            engine = opened_engine(processes, self.cluster)
+            engine = opened_engine(processes, self.cluster, self.scenarios.values(), self.backend)
         with engine as opened:
 
             def start(on_progress: OnProgress) -> Generator[tuple[int, int, Result]]:
@@ -221,7 +223,7 @@ class Runs:
         from swimnomad.cli.simulate.recording import PAGE_NAME, write_page_in
         from swimnomad.tools.batch.many import run_jobs
 
-        with opened_engine(None, self.cluster) as engine, run_progress(1):
+        with opened_engine(None, self.cluster, [scenario], self.backend) as engine, run_progress(1):
             jobs = [self._job(scenario, seed, directory)]
             ((_, result),) = run_jobs(engine, jobs, self.outputs.unwritten.add)
         if directory is not None:

@@ -155,7 +155,7 @@ def command(
         clear_report(report, inputs, [index], keeps_single_run=True)
     is_complete, unwritten = False, Unwritten()
     try:
-        with opened_engine(jobs, cluster) as engine:
+        with opened_engine(jobs, cluster, sweep.scenarios, grid.on) as engine:
             is_complete = _run(sweep, engine, sweep.store, confirm=not yes)
     finally:  # Write even if a run crashed: the other results are still useful.
         files.write(sweep.outcomes, unwritten)

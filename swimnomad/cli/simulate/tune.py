@@ -180,6 +180,7 @@ def command(
     from swimnomad.tools.tune.limits import check_possible
     from swimnomad.tools.tune.page import advice_page
     from swimnomad.tools.tune.targets import read_targets
+    from swimnomad.tools.tune.trials import choose_simulator
     from swimnomad.tools.tune.tuning import find_settings
 
     given = {name.replace("_", "-"): text for name, text in options.items() if text is not None}
@@ -209,7 +210,7 @@ def command(
         if file or given or check or binary or on == "model":
             raise click.UsageError("a rollout takes no other targets, no --check and no --on model")
         cluster_now = targets.cluster(targets.current, targets.members)
-        with opened_engine(jobs, cluster) as engine:
+        with opened_engine(jobs, cluster, [targets.scenario]) as engine:
             return tune_rollout(
                 replace(targets.scenario, cluster=cluster_now),
                 likeness.rolled if likeness else None,
@@ -226,7 +227,7 @@ def command(
     programs = None if check is None else check_real(targets, check, binary)
     store = open_store(cache_dir, "tune")
     with (
-        opened_engine(jobs, cluster) as engine,
+        opened_engine(jobs, cluster, (), choose_simulator(targets, on)) as engine,
         endings_as_interrupts(),
         _progress(targets, limit) as show,
     ):

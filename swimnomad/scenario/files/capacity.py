@@ -10,8 +10,11 @@ The costs are measured with `python -m bench large`.
 
 from __future__ import annotations
 
+import math
 import sys
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from pathlib import Path
 from typing import NamedTuple
 
@@ -32,6 +35,8 @@ GUARD_NODE_SECONDS = 500
 """Interval between free memory checks, in simulated node-seconds."""
 _GROUP_LIMITS = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
 """The files with a container's memory limit, for cgroup v2 and v1."""
+_runs_elsewhere = ContextVar("runs_elsewhere", default=False)
+_process_limit = math.inf
 
 
 class RunCost(NamedTuple):
@@ -63,12 +68,38 @@ def estimate(scenario: Scenario) -> RunCost:
     )
 
 
-def capacity_problems(scenario: Scenario) -> Problems:
-    """Yield an error if the cluster is too large to simulate on this machine."""
+@contextmanager
+def running_elsewhere() -> Iterator[None]:
+    """Validate scenarios without regard to this machine's memory. Runs are still guarded."""
+    token = _runs_elsewhere.set(True)
+    try:
+        yield
+    finally:
+        _runs_elsewhere.reset(token)
+
+
+def memory_problems(scenario: Scenario, on: str, available: float | None = None) -> Problems:
+    """Yield an error if a scenario is too large for a simulator.
+
+    `available` is the free memory in bytes, and defaults to that of this machine.
+    """
+    if available is None and _runs_elsewhere.get():
+        available = math.inf
+    if on == "model":
+        yield from _model_problems(scenario, available)
+    elif on == "sim":
+        yield from _sim_problems(scenario, available)
+
+
+def _usable_bytes(available: float | None) -> float:
+    return max((free_bytes() if available is None else available) - RESERVE_BYTES, 0)
+
+
+def _sim_problems(scenario: Scenario, available: float | None) -> Problems:
     nodes = sum(scenario.cluster.sizes.values())
     if nodes <= SMALL:
         return
-    cost, free = estimate(scenario), max(free_bytes() - RESERVE_BYTES, 0)
+    cost, free = estimate(scenario), _usable_bytes(available)
     if cost.memory_bytes <= free:
         return
     hint = "" if scenario.cluster.start != "empty" else "`start: converged`, "
@@ -80,8 +111,7 @@ def capacity_problems(scenario: Scenario) -> Problems:
     )
 
 
-def model_capacity_problems(scenario: Scenario) -> Problems:
-    """Yield an error if a scenario changes more nodes than the model can follow on this machine."""
+def _model_problems(scenario: Scenario, available: float | None) -> Problems:
     storm = storm_of(scenario)
     if storm.nodes > MEMBERS_MAX:
         yield Problem(
@@ -89,7 +119,7 @@ def model_capacity_problems(scenario: Scenario) -> Problems:
         )
         return
     needed = storm.nodes * (MEMBER_BYTES + storm.in_flux * CELL_BYTES)
-    free = max(free_bytes() - RESERVE_BYTES, 0) if needed > RESERVE_BYTES else needed
+    free = _usable_bytes(available) if needed > RESERVE_BYTES else needed
     if needed > free or storm.in_flux >= SLOTS_MAX:
         limit = f"only {free / 1e9:.1f} GB are free"
         if needed <= free:
@@ -136,10 +166,16 @@ def guard_memory(world: World, nodes: int) -> None:
         raise OperationError(text, may_have_happened=False)
 
 
+def limit_memory(total: float | None) -> None:
+    """Declare the bytes at which a supervisor would kill this process; None for no limit."""
+    global _process_limit
+    _process_limit = total or math.inf
+
+
 def free_bytes() -> float:
-    """Return the memory available to this process, given its container and `ulimit -v`."""
+    """Return the memory available to this process, given its container and its limits."""
     held = psutil.Process().memory_info()
-    limits: list[float] = [psutil.virtual_memory().available]
+    limits: list[float] = [psutil.virtual_memory().available, _process_limit - held.rss]
     if sys.platform == "linux":
         import resource
 

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 from typing import NamedTuple
 
 from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck
 from swimnomad.scenario.spec.targets import NodePlaces, matching, of_step, random_pick
 from swimnomad.scenario.steps.base.kinds import Condition, Scenario, StepKind, TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
+from swimnomad.scenario.steps.links import PartitionStep
 from swimnomad.scenario.steps.loops import EACH, RepeatStep, RollingStep
 from swimnomad.scenario.steps.nodes import (
     ChurnStep,
     GracefulLeaveStep,
     KillStep,
+    PauseStep,
     ReplaceStep,
 )
 
@@ -29,12 +32,15 @@ class Storm(NamedTuple):
         in_flux: The most nodes that a single step starts or stops.
         starts: The number of processes that steps start.
         stops: The number of processes that steps stop.
+        silenced: The nodes that are paused or partitioned. A fault that ends before the
+            longest suspicion counts as a fraction.
     """
 
     nodes: int
     in_flux: int
     starts: int
     stops: int
+    silenced: float
 
 
 def skips_joins(scenario: Scenario) -> bool:
@@ -54,7 +60,7 @@ def storm_of(scenario: Scenario) -> Storm:
     """Return the size of a scenario's changes on the model."""
     count = _Count(scenario)
     count.add(scenario.steps, times=1, batch=0)
-    return Storm(count.nodes, count.in_flux, count.starts, count.stops)
+    return Storm(count.nodes, count.in_flux, count.starts, count.stops, count.silenced)
 
 
 class _Count:
@@ -68,6 +74,7 @@ class _Count:
         starts_empty = scenario.cluster.start == "empty" and not skips_joins(scenario)
         self.in_flux = self.nodes if starts_empty else 0
         self.starts = self.stops = 0
+        self.silenced = 0.0
 
     def add(self, steps: Sequence[TimedStep], times: int, batch: int) -> None:
         """Count steps that are executed this many times, in which `each` selects `batch` nodes."""
@@ -86,7 +93,19 @@ class _Count:
                 self.starts, self.stops = self.starts + rounds, self.stops + rounds
             elif times and isinstance(args, _PROCESS_STEPS):
                 size = self._add_step(args, times * args.injections(self._scenario.duration), batch)
+            elif isinstance(args, PartitionStep | PauseStep):
+                self._add_silence(args, times * args.injections(self._scenario.duration), batch)
             self._by_id[step.id] = size
+
+    def _add_silence(self, args: PartitionStep | PauseStep, times: int, batch: int) -> None:
+        targets = args.side if isinstance(args, PartitionStep) else args.target
+        weight = min(args.length / self._suspicion, 1.0) if args.length and self._suspicion else 1.0
+        self.silenced += times * self._size(targets, batch) * weight
+
+    @cached_property
+    def _suspicion(self) -> float:
+        """The longest time for which a node is suspected before it is marked failed."""
+        return self._scenario.cluster.bound(self._initial).suspicion_max
 
     def _add_step(self, args: StepKind, times: int, batch: int) -> int:
         assert isinstance(args, _PROCESS_STEPS)

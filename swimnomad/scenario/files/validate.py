@@ -27,7 +27,7 @@ from swimnomad.products.program import Program
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.attaching import network_refusals, refusals
-from swimnomad.scenario.files.capacity import capacity_problems, model_capacity_problems
+from swimnomad.scenario.files.capacity import memory_problems
 from swimnomad.scenario.files.programs import programs_of
 from swimnomad.scenario.files.validate_programs import (
     name_problems,
@@ -94,9 +94,7 @@ def problems(scenario: Scenario, on: str) -> Problems:
         from swimnomad.scenario.files.model_vocabulary import model_problems
 
         yield from model_problems(scenario)
-        yield from model_capacity_problems(scenario)
-    if on == "sim":
-        yield from capacity_problems(scenario)
+    yield from memory_problems(scenario, on)
     yield from Validator(scenario, on).all()
 
 

@@ -6,10 +6,14 @@ Start with the `Engine` protocol in `engine.py`. `open_engine` selects an implem
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING
 
 from swimnomad.tools.engines.engine import Engine, JobCrashed, WorkerDied, in_order
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.steps.base.kinds import Scenario
 
 __all__ = ["Engine", "JobCrashed", "WorkerDied", "core_count", "in_order", "open_engine"]
 
@@ -19,6 +23,8 @@ def open_engine(
     processes: int | None = None,
     cluster: str | None = None,
     notify: Callable[[str], None] = lambda text: None,
+    scenarios: Iterable[Scenario] = (),
+    on: str = "sim",
 ) -> Iterator[Engine]:
     """Open an engine as a context manager. All its processes and jobs are stopped on exit.
 
@@ -27,17 +33,21 @@ def open_engine(
             the current process.
         cluster: Address of a Dask scheduler to use instead of local processes.
         notify: Called with status messages for the user, such as when waiting for workers.
+        scenarios: The scenarios for which each worker of a Dask cluster must have the memory.
+        on: The simulator on which they will run.
 
     Raises:
-        UsageError: If the Dask cluster is incompatible with this installation.
+        UsageError: If the Dask cluster is incompatible with this installation, or too small.
         OperationError: If the Dask cluster is unreachable or has no workers.
     """
     if cluster is not None:
         from swimnomad.tools.engines.dask_connection import connected, scheduler_address
         from swimnomad.tools.engines.dask_engine import DaskEngine
+        from swimnomad.tools.engines.dask_resources import check_resources, own_resources
 
         address = scheduler_address(cluster)
         with connected(address, notify) as client:
+            check_resources(client.run(own_resources, on, on_error="ignore"), scenarios, on, notify)
             yield DaskEngine(client, address, notify)
         return
     from swimnomad.tools.engines.local import LocalEngine, SerialEngine

@@ -12,10 +12,12 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
 from swimnomad.base.names import Value
 from swimnomad.base.version import __version__
+from swimnomad.scenario.files.capacity import limit_memory
 from swimnomad.tools.engines.engine import JobFailure
 from swimnomad.tools.engines.simulation_code import simulation_version
 
@@ -63,10 +65,19 @@ def program_code() -> str:
     return f"{__version__} (code {simulation_version().hex()[:12]})"
 
 
+def adopt_memory_limit() -> None:
+    """Make runs respect the worker's `--memory-limit`, near which Dask kills the worker."""
+    from distributed import get_worker
+
+    with suppress(ValueError):  # No worker has called this.
+        limit_memory(get_worker().memory_manager.memory_limit)
+
+
 def do_piece(run: str, program: str, data: bytes) -> bytes:
     """Execute a pickled `Piece` for an engine run and return a pickled `PieceDone`."""
     if program != program_code():  # check before unpickling classes that may not exist here
         return pickle.dumps(PieceDone(program_code(), (), 0.0))
+    adopt_memory_limit()
     thread = threading.get_ident()
     with _changing:
         if run in _stopped:

@@ -25,9 +25,9 @@ class DaskCluster:
     processes: ExitStack
     workers: list[subprocess.Popen[bytes]] = field(default_factory=list)
 
-    def add_worker(self) -> None:
+    def add_worker(self, *options: str) -> None:
         """Start another worker, which registers with the scheduler about a second later."""
-        words = ["worker", self.address, "--no-nanny", "--nthreads", "1"]
+        words = ["worker", self.address, "--no-nanny", "--nthreads", "1", *options]
         folder = self.folder / f"worker-{len(self.workers)}"
         self.workers.append(_start([*words, "--local-directory", str(folder)], self.processes))
 

@@ -50,7 +50,7 @@ def name_samples(scenario: Scenario) -> NameSamples:
     arriving, departing = list(added), []
     for step in steps:
         if step.DISTURBS and not isinstance(step, StartStep):
-            targets = getattr(step, "target", None) or getattr(step, "side", ())
+            targets = getattr(step, "target", ()) or getattr(step, "side", ())
             names = [name for one in targets for name in _selected(one, members, regions, places)]
             departing += names
             for name in names:

@@ -21,6 +21,7 @@ LENGTHS = (0.3, 2, 6, 15, 40)
 """Seconds of a fault: from less than a probe interval to more than most suspicion timeouts."""
 LIMITS = ("1s", "5s", "15s", "40s", "90s")
 LINK_WORDS = ("partition", "block", "stall", "loss", "latency")
+STATUS_AFTER = {"kill": "failed", "pause": "failed", "leave": "left", "start": "alive"}
 OVERRIDES = {
     **{name: values for name, values in random_scenarios.SETTINGS.items() if name in SETTINGS},
     "lifeguard": [True, False],
@@ -241,7 +242,8 @@ class _Draft:
     # --- checks -----------------------------------------------------------------------------------
 
     def expectation(self):
-        word = self.pick(CHECK_WORDS)
+        # Few scenarios have an event, so those should usually check it.
+        word = self.pick([*CHECK_WORDS, *["event-delivered"] * 3])
         while (arguments := getattr(self, f"check_{word.replace('-', '_')}")()) is None:
             word = self.pick(CHECK_WORDS)
         steps = self.earlier("kill", "pause", "partition") if word == "detected" else self.words
@@ -278,8 +280,14 @@ class _Draft:
         return {} if self.earlier("kill", "pause", "partition") else None
 
     def check_dissemination(self):
-        status = self.pick(["alive", "failed", "failed", "left"])
-        return {"of": self.subjects(), "as": status, "max": self.pick(["200ms", "2s", "20s"])}
+        subjects, status = self.subjects(), self.pick(["alive", "failed", "left"])
+        # Most other combinations never happen, and so always fail.
+        if (steps := self.earlier(*STATUS_AFTER)) and self.rng.random() < 0.8:
+            label = self.pick(steps)
+            subjects, status = f"of {label}", STATUS_AFTER[self.words[label]]
+        elif self.rng.random() < 0.7:
+            return None
+        return {"of": subjects, "as": status, "max": self.pick(["200ms", "2s", "20s"])}
 
     def check_false_positives(self):
         return {"max": self.pick([0, 0, 10])}

@@ -1,10 +1,13 @@
 """CPU time and memory of gossip storms on the model, beside what could answer the same question.
 
-    python -m bench storms                  # about half an hour
-    python -m bench storms --only crash million
+    python -m bench storms                           # about an hour
+    python -m bench storms --only churn million
+    python -m bench storms --against ../other        # a checkout or a commit, instead of 0.9.0
+    python -m bench storms --fraction 0.05           # a quick trial with fewer nodes
 
 Each figure is for the whole command, with the compiled loops in the cache. The programs run one
-after the other. The row with memberlist needs Go.
+after the other. The row with memberlist needs Go. The estimate is the one that `run` and `sweep`
+print before many runs. It omits the start of Python, and should be right within a factor of 3.
 """
 
 from __future__ import annotations
@@ -15,133 +18,268 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 import msgspec
 
 from bench.speed import ROOT, export, python_in
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.forecast import run_cost
 from tests.interop.oracle.runs import Experiment, Fault, build_oracle
 
-BASELINE = "2c8f1cfe"
-"""The last release whose model used array passes."""
-SIM, GO = "sim", "memberlist"
+BASELINE = "c0bb507c"
+"""The release 0.9.0."""
+FLOOR_SECONDS = 60
+"""The simulated seconds of `bench.packet_floor`."""
+
+Comparison = Literal["baseline", "sim", "memberlist", "floor", "tenfold"]
+"""The baseline's model, the exact simulator, Go's memberlist, `bench.packet_floor`, or the same
+simulator with ten times as much churn."""
 
 
 class Storm(NamedTuple):
-    """A scenario, and the program that the model is compared with."""
+    """A scenario, and what its cost is compared with."""
 
     label: str
-    cluster: str
-    rest: str
-    """The other keys of the scenario file."""
-    other: str = ""
+    nodes: int
+    text: str
+    """The scenario file."""
+    comparisons: tuple[Comparison, ...] = ("baseline",)
+    on: str = "model"
+    tenfold: str = ""
+    """The file with ten times as much churn."""
 
 
-_CONVERGED = "start: converged"
-STORMS = {
-    "crash": Storm(
-        "200 of 2,000 crash",
-        f"profile: lan, nodes: 2000, {_CONVERGED}",
-        "steps: [{at: 2s, kill: random 10%}], duration: 60s, expect: [{converged: , within: 2m}]",
-        BASELINE,
-    ),
-    "scale-in": Storm(
-        "200 of 2,000 leave",
-        f"product: consul, nodes: 2000, {_CONVERGED}",
-        "steps: [{at: 1s, leave: random 200}], duration: 1m",
-        SIM,
-    ),
-    "memberlist": Storm(
-        "100 of 1,000 crash",
-        f"profile: lan, compat: upstream, nodes: 1000, {_CONVERGED}",
-        "steps: [{at: 2s, kill: random 10%}], duration: 60s",
-        GO,
-    ),
-    "leave": Storm(
-        "1,000 of 10,000 leave",
-        f"product: consul, nodes: 10000, {_CONVERGED}",
-        "steps: [{at: 1s, leave: random 1000}], duration: 1m",
-    ),
-    "join": Storm(
-        "5,000 join and their queues drain",
-        "profile: lan, nodes: 5000",
-        "duration: 20m, expect: [converged]",
-    ),
-    "million": Storm(
-        "1 of 1,000,000 crashes",
-        f"profile: lan, nodes: 1000000, {_CONVERGED}",
-        "steps: [{kill: random, id: crash}], expect: [{detected: , within: 60s, of: crash},"
-        " {false-positives: 0, always: true}]",
-        BASELINE,
-    ),
+def _file(cluster: str, *lines: str, start: str = "converged") -> str:
+    return "\n".join([f"cluster: {{{cluster}, start: {start}}}", *lines, ""])
+
+
+def _crash(nodes: int) -> Storm:
+    text = _file(
+        f"profile: lan, nodes: {nodes}",
+        "steps: [{at: 2s, kill: random 10%}]",
+        "duration: 60s",
+        "expect: [{converged: true, within: 2m}]",
+    )
+    return Storm(f"10% of {nodes:,} crash", nodes, text)
+
+
+def _upstream_crash(nodes: int) -> Storm:
+    text = _file(
+        f"profile: lan, compat: upstream, nodes: {nodes}",
+        "steps: [{at: 2s, kill: random 10%}]",
+        "duration: 60s",
+    )
+    return Storm(f"10% of {nodes:,} crash", nodes, text, ("memberlist",))
+
+
+def _leave(nodes: int, comparison: Comparison) -> Storm:
+    text = _file(
+        f"product: consul, nodes: {nodes}", "steps: [{at: 1s, leave: random 10%}]", "duration: 1m"
+    )
+    return Storm(f"10% of {nodes:,} leave", nodes, text, (comparison,))
+
+
+def _join(nodes: int) -> Storm:
+    text = _file(
+        f"profile: lan, nodes: {nodes}", "duration: 20m", "expect: [converged]", start="empty"
+    )
+    return Storm(f"{nodes:,} join and their queues drain", nodes, text)
+
+
+def _one_crash(nodes: int) -> Storm:
+    text = _file(
+        f"profile: lan, nodes: {nodes}",
+        "steps: [{kill: random, id: crash}]",
+        "expect: [{detected: true, within: 60s, of: crash}, {false-positives: 0, always: true}]",
+    )
+    return Storm(f"1 of {nodes:,} crashes", nodes, text)
+
+
+def _churn_file(nodes: int, seconds: int, rest: int, *, spared: int = 0, every: int = 50) -> str:
+    """Return a file in which a node restarts gracefully at intervals of `every` milliseconds."""
+    layout = f"zones: {{fixed: {spared}, spot: {nodes - spared}}}" if spared else f"nodes: {nodes}"
+    churn = f"target: {'spot' if spared else repr('*')}, every: {every}ms, down: 2s, how: leave"
+    return _file(
+        f"product: consul, {layout}",
+        f"steps: [{{at: 1s, churn: {{{churn}, for: {seconds}s}}}}]",
+        f"duration: {seconds + rest}s",
+    )
+
+
+def _churn(nodes: int) -> Storm:
+    text, tenfold = (_churn_file(nodes, 150 * n, 50 * n, spared=10) for n in (1, 10))
+    label = f"3,000 restarts among {nodes:,}"
+    return Storm(label, nodes, text, ("baseline", "tenfold"), tenfold=tenfold)
+
+
+def _churn_on_sim(nodes: int) -> Storm:
+    text, tenfold = (_churn_file(nodes, 60 * n, 20 * n, spared=10, every=200) for n in (1, 10))
+    return Storm(f"300 restarts among {nodes:,}, on sim", nodes, text, ("tenfold",), "sim", tenfold)
+
+
+def _large_churn(nodes: int) -> Storm:
+    return Storm(f"1,200 restarts among {nodes:,}", nodes, _churn_file(nodes, 60, 60))
+
+
+def _zone_cut(nodes: int, *comparisons: Comparison) -> Storm:
+    first, second, third = ((nodes + rest) // 3 for rest in (2, 1, 0))
+    text = _file(
+        f"product: consul, zones: {{az-a: {first}, az-b: {second}, az-c: {third}}}",
+        "steps: [{at: 5s, partition: {side: az-c, for: 2m}}]",
+        "expect: [{converged: true, within: 30m}]",
+    )
+    return Storm(f"a third of {nodes:,} is partitioned", nodes, text, comparisons)
+
+
+STORMS: dict[str, tuple[int, Callable[[int], Storm]]] = {
+    "crash": (2000, _crash),
+    "scale-in": (2000, lambda nodes: _leave(nodes, "sim")),
+    "memberlist": (1000, _upstream_crash),
+    "leave": (10_000, lambda nodes: _leave(nodes, "baseline")),
+    "join": (5000, _join),
+    "million": (1_000_000, _one_crash),
+    "churn": (400, _churn),
+    "churn-sim": (50, _churn_on_sim),
+    "churn-20000": (20_000, _large_churn),
+    "zone-cut-3600": (3600, lambda nodes: _zone_cut(nodes, "baseline", "floor")),
+    # The baseline would need over 4 GB of memory.
+    "zone-cut-8000": (8000, lambda nodes: _zone_cut(nodes, "floor")),
 }
-FIRST_USE = Storm("the first use, which compiles", f"nodes: 10, {_CONVERGED}", "duration: 1s")
-MEMBERLIST = Experiment(1000, 60, (Fault("kill", tuple(range(10, 1001, 10)), 2),))
+"""The size of each storm, and the function that returns it at some size."""
+NODES_MIN = 20
+FIRST_USE = _file("nodes: 10", "duration: 1s")
 
 
 class Cost(NamedTuple):
-    """What one command used."""
+    """What one command used. `packets` includes TCP connections, and is 0 if unknown."""
 
     seconds: float
     megabytes: float
+    packets: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.seconds:7.1f} s {self.megabytes:6,.0f} MB"
 
 
 def cost_of(command: Sequence[str | Path], **variables: str) -> Cost:
-    """Run a command with further environment variables, and return its CPU time and peak memory."""
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, env=os.environ | variables) as child:
+    """Run a command with further environment variables, and return its CPU time and peak memory.
+
+    Raises:
+        CalledProcessError: If it fails.
+    """
+    environment = os.environ | variables
+    with (
+        tempfile.TemporaryFile() as log,
+        subprocess.Popen(command, stdout=log, stderr=log, env=environment) as child,
+    ):
         _, status, usage = os.wait4(child.pid, 0)
-    if status:
-        raise subprocess.CalledProcessError(os.waitstatus_to_exitcode(status), command)
+        if status:
+            log.seek(0)
+            code = os.waitstatus_to_exitcode(status)
+            raise subprocess.CalledProcessError(code, command, log.read().decode())
     return Cost(usage.ru_utime + usage.ru_stime, usage.ru_maxrss * 1024 / 1e6)
 
 
-def run_storm(storm: Storm, directory: Path, on: str = "model", checkout: Path = ROOT) -> Cost:
-    """Measure `swimnomad run`, with a cache of compiled loops in `directory`."""
-    file = directory / "storm.yaml"
-    file.write_text(f"{{cluster: {{{storm.cluster}}}, {storm.rest}}}\n")
-    command = [*python_in(checkout), "-m", "swimnomad", "run", str(file), "--on", on]
-    return cost_of(command, NUMBA_CACHE_DIR=str(directory / "cache"))
+class Bench:
+    """Measures storms, with its files and its cache of compiled loops in a directory."""
 
+    def __init__(self, directory: Path, against: str) -> None:
+        self._directory, self._against = directory, against
+        self._baseline: Path | None = None
 
-def run_other(storm: Storm, directory: Path) -> Cost | None:
-    """Measure the program that a storm is compared with. Return None if there is none."""
-    if storm.other == SIM:
-        return run_storm(storm, directory, "sim")
-    if storm.other == BASELINE:
-        if not (checkout := directory / BASELINE).exists():
-            checkout.mkdir()
-            if not export(BASELINE, checkout):
-                checkout.rmdir()
-                return None
-            subprocess.run([sys.executable, "-m", "compileall", "-q", checkout / "swimnomad"])
-        return run_storm(storm, directory, checkout=checkout)
-    if storm.other == GO and shutil.which("go"):
-        experiment = f"-experiment={msgspec.json.encode(MEMBERLIST).decode()}"
-        options = [experiment, "-runs=1", f"-output={directory / 'runs'}", "-test.timeout=30m"]
-        program = build_oracle(directory)  # type: ignore[no-untyped-call]
+    def run(self, text: str, on: str = "model", checkout: Path = ROOT) -> Cost:
+        """Measure `swimnomad run`."""
+        file, result = self._directory / "storm.yaml", self._directory / "result.json"
+        file.write_text(text)
+        result.unlink(missing_ok=True)
+        words = ["-m", "swimnomad", "run", str(file), "--on", on, "--json", str(result)]
+        cache = self._directory / "cache"
+        cost = cost_of([*python_in(checkout), *words], NUMBA_CACHE_DIR=str(cache))
+        return cost._replace(packets=msgspec.json.decode(result.read_bytes())["messages"] or 0)
+
+    def prepare(self, checkout: Path) -> Cost:
+        """Compile the bytecode and the loops of a checkout, and return the cost of the loops."""
+        command = [sys.executable, "-m", "compileall", "-q", str(checkout / "swimnomad")]
+        subprocess.run(command, check=True)
+        return self.run(FIRST_USE, checkout=checkout)
+
+    def compare(self, storm: Storm, own: Cost, comparison: Comparison) -> str:
+        """Measure what a storm is compared with, and return a line about it."""
+        if comparison == "floor":
+            return _floor_line(storm.nodes, own)
+        if comparison == "tenfold":
+            label, other = "ten times as much churn", self.run(storm.tenfold, storm.on)
+        elif comparison == "sim":
+            label, other = "on sim", self.run(storm.text, "sim")
+        elif comparison == "memberlist":
+            if not shutil.which("go"):
+                return "  memberlist needs Go"
+            label, other = "memberlist in virtual time", self._run_memberlist(storm.nodes)
+        elif checkout := self._baseline_checkout():
+            label, other = self._against, self.run(storm.text, storm.on, checkout)
+        else:
+            return f"  {self._against} is not available"
+        return f"  {label:38}{other}   {other.seconds / own.seconds:.3g} times as long"
+
+    def _baseline_checkout(self) -> Path | None:
+        if self._baseline is None:
+            checkout = Path(self._against).resolve()
+            if not (checkout / "swimnomad").is_dir():
+                checkout = self._directory / "baseline"
+                checkout.mkdir(exist_ok=True)
+                if not export(self._against, checkout):
+                    return None
+            self.prepare(checkout)
+            self._baseline = checkout
+        return self._baseline
+
+    def _run_memberlist(self, nodes: int) -> Cost:
+        experiment = Experiment(nodes, 60, (Fault("kill", tuple(range(10, nodes + 1, 10)), 2),))
+        options = [f"-experiment={msgspec.json.encode(experiment).decode()}", "-runs=1"]
+        options += [f"-output={self._directory / 'runs'}", "-test.timeout=30m"]
+        program = build_oracle(self._directory)  # type: ignore[no-untyped-call]
         return cost_of([program, *options], GOMAXPROCS="1")
-    return None
 
 
-def main() -> None:
-    """Print each row as soon as it is measured."""
+def _floor_line(nodes: int, own: Cost) -> str:
+    # In a new process, because a command's peak memory starts at that of its parent.
+    words = ["-m", "bench.packet_floor", str(nodes), str(FLOOR_SECONDS)]
+    output = subprocess.check_output([*python_in(ROOT), *words], text=True)
+    floor, each = float(output.split()[0]), own.seconds / own.packets * 1e6
+    return f"  {each:.3g} µs per packet, {each / floor:.3g} times the floor of {floor:.3g} µs"
+
+
+def print_storm(bench: Bench, storm: Storm) -> None:
+    """Print each line as soon as it is measured."""
+    own = bench.run(storm.text, storm.on)
+    estimate = run_cost(load_text(storm.text, storm.on), storm.on)
+    print(f"{storm.label:40}{own}   estimate: {estimate:.3g} s", flush=True)
+    for comparison in storm.comparisons:
+        print(bench.compare(storm, own, comparison), flush=True)
+
+
+def main() -> int:
+    """Measure the storms, and continue after one that fails. Return the exit status."""
     parser = argparse.ArgumentParser(prog="python -m bench storms")
     parser.add_argument("--only", nargs="+", choices=STORMS, default=STORMS)
-    storms = [FIRST_USE, *(STORMS[name] for name in parser.parse_args().only)]
-    subprocess.run([sys.executable, "-m", "compileall", "-q", ROOT / "swimnomad"], check=True)
+    parser.add_argument("--against", default=BASELINE, help="Commit or directory of the baseline.")
+    parser.add_argument("--fraction", type=float, default=1.0, help="Factor for the cluster sizes.")
+    options, status = parser.parse_args(), 0
     with tempfile.TemporaryDirectory() as directory:
-        for storm in storms:
-            own = run_storm(storm, Path(directory))
-            text = f"{storm.label:40} {own.seconds:6.1f} s {own.megabytes:6,.0f} MB"
-            if other := run_other(storm, Path(directory)):
-                ratio = other.seconds / own.seconds
-                text += f"   {storm.other}: {other.seconds:.1f} s, {ratio:.3g} times as long"
-            elif storm.other:
-                text += f"   {storm.other} is not available"
-            print(text, flush=True)
+        bench = Bench(Path(directory), options.against)
+        print(f"{'the first use, which compiles':40}{bench.prepare(ROOT)}", flush=True)
+        for name in options.only:
+            nodes, storm_at = STORMS[name]
+            try:
+                print_storm(bench, storm_at(max(round(nodes * options.fraction), NODES_MIN)))
+            except subprocess.CalledProcessError as error:
+                print(f"{name}: a run exited with {error.returncode}\n{error.output}", flush=True)
+                status = 1
+    return status
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

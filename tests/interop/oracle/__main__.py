@@ -9,14 +9,7 @@ from tests.interop.oracle.experiments import COMPARISONS
 from tests.interop.oracle.measures import compare
 from tests.interop.oracle.recorded import record_figures
 from tests.interop.oracle.runs import build_oracle, run_memberlist, run_simulator
-
-
-def rounded(value):
-    return f"{float(f'{value:.3g}'):,g}"
-
-
-def print_row(*cells):
-    print(f"| {' | '.join(cells)} |", flush=True)
+from tests.interop.oracle.tables import mean_and_error, print_row, rounded
 
 
 def print_faults(program):
@@ -40,11 +33,6 @@ def print_churn(program):
                 sides = map(mean_and_error, (row.real, row.simulated))
                 print_row(title, row.figure, *sides, row.agreement or "**differs**")
                 title = ""
-
-
-def mean_and_error(values):
-    mean, error = churn.estimate(values)
-    return f"{rounded(mean)} ± {float(f'{error:.2g}'):g}"
 
 
 def main():

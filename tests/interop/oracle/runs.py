@@ -66,10 +66,11 @@ def build_oracle(directory):
     return program
 
 
-def run_memberlist(program, experiment, count):
+def run_memberlist(program, experiment, count, wrapper=()):
+    """Return `count` runs of the Go program, which the command `wrapper` may start."""
     with TemporaryDirectory() as directory:
         output = Path(directory) / "runs.jsonl"
-        command = [program, f"-experiment={msgspec.json.encode(experiment).decode()}"]
+        command = [*wrapper, program, f"-experiment={msgspec.json.encode(experiment).decode()}"]
         command += [f"-runs={count}", f"-output={output}", "-test.timeout=20m"]
         # Virtual time advances only when all goroutines wait, so more threads only add overhead.
         env = {**os.environ, "GOMAXPROCS": "1"}

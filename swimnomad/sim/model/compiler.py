@@ -21,6 +21,7 @@ import zlib
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import cache
+from operator import attrgetter
 from pathlib import Path
 
 from swimnomad.base.cache_directory import cache_directory
@@ -132,7 +133,8 @@ def _digest() -> str:
     digest = hashlib.sha256(f"{sys.version} {numba.__version__} {directory}".encode())
     for path in sorted(directory.glob("*.py")):
         digest.update(path.read_bytes())
-    for function in LOOPS:  # A constant may be imported from the core.
+    # A constant may be imported from the core. The order of `LOOPS` is that of the imports.
+    for function in sorted(LOOPS, key=attrgetter("__module__", "__name__")):
         constants = (function.__globals__.get(name) for name in function.__code__.co_names)
         digest.update(repr([one for one in constants if isinstance(one, int | float)]).encode())
     return digest.hexdigest()[:16]

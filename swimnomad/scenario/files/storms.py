@@ -11,7 +11,7 @@ from swimnomad.scenario.spec.targets import NodePlaces, matching, of_step, rando
 from swimnomad.scenario.steps.base.kinds import Condition, Scenario, StepKind, TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.links import PartitionStep
-from swimnomad.scenario.steps.loops import EACH, RepeatStep, RollingStep
+from swimnomad.scenario.steps.loops import EACH, RepeatStep, RollingStep, all_steps
 from swimnomad.scenario.steps.nodes import (
     ChurnStep,
     GracefulLeaveStep,
@@ -71,6 +71,11 @@ class _Count:
         self._places: NodePlaces | None = None
         self._by_id: dict[str, int] = {}
         self.nodes = self._initial = self._current = sum(scenario.cluster.sizes.values())
+        steps = list(all_steps(scenario.steps))
+        starts = sum(len(step.args.target) for step in steps if isinstance(step.args, StartStep))
+        self._early = starts if any(step.background for step in steps) else 0
+        """The nodes that count from the outset, because a background step may select them."""
+        self._current += self._early
         starts_empty = scenario.cluster.start == "empty" and not skips_joins(scenario)
         self.in_flux = self.nodes if starts_empty else 0
         self.starts = self.stops = 0
@@ -112,7 +117,7 @@ class _Count:
         size = len(args.target) if isinstance(args, StartStep) else self._size(args.target, batch)
         if isinstance(args, StartStep | ReplaceStep):
             self.nodes += times * size
-        if isinstance(args, StartStep):
+        if isinstance(args, StartStep) and not self._early:
             self._current += size
         if isinstance(args, StartStep | ReplaceStep | RestartStep) or args.length:
             self.starts += times * size
@@ -139,7 +144,7 @@ class _Count:
         if target in self._places:
             return 1
         # It may also select any node that a step has added.
-        added = self.nodes - self._initial
+        added = self.nodes - self._initial + self._early
         return len(matching(target, self._places, self._places)) + added
 
 

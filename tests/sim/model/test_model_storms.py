@@ -123,6 +123,11 @@ def test_event_that_is_too_large_fails_its_step_as_on_sim():
         ("repeat: {times: 3, steps: [replace: random 5]}", 115, 10),
         ("{kill: random 3, id: crash}, replace: of crash", 103, 6),
         ("churn: {every: 1s}", 100, 0),
+        (
+            "{repeat: {times: 2, steps: [replace: random 10%]}, background: true}, start: 20",
+            144,
+            24,
+        ),
     ],
 )
 def test_storm_size_is_known_before_the_run(steps, nodes, in_flux):

@@ -113,7 +113,7 @@ def on_probe_tick(pool: Pool, member: int) -> None:
 
 @loop
 def start_round(pool: Pool, member: int, target: int) -> None:
-    """Ping a target. Open a round unless the ack arrives in time."""
+    """Ping a target. Open a round, unless the ack arrives in time and has no score to lower."""
     its, settings, now = pool.members[member], pool.settings, pool.state.now
     deadline = now + settings.probe_interval * (1 + its.health * settings.lha_probe)
     timeout = now + settings.probe_timeout * (1 + its.health * settings.lha_probe_timeout)
@@ -123,14 +123,15 @@ def start_round(pool: Pool, member: int, target: int) -> None:
         arrival = send_piggybacked(pool, now, member, target, settings.ping_bytes)
     round_, limit = its.round, min(timeout, deadline)
     ack = answer_ping(pool, arrival, member, target, limit, round_.sequence + 1)
-    if ack < limit:
-        change_health(pool, member, -1)
+    if ack < limit and its.health == 0:
         return
     round_.sequence += 1
     round_.target, round_.rank, round_.deadline = target, rank_of(pool, member, target), deadline
     round_.is_open, round_.has_contact, round_.helpers, round_.nacks = True, False, 0, 0
     if ack < NEVER:
         schedule(pool, ack, ACK, member).value = round_.sequence
+    if ack < limit:
+        return
     if timeout < deadline:
         schedule_timer(pool, timeout, PROBE_TIMEOUT, member, round_.sequence)
     schedule_timer(pool, deadline, PROBE_DEADLINE, member, round_.sequence)

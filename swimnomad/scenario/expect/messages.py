@@ -96,7 +96,7 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
         if missing := next(filter(self._misses, reversed(self._running())), None):
             return Judgement(False, still_fails=lambda: self._misses(missing))
         reached, arrivals = self._reached(), self._events.arrivals
-        times = (time for node in reached for time in arrivals.get(node, ())[-1:])
+        times = (max(its) for node in reached if (its := arrivals.get(node)))
         return Judgement(bool(reached), since=max(times, default=None))
 
     def may_need_time(self) -> bool:

@@ -7,14 +7,17 @@ sent after its first start.
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections import Counter
-from collections.abc import Iterable, Mapping
+from bisect import bisect_left, insort
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import compress
+from operator import itemgetter
 from typing import Literal, NamedTuple
 
 from swimnomad.base.prose import some_names
 from swimnomad.scenario.facts.messages import (
+    EventSpread,
     EventTooOld,
     MessageArrived,
     MessageRefused,
@@ -45,7 +48,7 @@ class Origin(NamedTuple):
 
 @dataclass(eq=False)
 class NamedEvents:
-    """The user events with one name. Lists of times are in ascending order."""
+    """The user events with one name. Their times of sending are in ascending order."""
 
     sent: list[float] = field(default_factory=list)
     """When each step sent one."""
@@ -54,10 +57,10 @@ class NamedEvents:
     first_seen: list[float] = field(default_factory=list)
     """The time of each of the `origins`."""
     origins: dict[Identity, Origin] = field(default_factory=dict)
-    received: dict[str, set[Identity]] = field(default_factory=dict)
-    """The events that each node has received, in any of its processes."""
-    arrivals: dict[str, list[float]] = field(default_factory=dict)
-    """When each node first received each of the events that it was expected to get."""
+    receivers: dict[Identity, set[str]] = field(default_factory=dict)
+    """The nodes that have received each event, in any of their processes."""
+    arrivals: dict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
+    """When each node first received each of the events that it was expected to get, unsorted."""
     replays: Counter[str] = field(default_factory=Counter)
     """How many events each node has received again."""
     delays: list[float] = field(default_factory=list)
@@ -87,8 +90,9 @@ class Deliveries:
         self._timeline, self._nodes = timeline, nodes
         self.by_name: dict[str, NamedEvents] = {}
         self._first_starts: dict[str, float] = {}
-        self._newest: dict[str, int] = {}
-        """The highest Lamport time of the events that each node has received."""
+        self._latest_first_start = 0.0
+        self._by_ltime: list[tuple[int, set[str]]] = []
+        """The Lamport time and the receivers of each event, in ascending order of that time."""
 
     def expected(self, name: str, node: str) -> int:
         """Return how many events with this name were sent since a node first started."""
@@ -111,19 +115,19 @@ class Deliveries:
         events, reasons = self.by_name[name], Counter[LossReason]()
         if not (unexplained := self.missing(name, node)):
             return reasons
-        if not events.is_identified and node not in events.received:
+        if not events.is_identified and not any(node in its for its in events.receivers.values()):
             old = min(len(events.too_old.get(node, ())), unexplained)
             return +Counter[LossReason]({"too-old": old, "unknown": unexplained - old})
-        received, restart = events.received.get(node, set()), self._nodes.started.get(node, 0.0)
+        newest, restart = self._newest(node), self._nodes.started.get(node, 0.0)
         for identity, origin in events.origins.items():
-            if identity in received or origin.time < self._first_starts[node]:
+            if node in events.receivers[identity] or origin.time < self._first_starts[node]:
                 continue
             unexplained -= 1
             if self._nodes.is_apart(origin.node, node):
                 continue
             if origin.time < restart:
                 reasons["restart"] += 1
-            elif self._newest.get(node, 0) - identity[0] >= buffer:
+            elif newest - identity[0] >= buffer:
                 reasons["too-old"] += 1
             else:
                 reasons["not-arrived"] += 1
@@ -131,13 +135,19 @@ class Deliveries:
             reasons["merged" if events.is_identified else "unknown"] += unexplained
         return reasons
 
+    def _newest(self, node: str) -> int:
+        """Return the highest Lamport time of the events that a node has received."""
+        return next((ltime for ltime, nodes in reversed(self._by_ltime) if node in nodes), 0)
+
     @on(ProcessChanged)
     def _on_process(self, change: ProcessChanged) -> None:
-        self._first_starts.setdefault(change.node, change.time)
+        first_start = self._first_starts.setdefault(change.node, change.time)
+        self._latest_first_start = max(self._latest_first_start, first_start)
 
     @on(AllStarted)
     def _on_all_started(self, event: AllStarted) -> None:
         self._first_starts = dict.fromkeys(self._nodes.regions, event.time)
+        self._latest_first_start = event.time
 
     @on(MessageSent, "news")
     def _on_sent(self, event: MessageSent) -> None:
@@ -160,35 +170,50 @@ class Deliveries:
         now, node = event.time, event.node
         if event.kind != "event" or node not in self._first_starts:
             return
-        events = self._events(event.name)
         if event.ltime is None:
-            events.is_identified = False
-            if events.sent and not self.missing(event.name, node):
-                if not events.further_senders:
-                    return  # It is a replay, which must not make up for a later event that is lost.
-                events.further_senders -= 1
-                self._append(events.sent, events.sent[-1])
-            # It may be any event since the node last had all, so assume the oldest.
-            oldest = bisect_left(
-                events.sent, events.complete_at.get(node, self._first_starts[node])
-            )
-            sent_at = events.sent[min(oldest, len(events.sent) - 1)] if events.sent else now
-            if self.missing(event.name, node) == 1:
-                events.complete_at[node] = now
+            self._on_unidentified(event.name, node, now)
         else:
-            identity = event.ltime, event.payload
-            self._newest[node] = max(self._newest.get(node, 0), event.ltime)
-            if identity not in events.origins:
-                events.origins[identity] = Origin(now, node)
-                self._append(events.first_seen, now)
-            if identity in (received := events.received.setdefault(node, set())):
-                events.replays[node] += 1
-                return
-            received.add(identity)
-            sent_at = events.origins[identity].time
-        if sent_at >= self._first_starts[node]:
-            self._append(events.arrivals.setdefault(node, []), now)
-            events.delays.append(max(now - sent_at, 0.0))
+            self._on_spread(EventSpread(now, event.name, event.ltime, event.payload, [node], [now]))
+
+    @on(EventSpread)
+    def _on_spread(self, event: EventSpread) -> None:
+        events, identity = self._events(event.name), (event.ltime, event.payload)
+        nodes, times = event.nodes, event.times
+        if identity not in events.origins:
+            events.origins[identity], events.receivers[identity] = Origin(times[0], nodes[0]), set()
+            self._append(events.first_seen, times[0])
+            insort(self._by_ltime, (event.ltime, events.receivers[identity]), key=itemgetter(0))
+        if again := events.receivers[identity].intersection(nodes):
+            events.replays.update(node for node in nodes if node in again)
+            nodes, times = _select(nodes, times, [node not in again for node in nodes])
+        events.receivers[identity].update(nodes)
+        self._arrive(events, events.origins[identity].time, nodes, times)
+
+    def _on_unidentified(self, name: str, node: str, now: float) -> None:
+        events = self._events(name)
+        events.is_identified = False
+        if events.sent and not self.missing(name, node):
+            if not events.further_senders:
+                return  # It is a replay, which must not make up for a later event that is lost.
+            events.further_senders -= 1
+            self._append(events.sent, events.sent[-1])
+        # It may be any event since the node last had all, so assume the oldest.
+        oldest = bisect_left(events.sent, events.complete_at.get(node, self._first_starts[node]))
+        sent_at = events.sent[min(oldest, len(events.sent) - 1)] if events.sent else now
+        if self.missing(name, node) == 1:
+            events.complete_at[node] = now
+        self._arrive(events, sent_at, [node], [now])
+
+    def _arrive(
+        self, events: NamedEvents, sent_at: float, nodes: Sequence[str], times: Sequence[float]
+    ) -> None:
+        """Record the first arrivals of an event, at the nodes that were expected to get it."""
+        if sent_at < self._latest_first_start:
+            is_expected = [sent_at >= self._first_starts[node] for node in nodes]
+            nodes, times = _select(nodes, times, is_expected)
+        self._timeline.append_each(list(map(events.arrivals.__getitem__, nodes)), times)
+        # The clocks of real agents can differ slightly.
+        events.delays += [time - sent_at if time > sent_at else 0.0 for time in times]
 
     def _events(self, name: str) -> NamedEvents:
         return self.by_name.get(name) or self.by_name.setdefault(name, NamedEvents())
@@ -196,6 +221,12 @@ class Deliveries:
     def _append(self, times: list[float], time: float) -> None:
         # The events of different real agents can be slightly out of order.
         self._timeline.append(times, max([time, *times[-1:]]))
+
+
+def _select(
+    nodes: Sequence[str], times: Sequence[float], is_kept: Sequence[bool]
+) -> tuple[list[str], list[float]]:
+    return list(compress(nodes, is_kept)), list(compress(times, is_kept))
 
 
 def loss_text(name: str, sent: int, losses: Losses, buffer: int) -> str:

@@ -176,10 +176,10 @@ class _Agreement:
         return [name for name in members if self.status(one, name) != self.status(other, name)]
 
 
-class _Reports:
+class DictReports:
     """Implements `Reports`."""
 
-    def __init__(self, nodes: NodeTable, tracked: dict[str, _Reports], now: float) -> None:
+    def __init__(self, nodes: NodeTable, tracked: dict[str, DictReports], now: float) -> None:
         self._numbering, self._tracked = nodes.numbering, tracked
         self.start, self.boot_count = now, nodes.boot_count
         self.seconds: dict[str, dict[str, float]] = {}
@@ -197,8 +197,8 @@ class _Reports:
         last = max(seconds, key=seconds.__getitem__)
         return Span(self.start + min(seconds.values()), self.start + seconds[last], last)
 
-    def delays(self, subject: str) -> Mapping[str, float]:
-        return self.seconds[subject]
+    def delays(self, subject: str) -> Collection[float]:
+        return self.seconds[subject].values()
 
     def stop(self, subjects: Collection[str]) -> None:
         for subject in subjects:
@@ -213,11 +213,11 @@ class _FirstReports:
         self._seen, self._nodes, self._timeline = seen, nodes, timeline
         self.among: NodeSet | None = None
         self.reported_subjects = 0
-        self._tracked: dict[str, _Reports] = {}
+        self._tracked: dict[str, DictReports] = {}
         self._delays = Counter[float]()
 
-    def track(self, subjects: Collection[str], now: float, *, keeps_delays: bool) -> _Reports:
-        reports = _Reports(self._nodes, self._tracked, now)
+    def track(self, subjects: Collection[str], now: float, *, keeps_delays: bool) -> DictReports:
+        reports = DictReports(self._nodes, self._tracked, now)
         for subject in subjects:
             reports.seconds[subject], self._tracked[subject] = {}, reports
         return reports
@@ -240,7 +240,7 @@ class _FirstReports:
     def delay_counts(self) -> Mapping[float, int]:
         return self._delays
 
-    def _is_first(self, report: Report, reports: _Reports) -> bool:
+    def _is_first(self, report: Report, reports: DictReports) -> bool:
         nodes, observer = self._nodes, report.observer
         if nodes.lives.get(observer) != "running" or reports.has(report.subject, observer):
             return False

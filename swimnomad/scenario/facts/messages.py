@@ -5,7 +5,7 @@ Simulated agents count the warnings that they would log.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Literal, NamedTuple
 
@@ -108,6 +108,20 @@ class MessageArrived(RunEvent, frozen=True):
     payload: bytes = b""
 
 
+class EventSpread(RunEvent, frozen=True):
+    """One user event has reached each of `nodes` at one of `times`, which are ascending.
+
+    It has the same effect as a `MessageArrived` for each node. No node appears twice.
+    """
+
+    time: float
+    name: str
+    ltime: int
+    payload: bytes
+    nodes: Sequence[str]
+    times: Sequence[float]
+
+
 class EventTooOld(RunEvent, frozen=True):
     """A real Serf agent has logged that it discarded a copy of a user event as too old."""
 
@@ -193,8 +207,17 @@ class Messages:
 
     @on(MessageArrived, "news")
     def _on_arrived(self, event: MessageArrived) -> None:
-        by_node = self._arrivals.setdefault((event.kind, event.name), {})
-        self._timeline.append(by_node.setdefault(event.node, []), event.time)
+        self._arrive(event.kind, event.name, [event.node], [event.time])
+
+    @on(EventSpread, "news")
+    def _on_spread(self, event: EventSpread) -> None:
+        self._arrive("event", event.name, event.nodes, event.times)
+
+    def _arrive(
+        self, kind: NewsKind, name: str, nodes: Sequence[str], times: Sequence[float]
+    ) -> None:
+        by_node = self._arrivals.setdefault((kind, name), defaultdict(list))
+        self._timeline.append_each(list(map(by_node.__getitem__, nodes)), times)
 
     @on(ErrorOccurred, "errors")
     def _on_error(self, event: ErrorOccurred) -> None:

@@ -160,8 +160,8 @@ class Reports(Protocol):
         """Return when a subject was reported; None if it has not been."""
         ...
 
-    def delays(self, subject: str) -> Mapping[str, float]:
-        """Return the seconds until each observer's report; the model needs `keeps_delays`."""
+    def delays(self, subject: str) -> Collection[float]:
+        """Return the seconds until each report about a subject; the model needs `keeps_delays`."""
         ...
 
     def stop(self, subjects: Collection[str]) -> None:

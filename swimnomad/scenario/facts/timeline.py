@@ -7,7 +7,7 @@ edits are applied again. Only the new check gets the inputs, and no node takes p
 
 from __future__ import annotations
 
-from collections.abc import Iterator, MutableMapping
+from collections.abc import Iterator, MutableMapping, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
@@ -56,6 +56,13 @@ class Timeline:
         """Add a time to a list, so that `rewind` can undo it."""
         self.add(_Appended(times, time))
         times.append(time)
+
+    def append_each(self, lists: Sequence[list[float]], times: Sequence[float]) -> None:
+        """Like `append`, with one time for each list."""
+        if self.is_kept:
+            self.entries += map(_Appended, lists, times)
+        for its, time in zip(lists, times, strict=True):
+            its.append(time)
 
     def add(self, entry: object) -> None:
         """Log an entry that `forward` should yield."""

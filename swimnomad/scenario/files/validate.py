@@ -311,8 +311,6 @@ class Validator(Survey):
         word = Condition(args).word
         if word not in CONDITIONS:
             yield Problem(key, f"expected one of {', '.join(CONDITIONS)}, got {word}")
-        elif not args.KIND and self.on == "model":
-            yield Problem(key, f"waiting for {word} is not supported on the model; use status")
         # The leader is looked up when the waiting step begins.
         yield from self._check(args, word, f"{key}.{word}", can_lead=True)
 

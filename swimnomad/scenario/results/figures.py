@@ -86,5 +86,5 @@ def _failure_spread(facts: Facts) -> Spread | None:
     subject, expected = observers.subject, observers.peers
     for peers in kill.given_up.get(subject, {}).values():
         expected -= peers
-    delays = list(kill.failed.delays(subject).values())
+    delays = kill.failed.delays(subject)
     return spread_of(delays, len(expected | kill.failed.observers(subject)))

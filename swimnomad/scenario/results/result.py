@@ -5,7 +5,7 @@ from __future__ import annotations
 import builtins
 import math
 from bisect import bisect_left
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from enum import Enum
 from functools import cache
 from itertools import accumulate
@@ -561,7 +561,7 @@ def detection_of(counts: Mapping[float, int]) -> Detection:
     return Detection(totals[-1], rank(0.5), rank(0.9), rank(0.99), rank(1.0))
 
 
-def spread_of(times: Sequence[float], nodes: int, start: float | None = None) -> Spread | None:
+def spread_of(times: Iterable[float], nodes: int, start: float | None = None) -> Spread | None:
     """Summarize when some of `nodes` learned the news. `start` defaults to the first such time."""
     ordered = sorted(times)
     if not ordered:

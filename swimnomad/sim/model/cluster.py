@@ -162,9 +162,10 @@ class ModelCluster:
         """Start the graceful leave of members. They keep running until they are killed."""
         self._command(layout.LEAVE, members)
 
-    def has_left(self, member: int) -> bool:
-        """Return whether a member has finished its leave."""
-        return self.tables.pool.members[member].leave_phase == layout.HAS_LEFT
+    def have_left(self, members: Ints | int) -> Mask:
+        """Return which of some members have finished their leave."""
+        have_left: Mask = self.members["leave_phase"][members] == layout.HAS_LEFT
+        return have_left
 
     def send_event(self, member: int, number: int, size: int) -> None:
         """Broadcast the user event with this number, which takes `size` bytes of a packet."""

@@ -55,20 +55,19 @@ class ModelLists:
     def count_other(self, observers: Ints, subjects: Ints, allowed: StatusBits) -> Ints:
         """Return how many observers list each subject with a status that is not allowed for it.
 
-        The observers must be in ascending order. A member's own entry is not counted.
+        A member's own entry is not counted.
         """
         counts = np.zeros(len(subjects), np.int64)
         if not len(observers):
             return counts
         forbidden, slots = ~allowed.astype(np.int8), self._peers["slot"][subjects]
         tracked, settled = where(slots != NO_SLOT), where(slots == NO_SLOT)
-        for statuses in self._blocks(observers, slots[tracked]):
-            counts[tracked] += (forbidden[tracked] >> statuses & 1).sum(0)
+        is_observer = np.zeros(len(self._peers), np.bool_)
+        is_observer[observers] = True
+        counts[tracked] = self._count_tracked(is_observer, slots[tracked], forbidden[tracked])
         status, listing = self._settled_listings(observers, subjects[settled])
         counts[settled] = (forbidden[settled] >> status & 1) * listing
         counts[settled] += (forbidden[settled] >> NOT_LISTED & 1) * (len(observers) - listing)
-        is_observer = np.zeros(len(self._peers), np.bool_)
-        is_observer[observers] = True
         own_status = np.zeros(len(subjects), np.int8)
         own_status[tracked] = self._tables.cells["status"][subjects[tracked], slots[tracked]]
         own_status[settled] = status
@@ -91,6 +90,34 @@ class ModelLists:
         """Return which members are subjects, whose views may differ."""
         is_tracked: Mask = self._peers["slot"] != NO_SLOT
         return is_tracked
+
+    def is_settled_alive(self) -> Mask:
+        """Return which members are live, and have the same status in the lists that have them."""
+        is_settled: Mask = (self._peers["life"] != STOPPED) & ~self.in_flux()
+        return is_settled
+
+    def _count_tracked(self, is_observer: Mask, slots: Ints, forbidden: Ints) -> Ints:
+        """Return how many observers have a forbidden status in each slot.
+
+        The loops keep totals for all live members. If most of those are observers, it is faster
+        to subtract the others.
+        """
+        is_live = self._peers["life"] != STOPPED
+        others = where(is_live & ~is_observer)
+        if len(others) >= np.count_nonzero(is_observer):
+            return self._scan(where(is_observer), slots, forbidden)
+        listed = self._tables["subjects"]["listed"][slots]
+        totals: Ints = (listed * (forbidden[:, None] >> np.arange(listed.shape[1]) & 1)).sum(1)
+        is_wrong = totals > 0
+        totals[is_wrong] -= self._scan(others, slots[is_wrong], forbidden[is_wrong])
+        # In a cluster that starts empty, the later nodes are observers before they boot.
+        return totals + self._scan(where(is_observer & ~is_live), slots, forbidden)
+
+    def _scan(self, observers: Ints, slots: Ints, forbidden: Ints) -> Ints:
+        counts = np.zeros(len(slots), np.int64)
+        for statuses in self._blocks(observers, slots):
+            counts += (forbidden >> statuses & 1).sum(0)
+        return counts
 
     def _blocks(self, observers: Ints, slots: Ints, field: str = "status") -> Iterator[Ints]:
         values = self._tables.cells[field]

@@ -13,6 +13,7 @@ from operator import attrgetter
 
 from swimnomad.base.prose import natural_order, some_names
 from swimnomad.protocol.cluster_events import Life, ViewChanged
+from swimnomad.scenario.facts.dict_tables import DictReports
 from swimnomad.scenario.facts.faults import (
     FaultInjected,
     FaultKind,
@@ -161,7 +162,9 @@ class Replay:
         word = self._facts.faults.of_process[name].kind.word
         incident = self._down[name] = Incident(word, life, [name], now, life=life)
         if life != "left":
-            incident.detections[name] = self._facts.detection.latest_stop(name).failed.delays(name)
+            reports = self._facts.detection.latest_stop(name).failed
+            assert isinstance(reports, DictReports)
+            incident.detections[name] = reports.seconds[name]  # Later reports are added to it.
             incident.suspicions[name] = {}
         self._stopped.append(incident)
         self._stops[name].append(incident)

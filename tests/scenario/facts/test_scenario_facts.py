@@ -34,7 +34,7 @@ def test_detection_time_is_measured_per_observer_from_the_kill(feed) -> None:
     feed.see(9.5, "b", "c", "failed")
     feed.see(9.9, "b", "c", "failed")  # Only the first event counts.
     assert feed.facts.detection.delay_counts == {3.0: 1, 4.5: 1}
-    assert feed.facts.detection.kills[0].failed.delays("c") == {"a": 3.0, "b": 4.5}
+    assert sorted(feed.facts.detection.kills[0].failed.delays("c")) == [3.0, 4.5]
     assert feed.facts.lists.converged_since == 9.5
     assert feed.facts.failures.false_positives == 0
 

@@ -2,7 +2,6 @@
 
 import pytest
 
-from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import NO_JOURNAL, simulated_run
 from swimnomad.scenario.running.playing import Player
@@ -106,9 +105,3 @@ def test_step_can_wait_for_the_detection_of_the_latest_fault(fault, undo):
     result, (logged,) = simulate(CONSUL, steps, "{detected: , within: 5m, of: f}")
     assert result.passed
     assert 0 <= logged.end - result.checks[0].after_s < 0.1
-
-
-def test_model_refuses_to_wait_for_detected():
-    text = f"{{cluster: {CONSUL}, steps: [kill: node-2, {{after: detected, kill: node-3}}]}}"
-    with pytest.raises(ConfigError, match="not supported on the model; use status"):
-        load_text(text, "model")

@@ -123,7 +123,7 @@ def test_graceful_leave_passes_through_leaving_and_waits_for_the_propagation() -
     cluster = cluster_of(10, leave_propagate_delay=3.0)
     changes = logged(cluster, layout.STATUS_CHANGED)
     cluster.leave([4])
-    assert not cluster.run_until(20.0, lambda: cluster.has_left(4))
+    assert not cluster.run_until(20.0, lambda: cluster.have_left(4))
     assert 3.5 < cluster.now < 5.0
     seen = [int(row["after"]) for row in changes if row["observer"] == 0]
     assert seen == [layout.LISTED_LEAVING, LISTED_LEFT]

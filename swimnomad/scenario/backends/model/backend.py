@@ -14,6 +14,7 @@ from swimnomad.protocol.wire.compound import PART_OVERHEAD_BYTES
 from swimnomad.protocol.wire.serf_bodies import UserEvent
 from swimnomad.protocol.wire.serf_messages import encode_serf
 from swimnomad.scenario.backends.model.building import build_cluster
+from swimnomad.scenario.backends.model.leaves import LeaveWaits
 from swimnomad.scenario.backends.model.links import ModelLinks
 from swimnomad.scenario.backends.model.network import ModelPlaces
 from swimnomad.scenario.backends.model.nodes import NodeArrays
@@ -53,6 +54,7 @@ class ModelBackend(Backend):
         cluster.tables.reserve(storm.in_flux)
         self._observer = ModelObserver(cluster, nodes, stream, has_serf=has_serf)
         self._links = ModelLinks(cluster.network, nodes)
+        self._leaves = LeaveWaits(cluster)
         self._actions = Agenda()
         if stream.is_watched:
             self._sampler = PoolSampler(cluster, nodes, has_serf=has_serf)
@@ -90,12 +92,18 @@ class ModelBackend(Backend):
         self._actions.add(time, "", action)
 
     def run(self, until: float, must_stop: Callable[[], object] | None, /) -> bool:
-        """Advance to `until` and return True, unless a leave has made `must_stop` true."""
+        """Advance to `until` and return True, unless a task is ready before that."""
+        if self._leaves.wake_finished():  # A leave may end at the time of a command.
+            return False
         start, running = self.now, int(np.count_nonzero(self._nodes.running))
+
+        def is_needed() -> bool:
+            return self._leaves.wake_finished() | bool(must_stop and must_stop())
+
         while True:
             if (stop := min(until, self._actions.next_time)) > self.now:
                 self._stream.end_moment(self.now)
-            has_arrived = self.cluster.run_until(stop, must_stop)
+            has_arrived = self.cluster.run_until(stop, is_needed)
             while entry := self._actions.take(self.now):
                 run_to_end(entry.action())
             if not has_arrived or self.now >= until:
@@ -149,22 +157,16 @@ class ModelBackend(Backend):
     async def leave(self, names: Sequence[str]) -> None:
         """Make nodes leave gracefully, then stop them as a real agent would."""
         members = self._numbers(names)
-        leaving = members[::-1]
-
-        def is_any_leaving() -> bool:
-            # Each waiting leave is asked whenever one ends, so this must be cheap.
-            while leaving and self.cluster.has_left(leaving[-1]):
-                leaving.pop()
-            return bool(leaving)
-
+        limit = self.now + OPERATION_TIMEOUT * self._spec.scale
         self.cluster.leave(members)
         self._observer.update()
-        await VirtualAlarm().wait(self.now + OPERATION_TIMEOUT * self._spec.scale, is_any_leaving)
-        is_late = is_any_leaving()
+        has_left = [await self._leaves.wait_for(member, limit) for member in members]
         self.cluster.kill(members)
         self._observer.update()
-        if is_late:
-            text = f"leave at {names[-len(leaving)]} timed out after {OPERATION_TIMEOUT:g} s"
+        if not all(has_left):
+            text = (
+                f"leave at {names[has_left.index(False)]} timed out after {OPERATION_TIMEOUT:g} s"
+            )
             raise OperationError(text, may_have_happened=True)
 
     async def kill(self, name: str) -> None:

@@ -161,15 +161,16 @@ class ModelFailures:
             self._note(event(close[place]))
         self._note(FailuresCounted(close_calls=len(close) - len(extremes)))
 
-    def on_changes(self, changes: StatusChanges) -> None:
-        """Take a batch of changes to and from `failed`, by running nodes about live ones."""
+    def on_changes(self, batch: StatusChanges, is_relevant: Mask) -> None:
+        """Take the changes of a batch that are to or from `failed`, and about live nodes."""
+        changes = batch.select(is_relevant)
         table, is_mark = self._tables.marks, changes.after == LISTED_FAILED
         marks, unmarks = changes.select(is_mark), changes.select(~is_mark)
         kinds = self._classify(marks)
         rows = table.open_rows[kinds & ACROSS_PARTITION, marks.subjects]
         is_followed, is_repeated = _repetitions(changes, is_mark, self._nodes.capacity)
         starts = table.has_marked(rows, marks.observers) | is_repeated[is_mark]
-        starts |= (rows == NO_EPISODE) & ~self._is_stale(marks, kinds)
+        starts |= (rows == NO_EPISODE) & ~self._is_stale(batch, marks.subjects, kinds)
         is_singled_out = self._nodes.none()
         is_singled_out[marks.subjects[starts]] = True
         is_singled_out[unmarks.subjects[table.may_end(unmarks)]] = True
@@ -182,7 +183,7 @@ class ModelFailures:
         table.unmark(changes.select(is_plain & ~is_mark & is_followed))
         table.mark(rows[is_added], marks.observers[is_added])
         table.unmark(changes.select(is_plain & ~is_mark & ~is_followed))
-        self._report(changes.select(~is_plain))
+        self._report(batch, where(is_relevant)[~is_plain])
         false_positives = int(np.count_nonzero(kinds[is_counted] & FALSE_POSITIVE))
         self._note(FailuresCounted(false_positives, int(is_counted.sum()) - false_positives))
 
@@ -196,20 +197,20 @@ class ModelFailures:
         events, cases = (marks.observers, marks.subjects, marks.incarnations), self._cases
         return cases.classify(cases.failures, events, self._cluster.now, classify_row)
 
-    def _is_stale(self, marks: StatusChanges, kinds: Ints) -> Mask:
+    def _is_stale(self, batch: StatusChanges, subjects: Ints, kinds: Ints) -> Mask:
         """Return the events that are news of an exit, of which another peer knew all the time."""
         is_stale: Mask = kinds & AFTER_EXIT > 0
         if is_stale.any():
-            lists, subjects = self._cluster.lists, marks.subjects
+            lists = self._cluster.lists
             gone = sum(lists.count_listing(subjects, one) for one in (LISTED_FAILED, LISTED_LEFT))
-            is_stale &= gone > np.bincount(subjects)[subjects]
+            is_stale &= gone > np.bincount(batch.subjects[batch.after >= LISTED_FAILED])[subjects]
         return is_stale
 
-    def _report(self, changes: StatusChanges) -> None:
-        rows = zip(*(column.tolist() for column in changes), strict=True)
-        for next_row, row in enumerate(rows, 1):
-            self._tables.unreported = changes, next_row
-            self._note(ReportSingledOut(self._as_report(*row)))
+    def _report(self, batch: StatusChanges, rows: Ints) -> None:
+        changes = zip(*(column[rows].tolist() for column in batch), strict=True)
+        for row, change in zip(rows.tolist(), changes, strict=True):
+            self._tables.unreported = batch, row + 1
+            self._note(ReportSingledOut(self._as_report(*change)))
         self._tables.unreported = None
 
     def _as_report(

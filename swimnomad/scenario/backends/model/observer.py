@@ -1,7 +1,7 @@
 """Turns the model's log into the events of a run.
 
-The model changes millions of entries, so the facts get them in batches. Health scores, queue depths
-and user events have an event each, as on every other backend.
+The model changes millions of entries, so the facts get them in batches. Health scores and queue
+depths have an event each, as on every other backend.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from swimnomad.scenario.backends.model.queues import ModelQueues
 from swimnomad.scenario.backends.model.tables import ArrayTables
 from swimnomad.scenario.facts.leaves import LeavesNoticed
 from swimnomad.scenario.facts.lists import BatchEnded, BatchStarted, ListsDescribed, TablesProvided
-from swimnomad.scenario.facts.messages import MessageArrived
+from swimnomad.scenario.facts.messages import EventSpread
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.facts.tables import ReportBatch
-from swimnomad.sim.model.arrays import Records
+from swimnomad.sim.model.arrays import Records, where
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.log import StatusChanges, rows_of
 from swimnomad.sim.model.loops import layout
@@ -98,7 +98,7 @@ class ModelObserver:
             is_involved.any()
             and (is_live := is_involved & self._nodes.live[changes.subjects]).any()
         ):
-            self._failures.on_changes(changes.select(is_live))
+            self._failures.on_changes(changes, is_live)
         if (has_left := lives == LIVES.index("left")).any():
             was_alive = (changes.before > layout.NOT_LISTED) & (
                 changes.before < layout.LISTED_FAILED
@@ -117,11 +117,17 @@ class ModelObserver:
         if layout.HEALTH_CHANGED in by_kind:
             yield from self._health_events(by_kind[layout.HEALTH_CHANGED])
         if layout.DELIVERED in by_kind:
-            rows = by_kind[layout.DELIVERED]
-            columns = (rows[name].tolist() for name in ("time", "observer", "subject", "value"))
-            for now, member, number, ltime in zip(*columns, strict=True):
-                (name, payload), node = self.user_events[number], self._nodes.names[member]
-                yield MessageArrived(now, "event", name, node, ltime, payload)
+            yield from self._spreads(by_kind[layout.DELIVERED])
+
+    def _spreads(self, rows: Records) -> Iterator[EventSpread]:
+        """Yield the deliveries of each user event. A node restarts only between batches."""
+        numbers, names = np.ascontiguousarray(rows["subject"]), self._nodes.names
+        order = numbers.argsort(kind="stable")
+        for its in np.split(order, where(np.diff(numbers[order])) + 1):
+            name, payload = self.user_events[numbers[its[0]]]
+            nodes = list(map(names.__getitem__, rows["observer"][its].tolist()))
+            times, ltime = rows["time"][its].tolist(), int(rows["value"][its[0]])
+            yield EventSpread(times[-1], name, ltime, payload, nodes, times)
 
     def _health_events(self, rows: Records) -> Iterator[HealthScoreChanged]:
         """Yield the new scores, at few distinct times, because a check is evaluated at each.

@@ -13,7 +13,7 @@ from swimnomad.scenario.backends.model.nodes import NodeArrays, status_bits
 from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.tables import ReportBatch, Span
 from swimnomad.scenario.facts.topic import Change
-from swimnomad.sim.model.arrays import Ints, Mask, Times
+from swimnomad.sim.model.arrays import Mask, Times
 from swimnomad.sim.model.log import StatusChanges
 
 T = TypeVar("T", bound=np.generic)
@@ -108,7 +108,7 @@ class ArrayFirstReports:
         places = rows * np.int64(self.bits.shape[1]) + (observers >> 3)
         np.add.at(self.bits.reshape(-1), places, (1 << (observers & 7)).astype(np.uint8))
         for subject, its in self.kept.items():
-            its.keep(subject, observers[subjects == subject], delays[subjects == subject])
+            its.keep(subject, delays[subjects == subject])
         self._count(delays)
 
     def _count(self, delays: Times) -> None:
@@ -125,7 +125,7 @@ class ArrayReports:
         self._tracker, self._nodes = tracker, tracker.nodes
         self._final_rows: dict[int, int] = {}
         """The row of each subject that is no longer tracked."""
-        self._delays: dict[int, list[tuple[Ints, Times]]] = {}
+        self._delays: dict[int, list[float]] = {}
 
     def observers(self, subject: str) -> NodeSet:
         row = self._row(subject)
@@ -141,17 +141,12 @@ class ArrayReports:
         first, last, observer = self._tracker.spans[row].item()
         return Span(first, last, self._nodes.names[observer])
 
-    def delays(self, subject: str) -> Mapping[str, float]:
-        found: dict[str, float] = {}
-        for observers, delays in self._delays.get(self._nodes.number_of(subject), ()):
-            names = map(self._nodes.names.__getitem__, observers.tolist())
-            found.update(zip(names, delays.tolist(), strict=True))
-        return found
+    def delays(self, subject: str) -> Collection[float]:
+        return self._delays.get(self._nodes.number_of(subject), ())
 
-    def keep(self, subject: int, observers: Ints, delays: Times) -> None:
+    def keep(self, subject: int, delays: Times) -> None:
         """Add reports for `delays`."""
-        if len(observers):
-            self._delays.setdefault(subject, []).append((observers, delays))
+        self._delays.setdefault(subject, []).extend(delays.tolist())
 
     def stop(self, subjects: Collection[str]) -> None:
         tracker = self._tracker

@@ -147,7 +147,7 @@ class _Watch:
         come together. Any other subject comes alone.
         """
         subjects = np.fromiter(self._wrong_subjects(), int)
-        is_settled = (self._nodes.running & ~self._lists.in_flux())[subjects]
+        is_settled = (self._nodes.running & self._lists.is_settled_alive())[subjects]
         for group in (*subjects[~is_settled, None], subjects[is_settled]):
             if len(group):
                 yield group, self._lists.of(int(group[0]))

@@ -24,7 +24,7 @@ from swimnomad.scenario.facts.topic import Aspect, Change
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster, Setup, Targets
 from swimnomad.scenario.spec.limits import exceeded_limit
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.targets import matching
+from swimnomad.scenario.spec.targets import is_random, matching
 from swimnomad.scenario.spec.units import show_seconds, show_short
 from swimnomad.scenario.steps.base.agenda import POLL
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, TargetNodes, target_text
@@ -510,7 +510,8 @@ class Survey:
         names = {**self.names, **self.clients}
         if self.scenario.has_outside:
             names[OUTSIDE] = ""
-        return {name for one in targets for name in matching(one, names, self.places)}
+        certain = (one for one in targets if not is_random(one))
+        return {name for one in certain for name in matching(one, names, self.places)}
 
     def limit_problems(self, key: str, added: int, server_regions: Iterable[str]) -> Problems:
         """Yield an error if further nodes are certain to exceed a limit; see `exceeded_limit`.

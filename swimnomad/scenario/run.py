@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import os
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractContextManager, asynccontextmanager
@@ -40,8 +39,8 @@ from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import B_co, Run
 from swimnomad.scenario.running.unsimulated import without_unsimulated_figures
 from swimnomad.scenario.spec.capabilities import ATTACHED
-from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.sim.collector import release_arrays
 
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
@@ -313,9 +312,9 @@ def _run_modelled(scenario: Scenario, seed: int, options: RunOptions) -> Result:
     state = run.backend.cluster.state
     options.on_clock(lambda: state.now)
     result = run.backend.tasks.run(Player(run).play())
-    if result.nodes > LARGE:
-        del run
-        gc.collect()  # The collector counts objects, not bytes, so large arrays would pile up.
+    size = run.backend.cluster.tables.size
+    del run
+    release_arrays(size)
     return result
 
 

@@ -15,6 +15,8 @@ POSTPONED_MAX = 1_000_000
 """Net allocations that trigger a collection although collections are postponed."""
 BACKLOG_MAX = 100_000
 """Number of objects that have skipped their collections from which `collect_backlog` acts."""
+UNCOLLECTED_BYTES_MAX = 1 << 28
+"""Size of the arrays of finished runs from which `release_arrays` acts."""
 
 
 class _State(threading.local):
@@ -23,6 +25,7 @@ class _State(threading.local):
     is_postponing = False
     """Whether collections are postponed until the outermost one ends."""
     backlog = 0
+    uncollected_bytes = 0
 
 
 _state = _State()
@@ -79,4 +82,16 @@ def collect_backlog() -> None:
     """Run a full collection if many objects have skipped theirs."""
     if _state.backlog + gc.get_count()[0] > BACKLOG_MAX:
         _state.backlog = 0
+        gc.collect()
+
+
+def release_arrays(size: int) -> None:
+    """Note that arrays of this many bytes have become garbage, and free them once that pays.
+
+    The collector counts objects, not bytes, so they would pile up. But a full collection takes as
+    long as a small run on the model.
+    """
+    _state.uncollected_bytes += size
+    if _state.uncollected_bytes > UNCOLLECTED_BYTES_MAX:
+        _state.uncollected_bytes = 0
         gc.collect()

@@ -6,7 +6,7 @@ Every limit and timeout is computed by the protocol core's own functions.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cache, partial
+from functools import cache, lru_cache, partial
 from typing import Literal, NamedTuple
 
 from swimnomad.protocol.serf.config import SerfConfig
@@ -91,6 +91,20 @@ def _store_sizes(settings: Settings, swim: SwimConfig, sizes: MessageSizes) -> N
 
 def _store_rules(tables: Tables, swim: SwimConfig) -> None:
     capacity = tables.pool.settings.capacity
+    by_first_size = _all_rules(swim, capacity)
+    by_size = tables.allocate("rules_by_size", capacity + 1)
+    by_size[list(by_first_size)[1:]] = 1
+    by_size.cumsum(out=by_size)
+    tables.allocate("rules", len(by_first_size))
+    for stored, rules in zip(tables.pool.rules, by_first_size.values(), strict=True):
+        stored.retransmit_limit, stored.push_pull_interval, timeouts = rules
+        stored.confirmations = len(timeouts) - 1
+        stored.suspicion_timeouts[: len(timeouts)] = timeouts
+
+
+@lru_cache(maxsize=8)
+def _all_rules(swim: SwimConfig, capacity: int) -> dict[int, _Rules]:
+    """Return the rules of pools up to this size, by the smallest size to which they apply."""
     rules_at = cache(partial(_rules_at, swim))
 
     def changes(low: int, high: int) -> Iterator[int]:
@@ -99,15 +113,7 @@ def _store_rules(tables: Tables, swim: SwimConfig) -> None:
             middle = (low + high) // 2
             yield from (*changes(low, middle), *changes(middle, high)) if middle > low else (high,)
 
-    firsts = [1, *changes(1, capacity)]
-    by_size = tables.allocate("rules_by_size", capacity + 1)
-    by_size[firsts[1:]] = 1
-    by_size.cumsum(out=by_size)
-    tables.allocate("rules", len(firsts))
-    for stored, rules in zip(tables.pool.rules, map(rules_at, firsts), strict=True):
-        stored.retransmit_limit, stored.push_pull_interval, timeouts = rules
-        stored.confirmations = len(timeouts) - 1
-        stored.suspicion_timeouts[: len(timeouts)] = timeouts
+    return {size: rules_at(size) for size in (1, *changes(1, capacity))}
 
 
 def _rules_at(swim: SwimConfig, size: int) -> _Rules:

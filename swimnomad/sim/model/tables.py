@@ -43,6 +43,11 @@ class Tables:
         self._arrays: dict[tuple[str, int | None], Records] = {}
         self._state, self._settings = pool.state, pool.settings
 
+    @property
+    def size(self) -> int:
+        """The bytes of all tables, including their spare space."""
+        return sum(array.nbytes for array in self._arrays.values())
+
     def __getitem__(self, name: str) -> Any:  # noqa: ANN401 - an array of structs or of numbers
         """Return a table as an array."""
         return self._arrays[name, None]

@@ -6,10 +6,7 @@ so that the command line starts quickly.
 
 from __future__ import annotations
 
-import sys
 from importlib import import_module
-from importlib.machinery import ModuleSpec
-from types import ModuleType
 
 from swimnomad.base.version import __version__ as __version__
 
@@ -157,40 +154,3 @@ else:  # Hidden from type checkers, which would otherwise accept any misspelled 
 
     def __dir__() -> list[str]:
         return [*__all__, "__version__"]
-
-
-_MOVED = {
-    "swimnomad.report": "swimnomad.tools.report",
-    "swimnomad.report.reader": "swimnomad.tools.report.reader",
-    "swimnomad.report.record": "swimnomad.tools.report.record",
-    # These were not documented, but they are in pickles of the public objects.
-    "swimnomad.tools.scripting": "swimnomad.scripting",
-    "swimnomad.tools.scripting.arguments": "swimnomad.scripting.arguments",
-    "swimnomad.tools.scripting.driver": "swimnomad.scripting.driver",
-    "swimnomad.tools.scripting.session": "swimnomad.scripting.session",
-    "swimnomad.tools.scripting.sweeping": "swimnomad.scripting.sweeping",
-    "swimnomad.scenario.runtime": "swimnomad.scenario.running",
-    "swimnomad.scenario.runtime.close_calls": "swimnomad.scenario.facts.failures",
-    "swimnomad.scenario.runtime.flaps": "swimnomad.scenario.facts.flaps",
-    "swimnomad.scenario.runtime.kinds": "swimnomad.scenario.steps.base.kinds",
-    "swimnomad.scenario.runtime.result": "swimnomad.scenario.results.result",
-}
-"""Import paths of earlier releases, each with its current module."""
-
-
-class _MovedModules:
-    """An import finder and loader that makes an old path an alias of the moved module."""
-
-    def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
-        return ModuleSpec(name, self) if name in _MOVED else None  # type: ignore[arg-type]
-
-    def create_module(self, spec: ModuleSpec) -> None:
-        return None
-
-    def exec_module(self, module: ModuleType) -> None:
-        # The import system returns whatever is in `sys.modules` afterwards.
-        sys.modules[module.__name__] = import_module(_MOVED[module.__name__])
-
-
-# First in line: the default finder would load a second copy of each submodule under its old name.
-sys.meta_path.insert(0, _MovedModules())

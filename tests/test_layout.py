@@ -52,15 +52,6 @@ def test_gossip_run_imports_no_server_internals_or_cluster_tools() -> None:
     assert len(modules) <= RUN_MODULES_MAX
 
 
-def test_documented_import_paths_are_aliases_of_the_moved_modules() -> None:
-    from swimnomad.report.reader import read_record
-    from swimnomad.report.record import RefutesLine
-
-    from swimnomad.tools.report import reader, record
-
-    assert (read_record, RefutesLine) == (reader.read_record, record.RefutesLine)
-
-
 def test_tracked_files_have_no_references_outside_the_project() -> None:
     listing = subprocess.run(
         ["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, text=True, check=True

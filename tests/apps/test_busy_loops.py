@@ -1,5 +1,6 @@
 """Loops that never block. While they use simulated time, everything that is due happens."""
 
+import asyncio
 import signal
 import socket
 import threading
@@ -105,3 +106,24 @@ def test_signal_from_a_thread_is_handled_before_the_main_thread_continues(seed):
         return list(handled)
 
     assert value_of(interrupt, seed=seed) == [True]
+
+
+def test_many_yields_between_pauses_are_no_busy_loop():
+    async def main():
+        for _ in range(3):
+            for _ in range(40_000):
+                await asyncio.sleep(0)
+            await asyncio.sleep(0.1)
+        return time.monotonic()
+
+    assert value_of(main) < 2
+
+
+def test_spinning_on_the_clock_ends():
+    async def main():
+        end = time.monotonic() + 0.002
+        while time.monotonic() < end:
+            pass
+        return "ended"
+
+    assert value_of(main) == "ended"

@@ -3,9 +3,12 @@
 import asyncio
 import os
 import pickle
+import platform
 import random
 import secrets
 import socket
+import subprocess
+import sys
 import threading
 import time
 import uuid
@@ -218,3 +221,49 @@ def test_thread_pool_runs_its_function_on_a_thread_of_the_node(library, in_threa
 
     thread, host = value_of(main, app_loop=library)
     assert (thread != threading.get_ident(), host) == (True, "node-1")
+
+
+@pytest.mark.parametrize("clock", ["perf_counter", "monotonic", "time", "process_time"])
+def test_measured_duration_is_not_zero(clock):
+    async def main():
+        start = getattr(time, clock)()
+        sum(range(1000))
+        return getattr(time, clock)() - start
+
+    assert 0 < value_of(main) < 0.001
+
+
+def test_facts_about_the_machine_can_be_read():
+    async def main():
+        return platform.platform(), platform.architecture(), tuple(platform.uname())[1]
+
+    assert value_of(main) == (platform.platform(), platform.architecture(), "node-1")
+
+
+PATCHED = """
+import asyncio, random, socket, time
+from unittest import mock
+import pytest
+from swimnomad import Simulation
+
+async def main(name):
+    time.sleep(100)
+    print(random.random() == 0.25, socket.gethostname(), round(time.monotonic()))
+
+def output():
+    with Simulation(1, app=main) as sim:
+        sim.run("5m")
+        return sim.logs()["node-1"].rpartition("stdout: ")[2].strip()
+
+with pytest.MonkeyPatch.context() as patch, mock.patch("time.sleep"):
+    patch.setattr(random, "random", lambda: 0.25)
+    patch.setattr(socket, "gethostname", lambda: "web-1")
+    print(output())
+print(output())
+"""
+
+
+@pytest.mark.live
+def test_patch_of_the_first_simulation_reaches_the_app_and_is_undone():
+    done = subprocess.run([sys.executable, "-c", PATCHED], capture_output=True, text=True)
+    assert done.stdout.splitlines() == ["True web-1 0", "False node-1 100"], done.stderr

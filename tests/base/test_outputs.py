@@ -171,7 +171,7 @@ def test_check_leaves_nothing_behind(tmp_path):
         ("probe.json", "PROBE_JSON"),
     ],
 )
-def test_outputs_of_all_releases_are_of_exactly_their_kind(name, kind):
+def test_outputs_of_the_last_release_are_of_exactly_their_kind(name, kind):
     files = list(RELEASED.glob(f"*/{name}"))
     assert files
     for file in files:

@@ -10,13 +10,15 @@ import os
 import shlex
 import socket
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import chdir, redirect_stderr, redirect_stdout
 from pathlib import Path
 from unittest import mock
 
+import click
+
 from swimnomad.cli import main
-from tests.released.surface import commands
+from swimnomad.cli.root import CONTEXT, root
 
 GOLDEN = Path(__file__).parent / "golden"
 UNREACHABLE = "127.0.0.1:PORT"
@@ -83,9 +85,18 @@ ERRORS = (
 )
 
 
+def _command_names(group: click.Group, prefix: str = "") -> Iterator[str]:
+    """Yield the full name of every command below a group."""
+    context = click.Context(group, **CONTEXT)
+    for name in group.list_commands(context):
+        yield prefix + name
+        if isinstance(below := group.get_command(context, name), click.Group):
+            yield from _command_names(below, f"{prefix}{name} ")
+
+
 def help_pages() -> str:
     """Return the transcript of `--help` for every command and subcommand."""
-    names = sorted(set(commands()) - {"swimnomad"})
+    names = sorted(_command_names(root))
     return _transcript(["--help", *(f"{name} --help" for name in names)], succeeds=True)
 
 

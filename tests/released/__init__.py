@@ -1,4 +1,4 @@
-"""Files written by released versions, and their compatibility tests."""
+"""Files written by released versions, and the tests that they still open."""
 
 from pathlib import Path
 

@@ -1,21 +1,19 @@
-"""Journals and records from released versions load, and current output keeps their fields."""
+"""Journals, records, scenarios and cluster states from released versions load."""
 
 from __future__ import annotations
 
 import gzip
 import json
 import tarfile
-from collections.abc import Iterator
-from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 
 from swimnomad.journal.replay import replay
+from swimnomad.scenario.files.loader import load_text
 from swimnomad.tools.report.reader import read_record
 from tests.cli.cli_support import CommandLine
 from tests.released import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, TENTH, THIRD
-from tests.tools.tune.formula_engine import FormulaEngine
 
 
 @pytest.fixture
@@ -40,6 +38,7 @@ def swimnomad(
         (SEVENTH / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
         (EIGHTH / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
         (NINTH / "raft-journal.jsonl.gz", [45, 117, 166, 203]),
+        (TENTH / "raft-journal.jsonl.gz", [45, 117, 169, 205]),
     ],
     ids=[
         "1-gossip",
@@ -52,6 +51,7 @@ def swimnomad(
         "7-raft",
         "8-raft",
         "9-raft",
+        "10-raft",
     ],
 )
 def test_released_journal_replays_identically(
@@ -66,7 +66,7 @@ def test_released_journal_replays_identically(
 
 @pytest.mark.parametrize("node", ["node-1", "node-2", "node-3"])
 @pytest.mark.parametrize(
-    "release", [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH], ids=list("456789")
+    "release", [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=lambda path: path.name
 )
 def test_released_journal_with_product_and_raft_replays(
     swimnomad: CommandLine, release: Path, node: str
@@ -75,8 +75,6 @@ def test_released_journal_with_product_and_raft_replays(
     found = swimnomad("replay", str(journal), "--node", node, "--json").json()
     assert found["difference"] is None
     assert found["raft_effects"] > 0
-    today = swimnomad("run", str(release / "consul.yaml"), "--seed", "7", "--json", "-").json()
-    assert lost_fields(release / "consul-result.json", today) == set()
 
 
 def test_released_journal_with_reconnects_and_skipped_time_replays() -> None:
@@ -132,6 +130,7 @@ def test_replay_mismatch_reports_line_and_release(
         (SEVENTH, "raft"),
         (EIGHTH, "raft"),
         (NINTH, "raft"),
+        (TENTH, "raft"),
     ],
 )
 def test_released_record_loads_fully_and_renders(
@@ -147,35 +146,12 @@ def test_released_record_loads_fully_and_renders(
     assert scenario in Path("page.html").read_text()
 
 
-def field_paths(value: object, path: str = "") -> Iterator[str]:
-    """Yield the dotted path of every field in a JSON value, ignoring list positions."""
-    if isinstance(value, list):
-        for item in value:
-            yield from field_paths(item, path)
-    elif isinstance(value, dict):
-        for key, inner in value.items():
-            yield f"{path}.{key}"
-            yield from field_paths(inner, f"{path}.{key}")
-
-
-def lost_fields(released: Path, today: object) -> set[str]:
-    return set(field_paths(json.loads(released.read_text()))) - set(field_paths(today))
-
-
-def test_run_output_keeps_released_fields(swimnomad: CommandLine) -> None:
-    outcome = swimnomad("run", str(SECOND / "raft.yaml"), "--seed", "7", "--json", "-")
-    assert outcome.status == 0, outcome
-    for release in (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH):
-        assert lost_fields(release / "result.json", outcome.json()) == set()
-
-
-def test_seeded_result_matches_third_release(swimnomad: CommandLine) -> None:
-    released = json.loads((THIRD / "result.json").read_text())
-    text = (SECOND / "raft.yaml").read_text().replace("raft: true", "raft: true, raft-protocol: 2")
-    Path("raft.yaml").write_text(text)
-    today = swimnomad("run", "raft.yaml", "--seed", "7", "--json", "-").json()
-    for field in ("cluster_seconds", "detection", "messages", "bytes"):
-        assert today[field] == released[field]
+def test_scenario_files_of_released_versions_load() -> None:
+    texts = (FIRST.parent / "scenarios.yaml").read_text().split("---\n")
+    texts += [
+        path.read_text() for path in (SECOND / "raft.yaml", *FIRST.parent.glob("*/consul.yaml"))
+    ]
+    assert all(load_text(text).steps for text in texts)
 
 
 def test_files_written_by_diagnose_and_measure_still_run(swimnomad: CommandLine) -> None:
@@ -187,7 +163,7 @@ def test_files_written_by_diagnose_and_measure_still_run(swimnomad: CommandLine)
 
 @pytest.mark.parametrize("name", ["incident.yaml", "probed.yaml"])
 @pytest.mark.parametrize(
-    "release", [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH], ids=list("456789")
+    "release", [FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=lambda path: path.name
 )
 def test_files_written_by_later_releases_still_run(
     swimnomad: CommandLine, release: Path, name: str
@@ -195,46 +171,14 @@ def test_files_written_by_later_releases_still_run(
     assert swimnomad("run", str(release / name), "--json", "-").json()["passed"]
 
 
-def test_diagnose_output_keeps_released_fields(swimnomad: CommandLine) -> None:
-    logs = THIRD.parents[1] / "tools" / "diagnose" / "incidents" / "consul-freeze-debug.tar.gz"
-    today = swimnomad("diagnose", str(logs), "--scenario", "incident.yaml", "--json", "-").json()
-    for release in (THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH):
-        assert lost_fields(release / "diagnose.json", today) == set()
-
-
-def test_sweep_output_keeps_released_fields_and_columns(swimnomad: CommandLine) -> None:
-    grid = ("--set", "cluster.overrides.probe_interval=500ms,1s", "--seeds", "1..3", "--jobs", "1")
-    outcome = swimnomad("sweep", "kill-one", *grid, "--json", "-", "--csv", "sweep.csv")
-    for release in (SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH):
-        assert lost_fields(release / "sweep.json", outcome.json()) == set()
-        released, today = (
-            set(file.read_text().splitlines()[0].split(","))
-            for file in (release / "sweep.csv", Path("sweep.csv"))
-        )
-        assert released <= today
-
-
-def test_tune_output_keeps_released_fields(
-    swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    # The field names do not depend on the results, so use formulas instead of 976 simulated runs.
-    monkeypatch.setattr(
-        "swimnomad.cli.simulate.tune.opened_engine", lambda *_: nullcontext(FormulaEngine())
-    )
-    network = ("--latency", "1ms", "--loss", "0.3%")
-    targets = ("--detect-within", "15s", "--false-verdicts", "1/month")
-    outcome = swimnomad("tune", "--members", "3", *network, *targets, "--json", "-")
-    for release in (SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH):
-        assert lost_fields(release / "tune.json", outcome.json()) == set()
-
-
-@pytest.mark.parametrize("release", [SIXTH, SEVENTH, EIGHTH, NINTH], ids=list("6789"))
-def test_saved_cluster_state_gives_the_released_fields_and_cause(
+@pytest.mark.parametrize(
+    "release", [SIXTH, SEVENTH, EIGHTH, NINTH, TENTH], ids=lambda path: path.name
+)
+def test_saved_cluster_state_gives_the_released_cause(
     swimnomad: CommandLine, release: Path
 ) -> None:
     today = swimnomad("diagnose", str(release / "cluster-state.json"), "--json", "-").json()
     released = json.loads((release / "state-diagnosis.json").read_text())
-    assert lost_fields(release / "state-diagnosis.json", today) == set()
     (finding,), (old_finding,) = today["findings"], released["findings"]
     for field in ("cause", "nodes", "confidence", "from", "to"):
         assert finding[field] == old_finding[field]

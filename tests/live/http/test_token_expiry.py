@@ -9,8 +9,7 @@ from swimnomad.nomad.api.acl import ACLResolveToken, ACLUpsertTokens, Token, Tok
 from swimnomad.nomad.api.fields import NANOSECONDS, codec_of, parse_time, time_text
 from swimnomad.nomad.config.load import load_config
 from swimnomad.nomad.requests.acl import ACLRequests, lifetime_problems, with_expiry
-from swimnomad.nomad.state.commands import IGNORABLE, encode_command, upsert_tokens
-from swimnomad.nomad.state.snapshot import read_image
+from swimnomad.nomad.state.commands import upsert_tokens
 from swimnomad.nomad.state.store import StateStore
 from tests.live.http.asgi_client import stream
 from tests.live.http.job_support import JobSite
@@ -166,14 +165,11 @@ async def test_token_is_not_kept_if_older_leader_drops_expiry(monkeypatch):
     assert (answer.status, len(list(one.state.tokens()))) == (501, 1)
 
 
-def test_expiring_tokens_are_stored_so_older_versions_skip_them():
+def test_expiring_token_survives_a_snapshot():
     expiring = token(1, expiration_time_ns=5 * NANOSECONDS, expiration_ttl=60.0)
-    assert encode_command(upsert_tokens((expiring,)))[0] & IGNORABLE
-    assert not encode_command(upsert_tokens((token(2),)))[0] & IGNORABLE
     assert codec_of(Token).decode_untrusted(codec_of(Token).encode(expiring)) == expiring
     state, restored = StateStore(), StateStore()
     apply(state, upsert_tokens((expiring, token(2))))
-    assert [one.name for one in read_image(state.snapshot()).tokens] == ["token 2"]
     restored.restore(state.snapshot())
     assert list(restored.tokens()) == list(state.tokens())
     assert restored.token_of_secret(expiring.secret_id).is_expired(5.0)

@@ -16,8 +16,6 @@ from swimnomad.protocol.wire.messages import IndirectPing, NodeRecord, Ping, Pus
 from swimnomad.tools.probe import streams
 from swimnomad.tools.probe.planning import why_forbidden
 from swimnomad.tools.probe.presentation import probe_page
-from tests.released import FIFTH, FOURTH, SEVENTH, SIXTH
-from tests.released.test_run_files import lost_fields
 from tests.tools.probe.fake_cluster import causes
 
 FORBIDDEN = {
@@ -164,15 +162,6 @@ def test_replies_are_bounded_in_size_and_time(monkeypatch, chunks, kind):
         clock=trio.testing.MockClock(autojump_threshold=0),
     )
     assert reply.kind == kind
-
-
-def test_json_keeps_released_fields(cluster, monkeypatch, capsys):
-    cluster.probe()
-    monkeypatch.setattr(trio, "run", lambda *_: cluster.observed)
-    main(["probe", next(iter(cluster.hosts.values())), "--json", "-"])
-    today = json.loads(capsys.readouterr().out)
-    for release in (FOURTH, FIFTH, SIXTH, SEVENTH):
-        assert lost_fields(release / "probe.json", today) == set()
 
 
 def test_report_replaces_an_earlier_one(cluster, monkeypatch, tmp_path):

@@ -64,7 +64,7 @@ def random_targets(number: int, seed: int) -> Targets:
         "members": str(rng.randint(3, 10)),
         "network": f"{{latency: {rng.choice((1, 5, 30))}ms, {loss}, stalls: {stalls}}}",
         "detect-within": f"{rng.choice((15, 20, 30))}s",
-        "false-verdicts": f"{rng.choice((2, 4, 8))}/hour",
+        "false-positives": f"{rng.choice((2, 4, 8))}/hour",
     }
     return read_targets(None, options)
 

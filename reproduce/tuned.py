@@ -31,7 +31,7 @@ EXAMPLES = {
     "three-regions": {"members": "30", "network": "three-regions", "detect-within": "20s"},
     "stalls": {
         **{"members": "50", "latency": "1ms", "loss": "1%", "stalls": "5s/10m"},
-        **{"detect-within": "20s", "false-verdicts": "1/month"},
+        **{"detect-within": "20s", "false-positives": "1/month"},
     },
 }
 """The options of `tune` for each example."""

@@ -28,7 +28,7 @@ steps:
   - after: 5s
     block: {target: node-20, transport: tcp}
     id: no-tcp
-  - loss: {target: node-20, direction: in, share: 80%}
+  - loss: {target: node-20, direction: in, rate: 80%}
     id: hard-of-hearing
   - after: 60s
     heal:

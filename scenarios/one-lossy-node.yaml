@@ -20,7 +20,7 @@ cluster:
   start: converged
 steps:
   - after: 5s
-    loss: {target: node-100, direction: out, share: 80%}
+    loss: {target: node-100, direction: out, rate: 80%}
     id: rain
   - after: 40s
     heal: rain

@@ -24,7 +24,7 @@ steps:
     timeout: 60s
     latency: {target: node-4, delay: 300ms}
     id: slow
-  - loss: {target: node-4, share: 33%}
+  - loss: {target: node-4, rate: 33%}
     id: lossy
   - after: 10s
     leave: node-4

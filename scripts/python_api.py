@@ -24,7 +24,7 @@ from swimnomad.base.faults import Latency
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.writing import written_value
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.spec.problem import fields_of, standard_key
+from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.targets import TARGET_FIELDS
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, StepKind, TimedStep
@@ -138,7 +138,7 @@ def method(word: str, kind: type[StepKind] | type[CheckKind]) -> str:
     is_step, fields = issubclass(kind, StepKind), fields_of(kind)
     hints = typing.get_type_hints(kind, include_extras=True)
     doc = (inspect.getdoc(kind) or "").replace("`for` a time", "for a `duration`")
-    first = [key for key in fields if key == standard_key(kind, kind.SHORT)]
+    first = [key for key in fields if key == kind.SHORT]
     positional = [*first, *(key for key in fields if fields[key].required and key not in first)]
     positional += [key for key in fields if (word, key) in POSITIONAL]
     parameters, values = ["self"], []

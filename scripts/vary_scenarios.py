@@ -16,14 +16,14 @@ from collections import Counter
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.shipped import ShippedScenario, shipped_scenarios
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
-from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, Grid, StrictSetting
+from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, Grid, Setting
 
 VARIANTS = ("3", "30", "300", "consul", "nomad", "serf")
 
 
 def outcome(shipped: ShippedScenario, variant: str) -> tuple[str, str]:
     """Run a scenario with a size or a product, and return the outcome and its reason."""
-    setting = StrictSetting(NODES_KEY if variant.isdecimal() else PRODUCT_KEY, (variant,))
+    setting = Setting(NODES_KEY if variant.isdecimal() else PRODUCT_KEY, (variant,))
     try:
         scenario = Grid(shipped.path, [setting]).scenario(setting.values)
     except UsageError as error:

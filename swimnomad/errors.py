@@ -33,7 +33,7 @@ class SwimnomadError(Exception):
 class MalformedMessage(SwimnomadError):
     """Bytes from a peer that do not follow the protocol or exceed a limit."""
 
-    def __init__(self, text: str = "", category: DropReason = "invalid") -> None:
+    def __init__(self, text: str, category: DropReason = "invalid") -> None:
         super().__init__(text)
         self.category = category
 

@@ -45,7 +45,7 @@ def test_new_figure_reaches_the_json_the_summary_and_the_reports(project) -> Non
 
 @pytest.mark.slow
 def test_new_figure_reaches_every_output_of_a_sweep(project) -> None:
-    options = "--set cluster.profile=local,wan --seeds 1..8 --jobs 1 --keep cache"
+    options = "--set cluster.profile=local,wan --seeds 1..8 --jobs 1 --cache-dir cache"
     outputs = "--json sweep.json --csv sweep.csv --report sweep"
     command = f"-m swimnomad sweep kill-one {options} {outputs}"
     output = python(project, *command.split(), status=1)  # With `wan`, detection is too slow.

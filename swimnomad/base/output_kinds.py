@@ -41,7 +41,8 @@ SWEEP_PARQUET = OutputKind(
 )
 """The second form is a table without columns, of a sweep in which no run has finished."""
 TUNE_JSON = OutputKind(
-    "result of `tune`", rb'\{"profile":"\w+","wishes":\{|\{"product":"[\w-]*","safe":\w+,"conclu'
+    "result of `tune`",
+    rb'\{"profile":"\w+","(?:targets|wishes)":\{|\{"product":"[\w-]*","safe":\w+,"conclu',
 )
 DIAGNOSIS_JSON = OutputKind("result of `diagnose`", rb'\{"findings":\[.*"gossip_lines":\d')
 PROBE_JSON = OutputKind("result of `probe`", rb'\{"findings":\[.*"rounds":\d+,"requests":\d')

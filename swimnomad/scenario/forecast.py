@@ -68,7 +68,7 @@ def run_cost(scenario: Scenario, on: str) -> float:
         each = seconds * MODEL_NODE_COST + starts * MODEL_START_COST + storm.stops * MODEL_STOP_COST
         each += storm.silenced * (MODEL_START_COST + MODEL_STOP_COST)
         return seconds * MODEL_COST + each * nodes * (1 if is_compiled() else UNCOMPILED_FACTOR)
-    loss = max((step.share for step in steps if isinstance(step, LossStep)), default=0.0)
+    loss = max((step.rate for step in steps if isinstance(step, LossStep)), default=0.0)
     has_writes = any(step.WRITES for step in steps)
     rate = nodes * GOSSIP_COST * (1 + LOSS_FACTOR * loss)
     rate += len(cluster.server_names) * (RAFT_COST + WRITE_COST * has_writes)

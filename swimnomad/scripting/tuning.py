@@ -75,7 +75,7 @@ def tune(
         "stalls": stalls,
         "network": network,
         "detect-within": timed(detect_within),
-        "false-verdicts": false_positives,
+        "false-positives": false_positives,
         "bandwidth": bandwidth,
         "profile": profile,
     }

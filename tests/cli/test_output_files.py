@@ -31,7 +31,7 @@ steps:
 expect:
   - {detected: , within: 60s, of: crash}
 """
-SWEEP = "sweep s.yaml --keep cache --seeds 1..1 --jobs 1 --set"
+SWEEP = "sweep s.yaml --cache-dir cache --seeds 1..1 --jobs 1 --set"
 INPUTS = {
     "s.yaml": SCENARIO,
     "index.html": SCENARIO,

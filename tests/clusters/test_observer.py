@@ -48,12 +48,6 @@ def test_restarted_agent_traffic_is_counted_from_restart() -> None:
     assert traffic.take() == {}
 
 
-def test_traffic_is_counted_for_agents_that_report_no_message_types() -> None:
-    traffic = TrafficCounter()
-    traffic.add("a", {"udp.datagrams": 4, "udp.sent": 300, "tcp.connect": 1, "tcp.sent": 700})
-    assert traffic.take() == {"other": (5, 1000)}
-
-
 def test_unknown_nodes_are_reported_only_as_accusers() -> None:
     events = []
     names = {"s1.global": "node-1", "s2.global": "node-2"}

@@ -40,7 +40,7 @@ steps:
   - after: {status: {of: node-2, as: failed}}
     restart: {target: node-2, data: empty}
   - after: converged
-    loss: {target: node-3, share: 30%}
+    loss: {target: node-3, rate: 30%}
     id: silence
   - after: 3s
     heal: silence

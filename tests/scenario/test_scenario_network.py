@@ -203,19 +203,19 @@ def test_burst_loss_is_applied_to_the_nodes(tmp_path: Path) -> None:
 cluster: {nodes: 3, profile: local}
 duration: 2s
 steps:
-  - {at: 1s, loss: {share: 20%, burst: 4}, id: rain}
+  - {at: 1s, loss: {rate: 20%, burst: 4}, id: rain}
 expect:
   - false-positives: 0
 """
     scenario = load_text(text)
-    assert scenario.steps[0].args == LossStep(share=0.2, burst=4.0)
+    assert scenario.steps[0].args == LossStep(rate=0.2, burst=4.0)
     assert load_text(to_yaml(scenario)) == scenario
     rules = [line["rule"] for line in journal_of(text, tmp_path) if "rule" in line]
     assert rules[0]["loss"] == 0.0
     found = rules[0]["burst"]
     wanted = bursts(0.2, 4.0)
     assert Burst(found["enter"], found["leave"]) == wanted
-    with pytest.raises(ConfigError, match=r"loss\.share: .* for bursts of 4, got 0.95"):
+    with pytest.raises(ConfigError, match=r"loss\.rate: .* for bursts of 4, got 0.95"):
         load_text(text.replace("20%", "95%"))
 
 

@@ -203,8 +203,8 @@ cluster: {nodes: 3, profile: local}
 steps:
   - {loss: 10%, id: one}
   - latency: 20ms
-  - {duplicate: {share: 20%, target: node-1, direction: out}}
-  - {reorder: {share: 5%, peers: node-2}}
+  - {duplicate: {rate: 20%, target: node-1, direction: out}}
+  - {reorder: {rate: 5%, peers: node-2}}
   - corrupt: 1%
   - {block: {target: node-3, transport: tcp}}
   - {after: 1s, heal: one}
@@ -450,7 +450,7 @@ cluster: {nodes: 3, profile: local}
 steps:
   - {after: converged, flood: {target: node-1, rate: 500, for: 2s}}
   - {starve: {target: node-2, delay: {uniform: [50ms, 300ms]}, for: 2s}}
-  - {loss: {share: 20%, burst: 3}}
+  - {loss: {rate: 20%, burst: 3}}
   - {after: 2s, churn: {target: node-3, every: 1s, down: 1s, for: 1s}}
   - {after: 4s, heal: , id: calm}
 expect:

@@ -86,7 +86,7 @@ STEP_TEXTS = {
     "starve": (StarveStep(A, lasting=9.0), "starve a of CPU (delays of 0 s to 1 s) for 9 s"),
     "partition": (PartitionStep(A, one_way=True), "partition a from the other nodes (one way)"),
     "heal": (HealStep(), "end all faults"),
-    "loss": (LossStep(A, share=0.25), "drop 25% of UDP packets (not TCP) to and from a"),
+    "loss": (LossStep(A, rate=0.25), "drop 25% of UDP packets (not TCP) to and from a"),
     "latency": (
         LatencyStep(A, direction="in", delay=Latency("constant", 0.2)),
         "delay packets to a by 200 ms",

@@ -74,10 +74,9 @@ def _notify(text: str) -> None:
 
 
 def cache_option(command: Callable[..., object]) -> Callable[..., object]:
-    """Add `--cache-dir` and its alias `--keep` to a command, passed to it as `cache_dir`."""
+    """Add `--cache-dir` to a command, passed to it as `cache_dir`."""
     add = option(
         "--cache-dir",
-        "--keep",
         "cache_dir",
         type=click.Path(path_type=Path, file_okay=False),
         metavar="DIR",

@@ -117,7 +117,6 @@ if TYPE_CHECKING:
 @option("--open", "open_browser", is_flag=True, help="Open the report in a browser.")
 @option(
     "--narrate",
-    "--tell",
     "narrate",
     is_flag=True,
     help="Print each event as it happens (single run only).",
@@ -184,12 +183,10 @@ def command(
     if like is not None and not capabilities(backend).is_simulated:
         raise click.UsageError("--like requires the sim or model backend")
     if nodes or product:
-        from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, StrictSetting
+        from swimnomad.tools.sweep.grid import NODES_KEY, PRODUCT_KEY, Setting
 
         short = {NODES_KEY: nodes, PRODUCT_KEY: product}
-        settings += tuple(
-            StrictSetting(key, (str(value),)) for key, value in short.items() if value
-        )
+        settings += tuple(Setting(key, (str(value),)) for key, value in short.items() if value)
     for setting in settings:
         if len(setting.values) > 1:
             text = "expected one value; write a list as [a, b], or use sweep to try several"

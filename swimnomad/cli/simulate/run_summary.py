@@ -10,11 +10,13 @@ from swimnomad.scenario.results.check_text import RUN_STATUS
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch import sample
-from swimnomad.tools.batch.measures import APPENDED, MEASURES, UNKNOWN, estimate, show_number
+from swimnomad.tools.batch.measures import CONVERGENCE, MEASURES, UNKNOWN, estimate, show_number
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
 from swimnomad.tools.batch.statistics import percentile, wilson_interval
 
 PERCENTILES = (0.5, 0.9, 0.99)
+PLAIN_MEASURES = tuple(MEASURES)[tuple(MEASURES).index(CONVERGENCE) :]
+"""The measures that get a line with only their median or mean."""
 LEGEND = "Ranges in parentheses are 95% confidence intervals."
 
 
@@ -97,7 +99,7 @@ def summary_lines(results: Sequence[Result], *, is_rollout: bool = False) -> Ite
         closest = f"the closest with {show_seconds(left)} to spare (seed {seed})"
         yield f"close calls: {total} in {plural(len(calls), 'run')}, {closest}"
     runs = sample.sample_of(results)
-    for name in filter(runs.runs_with, APPENDED):
+    for name in filter(runs.runs_with, PLAIN_MEASURES):
         measure = MEASURES[name]
         if name == UNKNOWN or not measure.is_shown or max(runs.observed(name)) < measure.shown_from:
             continue

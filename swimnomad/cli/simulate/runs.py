@@ -98,7 +98,6 @@ class Runs:
         """Run one scenario with one seed and return the exit status."""
         from swimnomad.cli.common.output import console
         from swimnomad.cli.common.progress import run_progress
-        from swimnomad.cli.simulate.model_progress import model_progress
         from swimnomad.scenario.forecast import advice_before_run, is_quick_on_sim
         from swimnomad.scenario.results.terminal import print_report
 
@@ -117,6 +116,8 @@ class Runs:
         elif is_quick or is_streamed:
             result = self._run(file, scenario, seed, directory)
         else:
+            from swimnomad.cli.simulate.model_progress import model_progress
+
             is_model = self.backend == "model"
             with model_progress(scenario) if is_model else run_progress(1) as progress:
                 result = self._run(

@@ -35,13 +35,6 @@ if TYPE_CHECKING:
 
 LOG_EVERY = 5.0
 """Seconds between progress lines if standard error is not a terminal."""
-FORMATS = {
-    "consul": "consul",
-    "memberlist": "memberlist",
-    "serf": "serf-library",
-    "swimnomad": "swimnomad",
-}
-"""The product that each value of `--format` stands for."""
 SEED_MAX = 1_000_000_000
 TIME = "10m"
 PAGE_NAME = "report.html"
@@ -75,21 +68,13 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
 @_input("stalls", "FOR/EVERY", "Duration and interval of total network stalls, such as 5s/10m.")
 @_input("network", "FILE", "Network description, instead of --latency, --loss and --stalls.")
 @_input("detect-within", "TIME", "Target p99 time for all members to detect a crash.")
-@option(
-    "--false-positives",
-    "--false-verdicts",
-    "false_verdicts",
-    metavar="RATE",
-    help="Maximum rate at which live nodes are marked failed, such as 1/month.",
+@_input(
+    "false-positives",
+    "RATE",
+    "Maximum rate at which live nodes are marked failed, such as 1/month.",
 )
 @_input("bandwidth", "BYTES", "Maximum idle traffic per member per second, such as 2kB.")
 @_input("profile", "lan|wan", "Current timing profile, or Consul's pool. [default: the product's]")
-@option(
-    "--format",
-    "form",
-    type=click.Choice([*FORMATS, "all"]),
-    help="Older form of --product, in which serf is the Go library; all prints all four formats.",
-)
 @option(
     "--time",
     "limit",
@@ -140,7 +125,6 @@ def command(
     scenario: ScenarioFile | None,
     like: str | None,
     report: Path | None,
-    form: str | None,
     limit: float,
     seed: int,
     save: Path | None,
@@ -189,10 +173,8 @@ def command(
         raise click.UsageError("--like requires --scenario, for example --scenario rollout")
     likeness = read_like(like)
     with files_read(file, path) as inputs:
-        targets = read_targets(file, given, FORMATS.get(form or "", "consul"), path, likeness)
+        targets = read_targets(file, given, path, likeness)
     page = report and report / PAGE_NAME
-    if form in FORMATS and not targets.product.startswith(FORMATS[form]):
-        raise click.UsageError(f"--format {form} does not match the product {targets.product}")
     is_rollout = targets.scenario is not None and rollout_of(targets.scenario) is not None
     outputs = [
         Output("--json", json_path, TUNE_JSON),
@@ -235,7 +217,7 @@ def command(
             targets, engine, store, seed=seed, on=on, time_limit=limit, on_progress=show
         )
     if json_path != STDOUT:
-        _print(advice, has_all_formats=form == "all")
+        _print(advice)
     unwritten = Unwritten()
     unwritten.write(json_path, TUNE_JSON, advice.to_json() + b"\n")
     if page and unwritten.write(page, TUNE_PAGE, advice_page(advice), makes_directory=True):
@@ -247,12 +229,10 @@ def command(
     return OPERATION_FAILED if advice.recommended.unmet or differs else 0
 
 
-def _print(advice: Advice, *, has_all_formats: bool) -> None:
+def _print(advice: Advice) -> None:
     from swimnomad.cli.common.output import echo_table, echo_wrapped
-    from swimnomad.products.catalog import product_named
     from swimnomad.tools.tune.showing import table
 
-    targets, product = advice.targets, advice.targets.definition
     for sentence in advice.conclusion:
         echo_wrapped(sentence)
     if advice.conclusion:
@@ -266,17 +246,8 @@ def _print(advice: Advice, *, has_all_formats: bool) -> None:
         click.echo("\nTo repeat a run:")
     for what, words in advice.commands.items():
         click.echo(f"  {words}  # {what}")
-    if not advice.configuration:
-        return
-    click.echo(f"\nFor {product.title}:\n\n{advice.configuration}", nl=False)
-    if has_all_formats and targets.baseline.startswith("profile"):
-        timings = advice.recommended.timings
-        for other in map(product_named, list(FORMATS.values())[1:]):
-            defaults = other.values(profile=timings.profile)
-            changes = {k: v for k, v in timings.common_settings.items() if v != defaults[k]}
-            click.echo(
-                f"\nFor {other.title}:\n\n{other.render(changes, timings.profile)}", nl=False
-            )
+    if advice.configuration:
+        click.echo(f"\nFor {advice.targets.definition.title}:\n\n{advice.configuration}", nl=False)
 
 
 @contextmanager

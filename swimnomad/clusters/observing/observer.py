@@ -235,9 +235,8 @@ def total_sent(counters: Mapping[str, int]) -> tuple[int, int]:
 
 
 def _sent_by_kind(counters: Mapping[str, int]) -> dict[str, tuple[int, int]]:
-    by_kind = {
+    return {
         name.removeprefix("sent."): (count, counters.get(f"{name}.bytes", 0))
         for name, count in counters.items()
         if name.startswith("sent.") and not name.endswith(".bytes")
     }
-    return by_kind or {"other": total_sent(counters)}  # Older agents count only the total.

@@ -27,7 +27,7 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files import validate_form
 from swimnomad.scenario.files.assumed_servers import with_assumed_servers
-from swimnomad.scenario.files.attaching import fitted, targets_in, with_fault_targets
+from swimnomad.scenario.files.attaching import fitted, with_fault_targets
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.datacenters import with_tested_pool
 from swimnomad.scenario.files.errors import Errors, read_each
@@ -48,7 +48,6 @@ from swimnomad.scenario.spec.cluster import (
 )
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import NODES_MAX, Duration, Settings
-from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.spec.units import parse_duration
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.kinds import (
@@ -240,9 +239,6 @@ def load_nodes(
         reader.product = found.cluster.definition  # It changes the default of `loss`.
     parser = _Parser(reader)
     scenario = parser.scenario(root, name)
-    if parser.has_misread_names(scenario):
-        parser = _Parser(reader, numbers_are_names=True)
-        scenario = parser.scenario(root, name)
     if like is not None:
         scenario = like.adapted(scenario)
     if program:
@@ -279,11 +275,8 @@ class _Parser:
         errors: The errors in the parts that `scenario` skipped.
     """
 
-    def __init__(self, reader: Reader, *, numbers_are_names: bool = False) -> None:
+    def __init__(self, reader: Reader) -> None:
         self._reader = reader
-        self._numbers_are_names = numbers_are_names
-        self._start_counts: set[str] = set()
-        """The values of `start` that were read as a number of nodes."""
         self._folder = reader.folder
         self.errors = Errors()
         self.cluster = ScenarioCluster()
@@ -483,22 +476,6 @@ class _Parser:
         if isinstance(args, StartStep):
             self._started.update(args.target)
 
-    def has_misread_names(self, scenario: Scenario) -> bool:
-        """Return whether the file works only if `start: 3` names a node, as in version 0.6.0."""
-        if not self._start_counts:
-            return False
-        names = {*self.cluster.node_places, *self._started}
-        used = {
-            count
-            for target in targets_in((scenario.steps, scenario.expect))
-            for count in matching(target, self._start_counts)
-            if not matching(target, names)
-        }
-        if any(float(count) > NODES_MAX for count in self._start_counts - used):
-            return False
-        # A name occurs twice if a later step starts one that was generated for a count.
-        return bool(used) or self._started.total() > len(self._started)
-
     def _short_form(self, kind: type, node: yaml.Node, key: str) -> Any:  # noqa: ANN401 - a `kind`
         """Parse `partition: [[a, b], [c]]`; return None for any other form."""
         items = node.value if isinstance(node, yaml.SequenceNode) else ()
@@ -510,10 +487,9 @@ class _Parser:
     def _new_nodes(self, node: yaml.Node, key: str) -> Targets:
         """Parse the target of `start`, which is the names of the nodes or their number."""
         is_plain = isinstance(node, yaml.ScalarNode) and not node.style
-        if not (is_plain and re.fullmatch(r"[1-9][0-9]*", node.value) and self._unused_names):
+        if not (is_plain and re.fullmatch(r"[1-9][0-9]*", node.value)):
             names: Targets = self._reader.read(node, Targets, key)
             return names
-        self._start_counts.add(node.value)
         # Validation applies the backend's limit. `int` would reject thousands of digits.
         if self.cluster.size + len(self._started) + float(node.value) > MEMBERS_MAX:
             limits = f"{NODES_MAX} nodes, or {MEMBERS_MAX} on the model"
@@ -522,14 +498,11 @@ class _Parser:
         return tuple(islice(self._unused_names, int(node.value)))
 
     @cached_property
-    def _unused_names(self) -> Iterator[str] | None:
-        """The names for a number of new nodes; None if a number can only be a name."""
-        if self._numbers_are_names or not self.cluster.can_be_listed:
-            return None
-        nodes = self.cluster.node_regions
-        if all(name.isdecimal() for name in nodes):
-            return None
-        names = names_besides(common_prefix(nodes), self.cluster.all_places)
+    def _unused_names(self) -> Iterator[str]:
+        """The names for a number of new nodes."""
+        # A cluster that is too large to list is refused later.
+        cluster = self.cluster if self.cluster.can_be_listed else ScenarioCluster()
+        names = names_besides(common_prefix(cluster.node_regions), cluster.all_places)
         return (name for name in names if name not in self._started)
 
     def _steps(self, node: yaml.Node, key: str) -> tuple[TimedStep, ...]:

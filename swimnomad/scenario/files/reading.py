@@ -39,7 +39,7 @@ from swimnomad.protocol.gossip_settings import SET_ELSEWHERE
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.files.traces import Traces
-from swimnomad.scenario.spec.problem import Problem, fields_of, standard_key
+from swimnomad.scenario.spec.problem import Problem, fields_of
 from swimnomad.scenario.spec.quantities import NODES_MAX
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import (
@@ -268,30 +268,28 @@ class Reader:
         if isinstance(node, yaml.MappingNode) or is_empty(node):
             found = {name: one for name, one in self.pairs(node, key).items() if name not in others}
         elif short:
-            found = {standard_key(kind, short): node}
+            found = {short: node}
         else:
             allowed = f"a mapping with the keys {', '.join(fields)}" if fields else "no value"
             self.fail(node, key, f"expected {allowed}, got {show(node)}")
+        if "rate" in fields:  # Saved scenarios call it `share`. A key that `--set` adds comes last.
+            found = {"rate" if name == "share" else name: one for name, one in found.items()}
         errors = Errors()
         values: dict[str, Any] = {}
-        given = [standard_key(kind, written) for written in found]
-        for name, (written, value) in zip(given, found.items(), strict=True):
-            full = f"{key}.{written}"
+        for name, value in found.items():
+            full = f"{key}.{name}"
             with errors.collect():
                 if name not in fields:
                     known = f"one of {choices(name, [*fields, *others])}" if fields else "none"
                     self.fail(value, full, f"unknown key; expected {known}")
-                if name != written and name in found:
-                    self.fail(value, full, f"{written} is an alias of {name}; remove one of them")
                 field = fields[name]
-                self._aliases[f"{key}.{name}"] = self._aliases[f"{key}.{field.encode_name}"] = full
                 if special is not None and name in special:
                     values[name] = special[name](value, full)
                 else:
                     values[field.name] = self.read(value, hints[field.name], full)
         # An unknown key is often the missing one, misspelled.
-        for name, field in fields.items() if fields.keys() >= set(given) else ():
-            if field.required and name not in given:
+        for name, field in fields.items() if fields.keys() >= found.keys() else ():
+            if field.required and name not in found:
                 with errors.collect():
                     self.fail(node, key, f"{name} is missing; the keys are {', '.join(fields)}")
         errors.raise_any()

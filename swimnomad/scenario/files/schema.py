@@ -201,9 +201,6 @@ def _struct(kind: type[msgspec.Struct]) -> Json:
     hints = typing.get_type_hints(kind, include_extras=True)
     fields = fields_of(kind)
     properties = {key: _kind(hints[field.name]) for key, field in fields.items()}
-    for key, field in fields.items():
-        if key != field.encode_name:
-            properties[field.encode_name] = {**properties[key], "description": f"alias of {key}"}
     return _mapping(properties, [key for key, field in fields.items() if field.required])
 
 

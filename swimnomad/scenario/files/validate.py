@@ -220,7 +220,7 @@ class Validator(Survey):
             found = getattr(args, field)
             if found is not None and not least <= found <= most:
                 yield Problem(f"{key}.{field}", f"expected {least} to {most}, got {found}")
-        if getattr(args, "share", None) == 0:
+        if getattr(args, "rate", None) == 0:
             yield Problem(f"{key}.rate", "must be greater than 0%")
         delay = getattr(args, "delay", None)
         if delay.is_zero if isinstance(delay, Latency) else delay == 0:

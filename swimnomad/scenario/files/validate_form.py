@@ -17,7 +17,7 @@ from swimnomad.base.yaml_nodes import is_empty, plain_bool
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files.reading import DISTRIBUTIONS
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
-from swimnomad.scenario.spec.problem import fields_of, standard_key
+from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.units import is_duration
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.kinds import CheckKind, StepKind
@@ -123,7 +123,7 @@ def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequ
         # In a flow mapping, a comma outside brackets ends the value: {kill: node-1, node-2}.
         return f"a list needs brackets; write `{word}: [{', '.join([flow(first), *strays])}]`"
     for name in strays:
-        if standard_key(known[word], name) not in fields:
+        if name not in fields:
             if kind == "condition":
                 return _wait(name, found[name])
             return f"unexpected key {name}; {_beside(word, name, beside)}"
@@ -131,7 +131,7 @@ def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequ
     given = arguments_of(known[word], first)
     if not given and not is_empty(first) and "of" in fields:
         given = {"of": first}  # {status: node-3, as: failed}
-    moved = {standard_key(known[word], name): found[name] for name in strays}
+    moved = {name: found[name] for name in strays}
     text = f"{', '.join(strays)} {belongs} to the arguments of {word}"
     return _with_form(text, _form(word, given | moved))
 
@@ -244,11 +244,10 @@ def arguments_of(word: type[msgspec.Struct], node: yaml.Node) -> dict[str, yaml.
         return sides
     if plain_bool(node) and issubclass(word, StepKind | CheckKind) and accepts_true(word):
         return {}
-    short = getattr(word, "SHORT", "")
-    given = {short: node} if short and not is_empty(node) else {}
     if isinstance(node, yaml.MappingNode):
-        given = {key.value: value for key, value in node.value if isinstance(key, yaml.ScalarNode)}
-    return {standard_key(word, name): value for name, value in given.items()}
+        return {key.value: value for key, value in node.value if isinstance(key, yaml.ScalarNode)}
+    short = getattr(word, "SHORT", "")
+    return {short: node} if short and not is_empty(node) else {}
 
 
 def _fields(word: Word) -> dict[str, bool]:

@@ -19,7 +19,7 @@ from swimnomad.base.names import Value
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.reading import LATENCIES, QUANTILES
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
-from swimnomad.scenario.spec.problem import fields_of, standard_key
+from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import write_bytes, write_duration, write_share, write_signed
 from swimnomad.scenario.steps.base.kinds import (
@@ -187,7 +187,7 @@ def _arguments(args: StepKind | CheckKind) -> object:
             written["wait"] = _after(args.wait)
         return {**written, "steps": [_step(step) for step in args.steps]}
     fields = _fields(args)
-    short = standard_key(type(args), args.SHORT)
+    short = args.SHORT
     if list(fields) == [short] and not isinstance(fields[short], dict):
         return fields[short]
     return fields

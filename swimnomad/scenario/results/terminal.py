@@ -63,8 +63,7 @@ def report_lines(result: Result, width: int = WIDTH, *, verbose: bool = False) -
     blocks = [
         wrap([result.headline]),
         wrap(rows, " " * column),
-        # A result that was stored before version 0.4.0 has only `summary`.
-        wrap(result.notes or result.summary),
+        wrap(result.notes),
         wrap(_check_list(result), INDENT),
         _traceback(result),
         wrap(_flap_table(result), INDENT),

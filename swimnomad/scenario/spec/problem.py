@@ -10,9 +10,6 @@ from msgspec.structs import FieldInfo
 
 from swimnomad.base.names import Value
 
-STANDARD_KEYS = {"share": "rate"}
-"""Maps a field's legacy name to its standard name. Files may use either."""
-
 
 class Problem(Value, frozen=True):
     """A validation error.
@@ -40,12 +37,6 @@ def key_of(args: msgspec.Struct, field: str) -> str:
     return next(key for key, one in fields_of(type(args)).items() if one.name == field)
 
 
-def standard_key(kind: type[msgspec.Struct], key: str) -> str:
-    """Return the standard name of a key that may be an alias in this class."""
-    field = fields_of(kind).get(STANDARD_KEYS.get(key, ""))
-    return STANDARD_KEYS[key] if field and field.encode_name == key else key
-
-
 @cache
 def fields_of(kind: type[msgspec.Struct]) -> dict[str, FieldInfo]:
     """Return the fields of a class by their keys in scenario files.
@@ -53,4 +44,4 @@ def fields_of(kind: type[msgspec.Struct]) -> dict[str, FieldInfo]:
     The result is cached, because msgspec takes longer to compute it than a scenario takes to load.
     """
     fields = msgspec.structs.fields(kind)
-    return {STANDARD_KEYS.get(one.encode_name, one.encode_name): one for one in fields}
+    return {one.encode_name: one for one in fields}

@@ -164,13 +164,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
         return f"start {who}{self.with_changes(copy)}"
 
 
-class MovingStep(BootStep, frozen=True, kw_only=True):
-    """Base class that places `address_of` after the released parameters of `restart`."""
-
-    address_of: str = ""
-
-
-class RestartStep(MovingStep, frozen=True, tag="restart"):
+class RestartStep(BootStep, frozen=True, tag="restart"):
     """Restarts dead nodes. A running or paused node is killed first.
 
     Globs and random picks select only dead nodes, unless some target then has no match.
@@ -198,6 +192,7 @@ class RestartStep(MovingStep, frozen=True, tag="restart"):
     """The new label, empty for none; None keeps the current one."""
     program: str = ""
     """A built-in product or a name from `cluster.programs`; empty keeps the current one."""
+    address_of: str = ""
 
     @property
     def keeps_log(self) -> bool:

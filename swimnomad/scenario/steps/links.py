@@ -196,13 +196,13 @@ class LinkStep(NetworkFault, frozen=True):
 class ShareStep(LinkStep, frozen=True):
     """Base class for steps that affect packets at a given rate."""
 
-    SHORT: ClassVar[str] = "share"
+    SHORT: ClassVar[str] = "rate"
     VERB: ClassVar[str] = ""
-    share: Share = 0.1
+    rate: Share = 0.1
 
     def effect(self) -> str:
         """Return a description such as `corrupt 10% of UDP packets {}`."""
-        return f"{self.VERB} {write_share(self.share)} of UDP packets {{}}"
+        return f"{self.VERB} {write_share(self.rate)} of UDP packets {{}}"
 
 
 class LossStep(ShareStep, frozen=True, tag="loss"):
@@ -219,7 +219,7 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
     transport: Literal["udp", "tcp", "both"] = "udp"
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        yield from burst_problems(LinkFields(loss=self.share, burst=self.burst), key, "share")
+        yield from burst_problems(LinkFields(loss=self.rate, burst=self.burst), key, "rate")
         product = survey.cluster.definition
         if self.transport == "udp" and product.packets == "tcp":
             text = f"{product.title} sends no UDP packets; expected tcp or both"
@@ -235,21 +235,21 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
 
     def requirements(self) -> Iterator[Requirement]:
         yield from super().requirements()
-        if self.transport == "tcp" and self.share < 1:
+        if self.transport == "tcp" and self.rate < 1:
             yield "tcp-loss"
 
     def _loss(self, transport: Transport) -> LinkFault:
         if self.burst:
-            return LinkFault(transport=transport, burst=bursts(self.share, self.burst))
-        if transport == "tcp" and self.share == 1:  # No retransmission would ever get through.
+            return LinkFault(transport=transport, burst=bursts(self.rate, self.burst))
+        if transport == "tcp" and self.rate == 1:  # No retransmission would ever get through.
             return LinkFault(transport=transport, blocked=True)
-        return LinkFault(transport=transport, loss=self.share)
+        return LinkFault(transport=transport, loss=self.rate)
 
     def effect(self) -> str:
         """Describe the affected transports, since users often expect loss to affect TCP too."""
         packets = {"udp": "UDP packets (not TCP)", "tcp": "TCP packets (not UDP)"}
         what = packets.get(self.transport, "UDP and TCP packets")
-        return f"drop {write_share(self.share)} of {what} {{}}"
+        return f"drop {write_share(self.rate)} of {what} {{}}"
 
 
 class LatencyStep(LinkStep, frozen=True, tag="latency"):
@@ -295,7 +295,7 @@ class DuplicateStep(ShareStep, frozen=True, tag="duplicate"):
     VERB: ClassVar[str] = "duplicate"
 
     def fault(self) -> LinkFault:
-        return LinkFault(transport="udp", duplicate=self.share)
+        return LinkFault(transport="udp", duplicate=self.rate)
 
 
 class ReorderStep(ShareStep, frozen=True, tag="reorder"):
@@ -307,7 +307,7 @@ class ReorderStep(ShareStep, frozen=True, tag="reorder"):
     delay: Duration = 0.05
 
     def fault(self) -> LinkFault:
-        return LinkFault(transport="udp", reorder=self.share, reorder_delay=self.delay)
+        return LinkFault(transport="udp", reorder=self.rate, reorder_delay=self.delay)
 
 
 class CorruptStep(ShareStep, frozen=True, tag="corrupt"):
@@ -318,7 +318,7 @@ class CorruptStep(ShareStep, frozen=True, tag="corrupt"):
     VERB: ClassVar[str] = "corrupt"
 
     def fault(self) -> LinkFault:
-        return LinkFault(transport="udp", corrupt=self.share)
+        return LinkFault(transport="udp", corrupt=self.rate)
 
 
 class BlockStep(LinkStep, frozen=True, tag="block"):

@@ -41,8 +41,8 @@ class StepMethods(Generic[T]):
     def restart(
         self, target: Targets, *, data: Literal["same", "empty", "empty-log", "older"] = "same",
         address: Literal["same", "new"] = "same", join: bool = True, label: str | None = None,
-        program: str = "", overrides: Mapping[str, object] | None = None,
-        encrypt: bool | None = None, address_of: str = "", **options: Unpack[StepOptions]
+        program: str = "", address_of: str = "", overrides: Mapping[str, object] | None = None,
+        encrypt: bool | None = None, **options: Unpack[StepOptions]
     ) -> T:
         """Restarts dead nodes. A running or paused node is killed first.
 
@@ -61,7 +61,7 @@ class StepMethods(Generic[T]):
         """
         return self._step(StepSpec("restart", {
             "target": target, "data": data, "address": address, "join": join, "label": label,
-            "program": program, "overrides": overrides, "encrypt": encrypt, "address-of": address_of
+            "program": program, "address-of": address_of, "overrides": overrides, "encrypt": encrypt
         }, options))
 
     def join(self, target: Targets, *, to: Targets = (), **options: Unpack[StepOptions]) -> T:

@@ -147,7 +147,7 @@ def _queue_measures() -> Iterator[tuple[str, Measure]]:
             yield f"{name}_{field}", Measure(title, quantity, about, read, is_shown=False)
 
 
-_RELEASED: Mapping[str, Measure] = {
+_DEFINED: Mapping[str, Measure] = {
     "detection_p50_s": Measure(
         "detection by half",
         Quantity.SECONDS,
@@ -268,14 +268,12 @@ _RELEASED: Mapping[str, Measure] = {
         attrgetter("unknown"),
     ),
 }
-"""The released columns, whose order is fixed. Measures that are not figures are defined here."""
+"""The first columns. Measures that are not figures of a result are defined here."""
 MEASURES: Mapping[str, Measure] = {
-    **_RELEASED,
-    **{name: measure for name, measure in _every_figure() if name not in _RELEASED},
+    **_DEFINED,
+    **{name: measure for name, measure in _every_figure() if name not in _DEFINED},
 }
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
-APPENDED = tuple(MEASURES)[tuple(MEASURES).index(CONVERGENCE) :]
-"""The measures whose columns follow all that a summary row had in version 0.6.0."""
 
 
 _DISPLAY_FIRST = (

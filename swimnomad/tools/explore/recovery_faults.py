@@ -142,13 +142,13 @@ FAULTS: Mapping[str, Callable[[Draft], list[StepKind]]] = {
     "skew": _skew,
     "pause": _timed(nodes.PauseStep),
     "starve": _timed(machines.StarveStep, delay=(Latency("uniform", 0.001, 0.8),)),
-    "loss": _timed(links.LossStep, share=(0.1, 0.4), transport=("both",)),
+    "loss": _timed(links.LossStep, rate=(0.1, 0.4), transport=("both",)),
     "latency": _timed(
         links.LatencyStep, delay=tuple(Latency("constant", one) for one in (0.05, 0.4, 2.0))
     ),
     "block": _timed(links.BlockStep, transport=("tcp", "udp")),
-    "duplicate": _timed(links.DuplicateStep, share=(0.3,)),
-    "reorder": _timed(links.ReorderStep, share=(0.3,), delay=(2.0,)),
+    "duplicate": _timed(links.DuplicateStep, rate=(0.3,)),
+    "reorder": _timed(links.ReorderStep, rate=(0.3,), delay=(2.0,)),
 }
 """The generator of each kind of fault, except for the variants of `restart`."""
 

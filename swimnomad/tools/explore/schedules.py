@@ -143,12 +143,12 @@ def _at_running(make: Callable[[ScheduleDraft, Targets], StepKind]) -> Draw:
 
 def _on_links(kind: type[links.ShareStep]) -> Draw:
     """Return a generator of steps that affect a fraction of UDP packets."""
-    return lambda draft: kind(*draft.where(), share=draft.share())
+    return lambda draft: kind(*draft.where(), rate=draft.share())
 
 
 def _loss(draft: ScheduleDraft) -> StepKind:
     transport: Literal["udp", "both"] = "udp" if draft.packets == "udp" else "both"
-    return links.LossStep(*draft.where(), share=draft.share(), transport=transport)
+    return links.LossStep(*draft.where(), rate=draft.share(), transport=transport)
 
 
 def _restart(draft: ScheduleDraft) -> StepKind | None:
@@ -206,7 +206,7 @@ def _latency(draft: ScheduleDraft) -> StepKind | None:
 
 
 def _reorder(draft: ScheduleDraft) -> StepKind | None:
-    return links.ReorderStep(*draft.where(), share=draft.share(), delay=draft.delay())
+    return links.ReorderStep(*draft.where(), rate=draft.share(), delay=draft.delay())
 
 
 def _block(draft: ScheduleDraft) -> StepKind | None:

@@ -289,10 +289,10 @@ def _plainer_args(args: Value) -> Iterator[Value]:
         is_drawn = field.name in ("by", "to") or isinstance(args, EventStep)
         if field.default is not msgspec.NODEFAULT and value != field.default and not is_drawn:
             yield replace(args, **{field.name: field.default})
-        if field.name == "share":
+        if field.name == "rate":
             for share in SHARES:
                 if value not in SHARES[: SHARES.index(share) + 1]:
-                    yield replace(args, share=share)
+                    yield replace(args, rate=share)
         elif field.name == "lasting" and value and value != math.ceil(value):
             yield replace(args, lasting=float(math.ceil(value)))
         elif field.name == "delay":

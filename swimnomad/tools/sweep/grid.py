@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from functools import partial
 from itertools import pairwise, product
 from math import prod
@@ -30,7 +29,7 @@ from swimnomad.scenario.files.network_file import network_tree
 from swimnomad.scenario.files.reading import TRACES, show
 from swimnomad.scenario.files.validate_form import TOP_KEYS, accepts_true
 from swimnomad.scenario.spec.cluster import Adaptation, NetworkSpec, ScenarioCluster
-from swimnomad.scenario.spec.problem import STANDARD_KEYS, fields_of
+from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import comma_advice, duration_seconds
@@ -45,7 +44,7 @@ COMBINATIONS_MAX = 10_000
 NODES_KEY, PRODUCT_KEY = "cluster.nodes", "cluster.product"
 _KEY = re.compile(r"[^\s.\[\]]+(\[\d{1,6}\])*(\.[^\s.\[\]]+(\[\d{1,6}\])*)*")
 _PART = re.compile(r"\[(\d+)\]|([^.\[\]]+)")
-_CONDITION = re.compile(r"cluster\.(nodes|clients)|.*\.loss(\.rate|\.share)?")
+_CONDITION = re.compile(r"cluster\.(nodes|clients)|.*\.loss(\.rate)?")
 _OPENING, _CLOSING = "[{", "]}"
 _MARK = yaml.Mark("", 0, -1, 0, None, 0)
 """Source position of substituted values: line 0, which cannot occur in a file."""
@@ -81,13 +80,6 @@ class Setting(Value, frozen=True):
     def is_condition(self) -> bool:
         """Whether it is a size or a loss rate, which a cluster has rather than chooses."""
         return _CONDITION.fullmatch(self.key) is not None and self.numbers is not None
-
-
-class StrictSetting(Setting, frozen=True):
-    """A size or product that is refused if the scenario's `adapt` section excludes it.
-
-    With a plain `Setting`, the file then runs as it is written, as it did in version 0.6.0.
-    """
 
 
 def _number(text: str) -> float | None:
@@ -169,18 +161,8 @@ class Grid:
         try:
             root, notes = self._adapted(self._adaptation, remaining)
         except UsageError as error:
-            refusal = UsageError(f"{self.path.stem} with {self.describe(values)}: {error}")
-            reason = str(error)
-        else:
-            try:
-                return self._changed(root, remaining, values, notes)
-            except UsageError as error:
-                refusal, reason = error, "the other settings fit it only as it is written"
-        if not any(isinstance(setting, StrictSetting) for setting in self.settings):
-            with suppress(UsageError):
-                note = f"The file was not adapted: {reason}."
-                return self._changed(self._root, changes, values, [note])
-        raise refusal
+            raise UsageError(f"{self.path.stem} with {self.describe(values)}: {error}") from None
+        return self._changed(root, remaining, values, notes)
 
     def _changed(
         self,
@@ -394,9 +376,8 @@ def _replaced(
     below = f"{at}.{part}" if at else part
     pairs = _pairs(node, part, at)
     for place, (name, old) in enumerate(pairs):
-        if isinstance(name, yaml.ScalarNode) and _standard(name.value) == _standard(part):
-            key = name if name.value == part else _key_node(part)
-            pairs[place] = key, _replaced(old, rest, value, below)
+        if isinstance(name, yaml.ScalarNode) and name.value == part:
+            pairs[place] = name, _replaced(old, rest, value, below)
             break
     else:
         pairs.append((_key_node(part), _replaced(None, rest, value, below)))
@@ -411,10 +392,6 @@ def _without_timings(root: yaml.MappingNode) -> yaml.MappingNode:
     changed = _replaced(root, ["cluster"], section, "")
     assert isinstance(changed, yaml.MappingNode)
     return changed
-
-
-def _standard(key: str) -> str:
-    return STANDARD_KEYS.get(key, key)
 
 
 def _with_network(root: yaml.Node, directory: Path) -> yaml.Node:

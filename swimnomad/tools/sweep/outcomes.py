@@ -24,7 +24,6 @@ from swimnomad.scenario.results.result import (
 )
 from swimnomad.tools.batch.harm import Standing, rank
 from swimnomad.tools.batch.measures import (
-    APPENDED,
     DETECTION,
     FLAPS,
     LEADERLESS,
@@ -415,8 +414,4 @@ def summary_rows(table: SweepTable) -> Iterator[Mapping[str, CellValue]]:
             row[f"{name}_low"], row[f"{name}_high"] = _finite(found.low), _finite(found.high)
         worst = {f"{name}_worst": _finite(value) for name, value in one.worst.items()}
         row |= {"slowest_seed": one.slowest_seed, "rank": one.rank, **worst}
-        for name in APPENDED:  # Readers may rely on the positions of the earlier columns.
-            for column in (name, f"{name}_low", f"{name}_high", f"{name}_worst"):
-                if column in row:
-                    row[column] = row.pop(column)
         yield row

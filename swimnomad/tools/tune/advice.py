@@ -72,7 +72,7 @@ class Advice(Value, frozen=True):
     """
 
     profile: Profile
-    targets: Targets = msgspec.field(name="wishes")  # the released JSON key
+    targets: Targets
     options: tuple[Option, ...]
     notes: tuple[str, ...]
     runs: int
@@ -203,8 +203,8 @@ def _unknown_targets(scorecard: Scorecard, search: SettingsSearch) -> dict[str, 
         for target in (*scorecard.ratios(), *([FLAPS] if targets.scenario else [])):
             reasons[target] = "Whether the targets are met is unknown, because runs are missing."
     is_unconfirmed = not targets.is_observed_enough or _is_scaled_down(scorecard, search)
-    if targets.false_verdicts and is_unconfirmed:
-        reasons["false-verdicts"] = "The false positive target is unknown; the notes say why."
+    if targets.false_positives and is_unconfirmed:
+        reasons["false-positives"] = "The false positive target is unknown; the notes say why."
     if targets.bandwidth and product.app_gossip:
         reasons["bandwidth"] = (
             f"The bandwidth target is unknown: {product.title} also gossips {product.app_gossip},"
@@ -259,8 +259,8 @@ def _about_observation(targets: Targets, figures: Figures) -> Iterator[str]:
             yield f"{start}, which {allows}; the bound includes them."
             return
         yield f"{start}, which cannot support a monthly figure: it {allows}."
-        if targets.false_verdicts:
-            days = 3 / (UNSEEN_FRACTION_MAX * targets.false_verdicts) / PERIODS["day"]
+        if targets.false_positives:
+            days = 3 / (UNSEEN_FRACTION_MAX * targets.false_positives) / PERIODS["day"]
             needed = plural(math.ceil(days), "day")
             yield f"Confirming the false positive target takes a measurement of at least {needed}."
         described = (figures.false_positives_max - targets.unseen_rate) * MONTH

@@ -25,7 +25,7 @@ from swimnomad.tools.tune.trials import longest_outage
 
 MISSES = {
     "detect-within": "detection is too slow",
-    "false-verdicts": "false positives may exceed the target",
+    "false-positives": "false positives may exceed the target",
     "bandwidth": "traffic is too high",
     FLAPS: "live nodes flap",
     LEADER_CHANGES: "the leader changes",
@@ -123,7 +123,7 @@ def _no_solution(search: SettingsSearch, name: str) -> Iterator[str]:
     yield f"With the {name}, {listed([MISSES[one] for one in current.unmet])}."
     if CHECKS in current.unmet:
         yield from _failures(current, f"the {name}")
-    if "false-verdicts" in current.unmet and not current.figures().failed_trials:
+    if "false-positives" in current.unmet and not current.figures().failed_trials:
         yield "The false positive target may be met, but the trials cannot confirm it."
     if search.state != "complete":
         return
@@ -131,7 +131,7 @@ def _no_solution(search: SettingsSearch, name: str) -> Iterator[str]:
     for target, effect in (
         (FLAPS, "the flaps"),
         (LEADER_CHANGES, "the elections"),
-        ("false-verdicts", "enough false positives"),
+        ("false-positives", "enough false positives"),
     ):
         is_unavoidable = tried and all(target in one.unmet for one in tried)
         if is_unavoidable and (faults := _faults(tried, target)):
@@ -182,7 +182,7 @@ def _side_effects(current: Scorecard, best: Scorecard) -> Iterator[tuple[float, 
     if later := best.timings.heartbeat_grace - current.timings.heartbeat_grace:
         factor = best.timings.heartbeat_grace / current.timings.heartbeat_grace
         yield factor, f"A dead client is marked down {later:g} s later."
-    is_unlimited = targets.false_verdicts is None and targets.scenario is None
+    is_unlimited = targets.false_positives is None and targets.scenario is None
     if is_unlimited and new.failed_trials and new.false_positives > old.false_positives:
         factor = new.false_positives / old.false_positives if old.false_positives else math.inf
         text = f"False positives rise to about {rounded(new.false_positives * MONTH)} a month;"

@@ -34,10 +34,10 @@ def check_possible(targets: Targets) -> None:
             f" the fastest settings (probe_interval {interval:g} s, suspicion_mult {mult:g}) need"
             f" {least:.2g} s"
         )
-    if targets.false_verdicts is None:
+    if targets.false_positives is None:
         return
     rate = stalls_like_crashes(targets, wanted)
-    if rate > targets.false_verdicts:
+    if rate > targets.false_positives:
         raise UsageError(
             f"detect-within and false-positives conflict: a stall longer than {wanted:g} s is"
             f" indistinguishable from a crash, and occurs {rounded(rate * MONTH)} times per month"

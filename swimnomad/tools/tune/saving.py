@@ -94,7 +94,7 @@ def _with_targets(
     steps, expect = list(scenario.steps), list(scenario.expect)
     if targets.detect_within:
         expect = [replace(one, within=one.within and targets.detect_within) for one in expect]
-    if "false-verdicts" in current.unmet:
+    if "false-positives" in current.unmet:
         expect.append(Expectation(FlapsCheck()))
     if "bandwidth" in current.unmet and targets.bandwidth:
         # The check is about the busiest node, and the target about the mean.

@@ -24,7 +24,7 @@ FLAPS, LEADER_CHANGES, CLIENTS_DOWN, STEPS = "flaps", "leader-changes", "clients
 """The names of a scenario's targets. The last is missed if most runs end early at a failed step."""
 CHECKS = "checks"
 """The target that is missed if one of the scenario's checks fails in any run."""
-INSTABILITY = frozenset({"false-verdicts", FLAPS, LEADER_CHANGES, CLIENTS_DOWN})
+INSTABILITY = frozenset({"false-positives", FLAPS, LEADER_CHANGES, CLIENTS_DOWN})
 """The targets that are missed because the settings tolerate too little."""
 
 
@@ -61,8 +61,8 @@ class Figures(Value, frozen=True):
     """
 
     detection: float
-    false_positives: float = msgspec.field(name="verdicts")  # the released JSON keys
-    false_positives_max: float = msgspec.field(name="verdicts_most")
+    false_positives: float
+    false_positives_max: float
     is_counted: bool
     bandwidth: float
     crashes: int
@@ -148,10 +148,10 @@ class Scorecard:
     def ratios(self) -> dict[str, float]:
         """Return each simulated figure divided by its target; above 1, the target is missed."""
         targets = self.targets
-        rate = targets.false_verdicts and targets.simulated_rate
+        rate = targets.false_positives and targets.simulated_rate
         pairs = {
             "detect-within": (self.detection, targets.detect_within),
-            "false-verdicts": (math.fsum(self.bounds().values()), rate),
+            "false-positives": (math.fsum(self.bounds().values()), rate),
             "bandwidth": (self.bandwidth or 0.0, targets.bandwidth),
         }
         return {name: found / target for name, (found, target) in pairs.items() if target}
@@ -181,7 +181,7 @@ class Scorecard:
     @property
     def missed(self) -> set[str]:
         """The unmet targets that more trials would not confirm."""
-        return {name for name in self.unmet if name != "false-verdicts" or self.is_flapping}
+        return {name for name in self.unmet if name != "false-positives" or self.is_flapping}
 
     @property
     def instability(self) -> float:

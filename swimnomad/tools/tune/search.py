@@ -59,7 +59,7 @@ The rest is for the longest pause and stall."""
 CLEAR_ROUNDS = 3
 """Margin in probe intervals above which half of the crashes confirm a detection target. With each
 interval, it is e times rarer that no member has probed the crashed one."""
-GOSSIP_TARGETS = frozenset({"detect-within", "bandwidth", "false-verdicts", FLAPS, STEPS, CHECKS})
+GOSSIP_TARGETS = frozenset({"detect-within", "bandwidth", "false-positives", FLAPS, STEPS, CHECKS})
 RAFT_TARGETS = frozenset({LEADER_CHANGES, STEPS, CHECKS})
 CLIENT_TARGETS = frozenset({CLIENTS_DOWN, STEPS, CHECKS})
 STAGES_MAX = 5
@@ -330,7 +330,7 @@ class SettingsSearch:
         self._add_runs(scorecard, effort.trials, wanted or INSTABILITY)
         while more := self._more_trials(scorecard, is_shown=not wanted):
             self._add_trials(scorecard, more)
-        scorecard.is_flapping = "false-verdicts" in scorecard.unmet
+        scorecard.is_flapping = "false-positives" in scorecard.unmet
         scorecard.is_complete |= not wanted
 
     def _add_runs(self, scorecard: Scorecard, total: int, wanted: Collection[str]) -> None:
@@ -394,7 +394,7 @@ class SettingsSearch:
         wanted = self.targets.simulated_rate
         if math.fsum(bounds.values()) <= wanted:
             return {}
-        if self.targets.false_verdicts is None or self._is_hopeless(scorecard):
+        if self.targets.false_positives is None or self._is_hopeless(scorecard):
             # More trials decide nothing, but a shown bound should not be far above the truth.
             if not is_shown:
                 return {}
@@ -412,7 +412,7 @@ class SettingsSearch:
 
     def _is_hopeless(self, scorecard: Scorecard) -> bool:
         """Return whether even the maximum number of trials is unlikely to meet the target."""
-        if self.targets.false_verdicts is None:
+        if self.targets.false_positives is None:
             return False
         total = 0.0
         for cause, results in scorecard.results.items():

@@ -39,7 +39,7 @@ def _settings(one: Option, targets: Targets, changed: set[str]) -> dict[str, str
 
 
 def _wanted(targets: Targets) -> dict[str, str]:
-    within, rate, bandwidth = targets.detect_within, targets.false_verdicts, targets.bandwidth
+    within, rate, bandwidth = targets.detect_within, targets.false_positives, targets.bandwidth
     return {
         "slowest detection": "any" if within is None else f"{within:g} s",
         "false positives/month": "any" if rate is None else f"{rounded(rate * MONTH)}",
@@ -61,7 +61,7 @@ def _figures(one: Option, targets: Targets) -> dict[str, str]:
         rate = false_positives_text(figures)
         has_bursts = any(fields.burst for fields in (network, *network.links))
         rate += size if has_bursts or any(spec.of == "all" for spec in network.stalls) else ""
-        cells["false positives/month"] = _marked(rate, "false-verdicts" in one.unmet)
+        cells["false positives/month"] = _marked(rate, "false-positives" in one.unmet)
     else:
         cells["flaps/run"] = _mean(figures.flaps)
     if targets.has_servers:

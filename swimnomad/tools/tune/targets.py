@@ -69,7 +69,7 @@ class Targets(Value, frozen=True):
         members: Cluster size.
         network: The network description.
         detect_within: Target p99 time for all members to detect a crash, in seconds.
-        false_verdicts: Maximum false positives per second.
+        false_positives: Maximum false positives per second.
         bandwidth: Maximum idle traffic per member, in bytes per second.
         profile: The product's current timing profile.
         product: The name of the product.
@@ -84,7 +84,7 @@ class Targets(Value, frozen=True):
     members: int
     network: NetworkSpec = NetworkSpec()
     detect_within: float | None = None
-    false_verdicts: float | None = None
+    false_positives: float | None = None
     bandwidth: float | None = None
     profile: Profile = "lan"
     product: str = "consul"
@@ -130,7 +130,7 @@ class Targets(Value, frozen=True):
     @property
     def has_target(self) -> bool:
         """Whether there is anything to search for."""
-        return bool(self.detect_within or self.false_verdicts or self.bandwidth or self.scenario)
+        return bool(self.detect_within or self.false_positives or self.bandwidth or self.scenario)
 
     @property
     def unseen_rate(self) -> float:
@@ -143,7 +143,7 @@ class Targets(Value, frozen=True):
         """Whether the measurement of the network, if any, can support the false positive target."""
         if self.network.observed is None:
             return True
-        return 0 < self.unseen_rate <= UNSEEN_FRACTION_MAX * (self.false_verdicts or 1 / MONTH)
+        return 0 < self.unseen_rate <= UNSEEN_FRACTION_MAX * (self.false_positives or 1 / MONTH)
 
     @property
     def simulated_rate(self) -> float:
@@ -151,7 +151,7 @@ class Targets(Value, frozen=True):
 
         Without a target, one a month determines how rare a disturbance is still simulated.
         """
-        rate = self.false_verdicts or 1 / MONTH
+        rate = self.false_positives or 1 / MONTH
         return rate - self.unseen_rate if self.is_observed_enough else rate
 
     def timings_of(self, profile: Profile) -> Timings:
@@ -252,7 +252,7 @@ _KEYS: Mapping[str, Callable[[_Source, yaml.Node, str], object]] = {
     "stalls": _Source.stalls,
     "network": _Source.network,
     "detect-within": lambda source, node, key: source.target(node, key, parse_duration),
-    "false-verdicts": lambda source, node, key: source.target(node, key, parse_rate),
+    "false-positives": lambda source, node, key: source.target(node, key, parse_rate),
     "bandwidth": lambda source, node, key: source.target(node, key, parse_bytes),
     "profile": lambda source, node, key: source.reader.read(node, Profile, key),
 }
@@ -260,21 +260,14 @@ _KEYS: Mapping[str, Callable[[_Source, yaml.Node, str], object]] = {
 KEYS = tuple(_KEYS)
 OF_NETWORK = ("latency", "loss", "stalls")
 """Common network properties that can be given without a full network description."""
-TARGETS = ("detect-within", "false-verdicts", "bandwidth")
-
-_RELEASED_KEY, _STANDARD_KEY = "false-verdicts", "false-positives"
-_OWN_KEYS = {*KEYS, _STANDARD_KEY}
-
-
-def display_name(key: str) -> str:
-    """Return a key's display name. JSON output keeps the original name for compatibility."""
-    return _STANDARD_KEY if key == _RELEASED_KEY else key
+TARGETS = ("detect-within", "false-positives", "bandwidth")
+_SAVED_KEYS = {"false-verdicts": "false-positives"}
+"""The keys that saved files may have in place of today's."""
 
 
 def read_targets(
     path: Path | None,
     options: Mapping[str, str],
-    default_product: str = "consul",
     scenario: Path | None = None,
     like: Likeness | None = None,
 ) -> Targets:
@@ -283,7 +276,6 @@ def read_targets(
     Args:
         path: A YAML file with the keys in `KEYS`, a product's configuration, or None.
         options: Command-line values by option name, without the dashes. They override the file.
-        default_product: The product if neither `product` nor `current` is given.
         scenario: A scenario file with the product, the cluster, the network and the faults.
         like: The running cluster that replaces that of the scenario.
 
@@ -323,7 +315,7 @@ def read_targets(
         if not any(key in found for key in TARGETS):
             flags = "--detect-within, --false-positives or --bandwidth"
             raise UsageError(f"no target given; use {flags}")
-        current = _defaults(product_named(default_product), profile or base_for(network))
+        current = _defaults(product_named("consul"), profile or base_for(network))
         baseline = f"profile {current.profile}"
     notes = list(current.notes)
     if "members" not in found:
@@ -368,7 +360,7 @@ def _for_scenario(path: Path, found: dict[str, Any], like: Likeness | None) -> T
         current = _configured(found["current"], cluster.definition, None)
         settings, profile = settings | current.settings, current.profile
         notes += current.notes
-    if "false-verdicts" in found:
+    if "false-positives" in found:
         notes.append(
             "The false positive rate was not used, because a scenario does not say how often its"
             " faults occur. The target is no flap in any run."
@@ -449,25 +441,24 @@ def _is_configuration(path: Path) -> bool:
         raise UsageError(f"{path} is a scenario; pass it with --scenario")
     if "observed" in keys:
         raise UsageError(f"{path} is a measured network; pass it with --network")
-    return not {key.replace("_", "-") for key in keys - {"profile"}} & _OWN_KEYS
+    return not {key.replace("_", "-") for key in keys - {"profile"}} & {*KEYS, *_SAVED_KEYS}
 
 
 def _from_file(path: Path) -> dict[str, Any]:
     source = _Source(Reader(str(path), path.parent), path.parent)
     found: dict[str, Any] = {}
     for key, node in source.reader.pairs(read_tree(path), "").items():
-        name = _RELEASED_KEY if key == _STANDARD_KEY else key
+        name = _SAVED_KEYS.get(key, key)
         if name not in _KEYS:
-            known = [display_name(one) for one in _KEYS]
-            source.reader.fail(node, key, f"unknown key; expected one of {choices(key, known)}")
+            source.reader.fail(node, key, f"unknown key; expected one of {choices(key, KEYS)}")
         if name in found:
-            source.reader.fail(node, key, f"{_RELEASED_KEY} is an alias of {_STANDARD_KEY}")
+            source.reader.fail(node, key, f"{name} is set twice")
         found[name] = _KEYS[name](source, node, key)
     return found
 
 
 def _from_option(key: str, text: str) -> object:
-    name, flag = "option", f"--{display_name(key)}"
+    name, flag = "option", f"--{key}"
     try:
         root = compose(f"{key}: {text}".encode(errors="surrogatepass"), name)
         source = _Source(Reader(name, Path()), Path())

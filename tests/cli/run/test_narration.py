@@ -1,4 +1,4 @@
-"""Events printed during a run: `run --tell`, and the scenario of `swimnomad demo`."""
+"""Events printed during a run: `run --narrate`, and the scenario of `swimnomad demo`."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def screen(width: int = 80) -> tuple[Console, io.StringIO]:
 
 def told(swimnomad: CommandLine, *words: str) -> list[str]:
     """Return a run's output lines, without timestamps or the report."""
-    outcome = swimnomad("run", *words, "--tell")
+    outcome = swimnomad("run", *words, "--narrate")
     assert outcome.status == 0, outcome
     return [line[10:] for line in outcome.out.splitlines() if line[6:10] == " s  "]
 
@@ -150,7 +150,9 @@ def test_failed_step_is_not_narrated_as_done() -> None:
 def test_narration_requires_single_run_and_no_json_on_stdout(
     swimnomad: CommandLine, words: list[str]
 ) -> None:
-    swimnomad("run", "demo", "--tell", *words).assert_usage_error("--narrate requires a single run")
+    swimnomad("run", "demo", "--narrate", *words).assert_usage_error(
+        "--narrate requires a single run"
+    )
 
 
 @pytest.mark.parametrize("width", [60, 80])

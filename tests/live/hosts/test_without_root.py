@@ -86,7 +86,7 @@ def test_disabled_user_namespaces_produce_one_actionable_error():
     ("text", "error"),
     [
         ("steps: [{at: 1s, latency: 50ms}]", 'the step "latency" needs a TUN device.*modprobe'),
-        ("steps: [{at: 1s, loss: {share: 5%, burst: 3}}]", 'the step "loss" needs a TUN'),
+        ("steps: [{at: 1s, loss: {rate: 5%, burst: 3}}]", 'the step "loss" needs a TUN'),
         ("steps: [{at: 1s, stall: {for: 1s, packets: late}}]", 'the step "stall" needs a TUN'),
         ("steps: [{at: 1s, repeat: {times: 2, steps: [duplicate: 5%]}}]", '"duplicate" needs'),
         ("network: {latency: 5ms}", 'the "network" section needs a TUN'),

@@ -10,7 +10,7 @@ from swimnomad.scenario.files.shipped import find_scenario, library_folder, scen
 from swimnomad.scenario.files.with_app import with_app
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.spec.cluster import JOINS_SKIPPED
-from swimnomad.tools.sweep.grid import Grid, StrictSetting, parse_setting
+from swimnomad.tools.sweep.grid import Grid, parse_setting
 from tests.cli.cli_support import CommandLine
 
 NAMES = [name for name in scenario_names() if "/" not in name]
@@ -21,8 +21,8 @@ NEED = "this scenario needs|has no setting|is not a simulated setting|servers"
 
 
 def adapted(name, *settings):
-    strict = [StrictSetting(one.key, one.values) for one in map(parse_setting, settings)]
-    grid = Grid(find_scenario(name), strict)
+    parsed = list(map(parse_setting, settings))
+    grid = Grid(find_scenario(name), parsed)
     return grid.scenario(next(iter(grid)))
 
 
@@ -111,26 +111,11 @@ def test_refusal_says_what_the_scenario_needs(name, variant, need):
         adapted(name, setting_of(variant))
 
 
-def test_set_still_runs_a_size_that_the_scenario_excludes():
-    grid = Grid(find_scenario("recorded-transitions"), [parse_setting("cluster.nodes=5,1")])
-    scenario = grid.scenario(["5"])
-    assert scenario.cluster.nodes == 5
-    assert "not adapted: this scenario needs exactly 3 nodes" in scenario.notes[-1]
-    with pytest.raises(UsageError, match="needs exactly 3 nodes"):
-        grid.scenario(["1"])
-
-
 def test_file_without_adapt_keeps_its_limits_and_joins(tmp_path):
     path = tmp_path / "plain.yaml"
     path.write_text(find_scenario("kill-one").read_text().replace("adapt: {}\n", ""))
     scenario = Grid(path, [parse_setting("cluster.nodes=100")]).scenario(["100"])
     assert (scenario.expect[0].within, scenario.cluster.start) == (35, "empty")
-
-
-def test_set_still_accepts_the_node_names_of_the_unadapted_file():
-    settings = ("cluster.nodes=5", "steps[0].kill=node-3", "expect[0].transitions.of=node-3")
-    grid = Grid(find_scenario("cleanup"), [parse_setting(setting) for setting in settings])
-    assert grid.scenario(next(iter(grid))).steps[0].args.target == ("node-3",)
 
 
 def test_large_rollout_keeps_its_number_of_batches_and_says_so():

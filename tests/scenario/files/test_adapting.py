@@ -6,7 +6,7 @@ import pytest
 
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_text
-from swimnomad.tools.sweep.grid import Grid, StrictSetting
+from swimnomad.tools.sweep.grid import Grid, Setting
 
 
 @pytest.fixture
@@ -14,7 +14,7 @@ def adapted(tmp_path):
     def load(text, rules="{}", **cluster):
         path = tmp_path / "case.yaml"
         path.write_text(f"{{adapt: {rules}, {text}}}")
-        settings = [StrictSetting(f"cluster.{key}", (str(cluster[key]),)) for key in cluster]
+        settings = [Setting(f"cluster.{key}", (str(cluster[key]),)) for key in cluster]
         grid = Grid(path, settings)
         return grid.scenario(next(iter(grid)))
 

@@ -22,7 +22,7 @@ from swimnomad.scenario.run import NO_JOURNAL, run_scenario
         ("cluster: {product: nomad, clients: [node-6]}\nsteps: [start: 1]", ("node-7",)),
         ("steps: [start: '3']", ("3",)),
         ("steps: [start: {target: '3'}]", ("3",)),
-        ("cluster: {nodes: [1, 2]}\nsteps: [start: 3]", ("3",)),
+        ("cluster: {nodes: [1, 2]}\nsteps: [start: 1]", ("3",)),
     ],
 )
 def test_start_takes_a_number_of_nodes(text, names):
@@ -32,22 +32,14 @@ def test_start_takes_a_number_of_nodes(text, names):
 
 
 @pytest.mark.parametrize("rest", [", kill: 3]", "]\nexpect: [status: {of: 3, as: alive}]"])
-def test_started_number_is_a_name_if_the_file_refers_to_it(rest):
-    assert load_text(f"steps: [start: 3{rest}").steps[0].args.target == ("3",)
+def test_started_number_is_a_count_even_if_the_file_refers_to_it(rest):
+    with pytest.raises(ConfigError, match="3"):
+        load_text(f"steps: [start: 3{rest}")
 
 
-@pytest.mark.parametrize(
-    ("name", "rest"),
-    [
-        ("0", ""),
-        ("007", ""),
-        ("20240101", ", kill: 20240101"),
-        ("1", ", start: node-6"),
-        ("11", ", kill: '1*'"),
-    ],
-)
-def test_started_number_is_a_name_if_it_cannot_be_a_count(name, rest):
-    assert load_text(f"steps: [start: {name}{rest}]").steps[0].args.target == (name,)
+@pytest.mark.parametrize("name", ["0", "007"])
+def test_started_number_with_a_leading_zero_is_a_name(name):
+    assert load_text(f"steps: [start: {name}]").steps[0].args.target == (name,)
 
 
 def test_two_lists_are_the_sides_of_a_partition():

@@ -61,7 +61,7 @@ TIMED = "duration: 5s\n"
         ("steps:\n  - {timeout: 5s, heal: }\n" + EXPECT, 2, "requires a condition in `after`"),
         ("steps:\n  - kill: []\n" + EXPECT, 2, "kill.target: expected at least one node, got none"),
         (
-            "steps:\n  - loss: {share: 5%, peers: }\n" + EXPECT,
+            "steps:\n  - loss: {rate: 5%, peers: }\n" + EXPECT,
             2,
             "loss.peers: expected at least one node, got none",
         ),
@@ -159,9 +159,9 @@ TIMED = "duration: 5s\n"
             "expected 1 to 5 random nodes, got 'random 6'",
         ),
         (
-            "steps:\n  - loss: {share: 90%, burst: 2}\n" + EXPECT,
+            "steps:\n  - loss: {rate: 90%, burst: 2}\n" + EXPECT,
             2,
-            "steps[0].loss.share: must be above 0 and at most 0.6667 for bursts of 2, got 0.9",
+            "steps[0].loss.rate: must be above 0 and at most 0.6667 for bursts of 2, got 0.9",
         ),
     ],
 )
@@ -181,10 +181,10 @@ CPU_SHARES = "expected at least 0.1% and less than 100%"
     ("step", "key", "message"),
     [
         ("loss: 0%", "loss.rate", NO_SHARE),
-        ("loss: {share: 0, burst: 3}", "loss.share", NO_SHARE),
+        ("loss: {rate: 0, burst: 3}", "loss.rate", NO_SHARE),
         ("duplicate: 0%", "duplicate.rate", NO_SHARE),
         ("reorder: 0%", "reorder.rate", NO_SHARE),
-        ("corrupt: {share: 0%, target: node-2}", "corrupt.share", NO_SHARE),
+        ("corrupt: {rate: 0%, target: node-2}", "corrupt.rate", NO_SHARE),
         ("reorder: {delay: 0s}", "reorder.delay", NO_TIME),
         ("latency: 0s", "latency.delay", NO_TIME),
         ("starve: {target: node-1, delay: 0s}", "starve.delay", NO_TIME),

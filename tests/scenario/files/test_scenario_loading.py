@@ -122,7 +122,7 @@ expect:
     assert loss.after == Condition(StatusCheck(("node-1",), ("failed",)))
     assert loss.timeout == 60.0
     assert isinstance(loss.args, LossStep)
-    assert loss.args.share == 0.1
+    assert loss.args.rate == 0.1
     assert isinstance(repeat.args, RepeatStep)
     assert (repeat.args.times, repeat.args.every) == (2, 5.0)
     assert [step.after for step in repeat.args.steps] == [None, 0.2]

@@ -100,16 +100,13 @@ def test_pasted_text_syntax_errors_report_the_cause(text, cause):
     assert cause in errors_of(text)[0]
 
 
-def test_share_is_an_alias_of_rate():
+def test_saved_scenario_may_have_share_for_rate():
     text = "steps:\n  - loss: {%s, target: node-1}"
     scenario = load_text(text % "rate: 20%")
-    assert scenario.steps[0].args.share == 0.2
+    assert scenario.steps[0].args.rate == 0.2
     assert scenario == load_text(text % "share: 20%")
     assert "rate: 20%" in to_yaml(scenario)
     assert load_text(to_yaml(scenario)) == scenario
-    assert "share is an alias of rate" in errors_of(text % "rate: 2%, share: 3%")[0]
-    for key in ("rate", "share"):
-        assert places_of(text % f"{key}: 0%") == [f"s.yaml:2: steps[0].loss.{key}"]
 
 
 @pytest.mark.parametrize("in_file", ["10%", "{rate: 10%}", "{share: 10%}"])
@@ -118,7 +115,7 @@ def test_sweep_accepts_both_share_and_rate(tmp_path, in_file, key):
     path = tmp_path / "s.yaml"
     path.write_text(f"steps:\n  - loss: {in_file}\n")
     grid = Grid(path, [parse_setting(f"steps[0].loss.{key}=30%")])
-    assert grid.scenario(["30%"]).steps[0].args.share == 0.3
+    assert grid.scenario(["30%"]).steps[0].args.rate == 0.3
 
 
 def test_file_without_expect_runs_until_the_fault_is_detected():

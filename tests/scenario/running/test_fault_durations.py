@@ -15,11 +15,11 @@ from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 
 LINK_STEPS = {
     "partition": "{side: node-1, for: 10s}",
-    "loss": "{share: 50%, for: 10s}",
+    "loss": "{rate: 50%, for: 10s}",
     "latency": "{delay: 5ms, for: 10s}",
-    "duplicate": "{share: 50%, for: 10s}",
-    "reorder": "{share: 50%, for: 10s}",
-    "corrupt": "{share: 1%, for: 10s}",
+    "duplicate": "{rate: 50%, for: 10s}",
+    "reorder": "{rate: 50%, for: 10s}",
+    "corrupt": "{rate: 1%, for: 10s}",
     "block": "{target: node-1, transport: tcp, for: 10s}",
 }
 
@@ -55,7 +55,7 @@ def test_link_fault_expires_after_its_duration(word: str, tmp_path: Path) -> Non
 
 
 def test_run_continues_until_the_fault_ends() -> None:
-    result = run("steps: [{loss: {share: 1%, for: 7s}}]\nduration: 1s")
+    result = run("steps: [{loss: {rate: 1%, for: 7s}}]\nduration: 1s")
     assert result.cluster_seconds == pytest.approx(7.0, abs=0.1)
 
 
@@ -79,7 +79,7 @@ def test_fault_in_each_repeat_round_expires_independently(tmp_path: Path) -> Non
     faults = faults_of(
         """
 steps:
-  - {at: 5s, repeat: {times: 3, every: 4s, steps: [{loss: {share: 5%, target: node-1, for: 6s}}]}}
+  - {at: 5s, repeat: {times: 3, every: 4s, steps: [{loss: {rate: 5%, target: node-1, for: 6s}}]}}
 expect: [{agree: , at: 5s}]
 """,
         tmp_path,
@@ -93,7 +93,7 @@ def test_heal_ends_all_rounds_of_its_step(tmp_path: Path) -> None:
         """
 steps:
   - at: 5s
-    repeat: {times: 3, every: 1s, steps: [{loss: {share: 5%, target: node-1, for: 1m}, id: storm}]}
+    repeat: {times: 3, every: 1s, steps: [{loss: {rate: 5%, target: node-1, for: 1m}, id: storm}]}
   - {at: 10s, heal: storm}
 expect: [{agree: , at: 5s}]
 """,

@@ -132,7 +132,7 @@ def test_traffic_matches_exact_simulator() -> None:
         ("steps", "repeat: {times: 1, steps: [prune: node-1]}", "repeat.steps[0].prune: not"),
         ("steps", "restart: {target: node-1, address: new}", "steps[0].restart.address: not"),
         ("steps", "start: {target: 1, join: false}", "steps[0].start.join: not"),
-        ("steps", "loss: {share: 1%, burst: 3}", "steps[0].loss.burst: not"),
+        ("steps", "loss: {rate: 1%, burst: 3}", "steps[0].loss.burst: not"),
         ("expect", "invariants", "expect[0].invariants: not"),
     ],
 )

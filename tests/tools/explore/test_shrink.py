@@ -98,7 +98,7 @@ def test_invalid_candidate_scenario_is_discarded() -> None:
     shrinker = Shrinker(scenario, 1, outcome.failure, outcome.cluster_seconds)
     before = shrinker.shrunk.scenario
     for step in (
-        LossStep(share=0.0),
+        LossStep(rate=0.0),
         StarveStep(("node-1",), Latency("constant", 0.0)),
         SkewStep(("node-1",)),
         HealStep(("gone",)),

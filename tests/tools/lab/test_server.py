@@ -260,7 +260,7 @@ async def test_steps_endpoint_lists_available_actions(lab: Lab, autojump_clock: 
     assert arguments["side"]["kind"] == "nodes"
     assert arguments["for"]["kind"] == "duration"
     arguments = {one["name"]: one for one in steps["loss"]["arguments"]}
-    assert (arguments["share"]["kind"], arguments["share"]["default"]) == ("share", "10%")
+    assert (arguments["rate"]["kind"], arguments["rate"]["default"]) == ("share", "10%")
     assert arguments["direction"]["choices"] == ["in", "out", "both"]
 
 

@@ -47,7 +47,7 @@ CUT = """
 cluster: {nodes: 4, start: converged, encrypt: true}
 steps:
   - {at: 1s, partition: {side: node-1, for: 10s}, id: cut}
-  - {at: 2s, loss: {share: 100%, target: node-2}, id: deaf}
+  - {at: 2s, loss: {rate: 100%, target: node-2}, id: deaf}
   - {at: 12s, heal: deaf}
   - {at: 13s, kill: node-4}
 expect:

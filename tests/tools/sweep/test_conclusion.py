@@ -195,7 +195,9 @@ def test_sweep_with_skip_idle_reports_the_skipped_time(swimnomad):
 
 def test_old_cached_results_are_not_read_as_zero_flaps(swimnomad, monkeypatch):
     Path("gc.yaml").write_text(GC_PAUSE.replace("times: 5", "times: 1").replace("s: 10", "s: 3"))
-    command = f"sweep gc.yaml --set {KEY}=2 --seeds 1..1 --jobs 1 --keep cache --json -".split()
+    command = (
+        f"sweep gc.yaml --set {KEY}=2 --seeds 1..1 --jobs 1 --cache-dir cache --json -".split()
+    )
     with monkeypatch.context() as older:
         older.setattr("swimnomad.tools.sweep.store.simulation_version", lambda: b"older")
         swimnomad(*command)

@@ -17,7 +17,7 @@ cluster: {nodes: 3, start: converged}
 network: {latency: 1ms}
 steps:
   - {at: 1s, kill: node-1, id: crash}
-  - {at: 20s, loss: {target: node-2, share: 10%}}
+  - {at: 20s, loss: {target: node-2, rate: 10%}}
   - heal
 expect: {detected: , within: 60s, of: crash}
 """
@@ -77,11 +77,11 @@ def test_shared_yaml_anchor_is_not_modified(tmp_path: Path) -> None:
     file = tmp_path / "lab.yaml"
     file.write_text(
         "cluster: {nodes: 4}\nsteps:\n"
-        "  - {at: 1s, loss: &bad {target: node-1, share: 5%}}\n  - {at: 9s, loss: *bad}\n"
+        "  - {at: 1s, loss: &bad {target: node-1, rate: 5%}}\n  - {at: 9s, loss: *bad}\n"
         "expect: converged\n"
     )
-    steps = grid(file, "steps[0].loss.share=50%").scenario(("50%",)).steps
-    assert [msgspec.to_builtins(step.args)["share"] for step in steps] == [0.5, 0.05]
+    steps = grid(file, "steps[0].loss.rate=50%").scenario(("50%",)).steps
+    assert [msgspec.to_builtins(step.args)["rate"] for step in steps] == [0.5, 0.05]
 
 
 @pytest.mark.parametrize(

@@ -37,8 +37,8 @@ def swimnomad(
 @pytest.mark.slow
 def test_table_is_independent_of_process_count(swimnomad: CommandLine) -> None:
     words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..7", "--json", "-")
-    one = swimnomad(*words, "--jobs", "1", "--keep", "one")
-    two = swimnomad(*words, "--jobs", "2", "--keep", "two")
+    one = swimnomad(*words, "--jobs", "1", "--cache-dir", "one")
+    two = swimnomad(*words, "--jobs", "2", "--cache-dir", "two")
     assert one.status == two.status == 0
     assert one.out == two.out
     first, second = one.json()["combinations"]
@@ -69,7 +69,7 @@ def test_interrupted_sweep_prints_partial_results_and_resumes(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..3", "--jobs", "1")
-    whole = swimnomad(*words, "--json", "-", "--keep", "other").out
+    whole = swimnomad(*words, "--json", "-", "--cache-dir", "other").out
     run_all, done = sweep_module.run_all, 0
 
     def interrupted(*args: object) -> object:
@@ -157,7 +157,7 @@ def test_usage_errors_are_reported_before_any_run(
     )
     swimnomad(*lab, "--set", PROBES, "--csv", "-", "--json", "-").assert_usage_error("--csv")
     swimnomad(*lab, "--set", PROBES, "--parquet", "-").assert_usage_error("--parquet")
-    swimnomad(*lab, "--set", PROBES, "--keep", "lab.yaml/x").assert_usage_error("as a cache")
+    swimnomad(*lab, "--set", PROBES, "--cache-dir", "lab.yaml/x").assert_usage_error("as a cache")
 
 
 def test_sweep_continues_if_the_cache_is_not_writable(
@@ -181,7 +181,7 @@ def test_a_full_cache_disk_causes_one_warning(swimnomad, monkeypatch, pages, see
         return database
 
     monkeypatch.setattr(sqlite3, "connect", connect_with_quota)
-    words = ("--set", PROBES, "--seeds", f"1..{seeds}", "--jobs", "1", "--keep", "full")
+    words = ("--set", PROBES, "--seeds", f"1..{seeds}", "--jobs", "1", "--cache-dir", "full")
     found = swimnomad("sweep", "lab.yaml", *words, "--each-run", "--csv", "-")
     assert found.status == 0
     assert len(list(csv.DictReader(io.StringIO(found.out)))) == 2 * seeds

@@ -91,7 +91,7 @@ def test_reports_of_the_slowest_runs_are_generated_once(
 ) -> None:
     monkeypatch.chdir(file.parent)
     swimnomad = CommandLine(capsys, monkeypatch)
-    words = ("sweep", "lab.yaml", "--seeds", "1..2", "--jobs", "1", "--keep", "kept")
+    words = ("sweep", "lab.yaml", "--seeds", "1..2", "--jobs", "1", "--cache-dir", "kept")
     words += ("--report", "out", "--json", "-", "--set")
     found = swimnomad(*words, "cluster.overrides.probe_interval=1s,2s").json()["combinations"]
     links = {

@@ -21,7 +21,7 @@ from swimnomad.tools.tune.trials import Trials
 
 INPUTS = Path(__file__).parent / "inputs"
 CONFIGURATIONS = Path(__file__).parents[2] / "products" / "inputs"
-MONTHLY = {"detect-within": "15s", "false-verdicts": "1/month"}
+MONTHLY = {"detect-within": "15s", "false-positives": "1/month"}
 SMALL = Effort(candidates=40, crashes=10, first_trials=6, trials=24, survival_trials=4)
 
 
@@ -36,7 +36,7 @@ def test_loss_burst_bound_covers_the_simulated_count() -> None:
     options = {"members": "3", "network": str(INPUTS / "bursty.yaml"), **MONTHLY}
     advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=0))
     figures = advice.recommended.figures
-    assert advice.recommended.unmet == ("false-verdicts",)
+    assert advice.recommended.unmet == ("false-positives",)
     # Simulating 24 hours with the LAN defaults gives 42 failure events, from about 17 bursts.
     assert figures.failure_events_max * PERIODS["day"] >= 42
     assert 5 < figures.false_positives_max * PERIODS["day"] < 20
@@ -59,7 +59,7 @@ def test_single_member_stalls_lead_to_more_tolerant_settings(name, current) -> N
     effort = Effort(candidates=12, crashes=10, first_trials=8, trials=160, survival_trials=1)
     advice = advised(INPUTS / f"{name}.yaml", options, effort)
     best, before = advice.options
-    assert (best.unmet, before.unmet) == ((), ("false-verdicts",))
+    assert (best.unmet, before.unmet) == ((), ("false-positives",))
     # A suspicion starts after a probe has failed, so one of 10 s outlasts a stall of 10 s.
     assert best.timings.suspicion_least(7) >= 10
 
@@ -68,7 +68,7 @@ def test_one_clean_hour_cannot_confirm_a_monthly_rate() -> None:
     network = Path(__file__).parents[1] / "measure" / "inputs" / "older-hour.yaml"
     advice = advised(None, {"members": "5", "network": str(network), **MONTHLY})
     best, notes = advice.recommended, " ".join(advice.notes)
-    assert best.unmet == ("false-verdicts",)
+    assert best.unmet == ("false-positives",)
     assert best.figures.false_positives_max * MONTH == pytest.approx(2190, rel=0.01)
     assert "cannot support a monthly figure: it allows about 2,190 stalls a month" in notes
     assert 3 <= best.figures.longest_stall <= 5
@@ -91,14 +91,14 @@ def test_configuration_without_targets_is_evaluated(name, product, detection) ->
 def test_alertmanager_trade_off_does_not_use_suspicion_multiplier() -> None:
     part = load_scenario(INPUTS / "alertmanager-part.yaml", "sim")
     options = {"members": "12", "latency": "1ms", "loss": "0.1%", "stalls": "5s/10m"}
-    options |= {"detect-within": "30s", "false-verdicts": "1/month", "product": "alertmanager"}
+    options |= {"detect-within": "30s", "false-positives": "1/month", "product": "alertmanager"}
     advice = advised(
         None, options, msgspec.structs.replace(SMALL, candidates=4, trials=40, survival_trials=1)
     )
     # There are too few trials to confirm the target of one false positive a month while also
     # meeting the detection target.
     assert advice.configuration == ""
-    (option,) = (one for one in advice.options[1:] if one.unmet == ("false-verdicts",))
+    (option,) = (one for one in advice.options[1:] if one.unmet == ("false-positives",))
     assert "suspicion_mult" not in option.timings.changes_from(advice.targets.current)
 
     def failing_seeds(scenario) -> Iterator[int]:

@@ -13,7 +13,12 @@ from tests.tools.tune.formula_engine import FormulaEngine
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("namespaces", "ip", "curl")]
 
-OPTIONS = {"members": "12", "stalls": "7s/10m", "detect-within": "40s", "false-verdicts": "1/month"}
+OPTIONS = {
+    "members": "12",
+    "stalls": "7s/10m",
+    "detect-within": "40s",
+    "false-positives": "1/month",
+}
 
 
 def advised(product):

@@ -29,7 +29,7 @@ def random_targets(seed, directory):
         return read_targets(None, options, scenario=path)
     stalls = f"{{for: {seconds}s, every: {rng.randint(2, 60)}m, of: {rng.choice(('one', 'all'))}}}"
     options |= {"product": product, "members": str(members), "stalls": stalls}
-    return read_targets(None, options | {"false-verdicts": f"1/{rng.choice(('hour', 'day'))}"})
+    return read_targets(None, options | {"false-positives": f"1/{rng.choice(('hour', 'day'))}"})
 
 
 def targeted_figures(option, targets):
@@ -37,7 +37,7 @@ def targeted_figures(option, targets):
     pairs = [
         (figures.detection, targets.detect_within),
         (figures.bandwidth, targets.bandwidth),
-        (figures.false_positives_max, targets.false_verdicts),
+        (figures.false_positives_max, targets.false_positives),
         (figures.flaps, targets.scenario),
     ]
     return [figure for figure, target in pairs if target]

@@ -19,7 +19,7 @@ from swimnomad.tools.tune.timings import Timings
 from swimnomad.tools.tune.tuning import find_settings
 from tests.tools.tune.formula_engine import FormulaEngine
 
-STALLS = {"members": "50", "latency": "2ms", "stalls": "7s/10m", "false-verdicts": "1/month"}
+STALLS = {"members": "50", "latency": "2ms", "stalls": "7s/10m", "false-positives": "1/month"}
 
 
 def targets_with(**options: str) -> Targets:
@@ -49,7 +49,7 @@ def test_search_finds_stall_tolerant_settings() -> None:
     assert (best.unmet, best.is_rough, advice.state) == ((), False, "complete")
     assert best.figures.detection < 20
     assert 7 < best.figures.longest_stall <= best.figures.longest_pause < 20
-    assert (usual.name, usual.unmet) == ("profile lan", ("false-verdicts",))
+    assert (usual.name, usual.unmet) == ("profile lan", ("false-positives",))
     assert usual.figures.longest_stall < 7
     assert advice.notes[0] == "The recommended settings meet all targets."
     assert [cell for cell in column(advice, "target").values() if cell] == [
@@ -150,19 +150,19 @@ def test_results_from_a_smaller_cluster_are_labelled(on: str, size: int) -> None
     assert bool(advice.recommended.unmet) == is_smaller
 
 
-@pytest.mark.parametrize(("days", "unmet"), [(30, ("false-verdicts",)), (300, ())])
+@pytest.mark.parametrize(("days", "unmet"), [(30, ("false-positives",)), (300, ())])
 def test_bound_accounts_for_unobserved_stalls(days, unmet) -> None:
     observed = f"{{for: {24 * days}h, unseen-stalls-every: {8 * days}h}}"
-    options = {"members": "5", "network": f"{{observed: {observed}}}", "false-verdicts": "1/month"}
+    options = {"members": "5", "network": f"{{observed: {observed}}}", "false-positives": "1/month"}
     best = find_settings(read_targets(None, options), FormulaEngine()).recommended
     assert best.figures.false_positives_max * MONTH == pytest.approx(3 * 30.44 / days, rel=0.01)
     assert best.unmet == unmet
 
 
 def test_measurement_without_stall_data_cannot_confirm_a_target() -> None:
-    options = {"members": "5", "network": "{observed: {for: 0s}}", "false-verdicts": "1/month"}
+    options = {"members": "5", "network": "{observed: {for: 0s}}", "false-positives": "1/month"}
     advice = find_settings(read_targets(None, options), FormulaEngine())
-    assert advice.recommended.unmet == ("false-verdicts",)
+    assert advice.recommended.unmet == ("false-positives",)
     assert "cannot show stalls" in " ".join(advice.notes)
 
 

@@ -22,13 +22,13 @@ def test_targets_are_read_from_options() -> None:
             "latency": "80ms",
             "loss": "1%",
             "stalls": "5s/10m",
-            "false-verdicts": "2/month",
+            "false-positives": "2/month",
             "bandwidth": "2kB",
         },
     )
     assert targets.members == 20
     assert targets.detect_within == 10
-    assert targets.false_verdicts == pytest.approx(2 / MONTH)
+    assert targets.false_positives == pytest.approx(2 / MONTH)
     assert targets.bandwidth == 2000
     assert targets.profile == "wan"  # selected for this latency
     assert targets.network.latency == Latency("constant", 0.08)
@@ -57,8 +57,8 @@ def test_options_override_the_file(tmp_path: Path) -> None:
         ({**TARGET, "stalls": "5s"}, "--stalls: expected DURATION/INTERVAL"),
         ({**TARGET, "stalls": "10m/5s"}, "less than the interval"),
         ({**TARGET, "stalls": "{for: 5s, evry: 1m}"}, "did you mean 'every'?"),
-        ({**TARGET, "false-verdicts": "1/mont"}, "did you mean 'month'?"),
-        ({**TARGET, "false-verdicts": "0/month"}, "no settings can guarantee zero"),
+        ({**TARGET, "false-positives": "1/mont"}, "did you mean 'month'?"),
+        ({**TARGET, "false-positives": "0/month"}, "no settings can guarantee zero"),
         ({**TARGET, "bandwidth": "2"}, "--bandwidth: expected a size or a rate"),
         ({**TARGET, "loss": "1%\nmembers: 7"}, "expected a single value"),
         ({**TARGET, "loss": "1%", "network": "data-centre"}, "loss and network cannot be combined"),
@@ -71,13 +71,13 @@ def test_invalid_options_are_rejected(options: dict[str, str], found: str) -> No
     assert "\n" not in str(refused.value)
 
 
-def test_false_positives_key_accepts_its_legacy_alias(tmp_path: Path) -> None:
+def test_saved_file_may_have_the_key_false_verdicts(tmp_path: Path) -> None:
     path = tmp_path / "targets.yaml"
     for key in ("false-positives", "false-verdicts"):
         path.write_text(f"members: 5\n{key}: 2/month\n")
-        assert read_targets(path, {}).false_verdicts == pytest.approx(2 / MONTH)
+        assert read_targets(path, {}).false_positives == pytest.approx(2 / MONTH)
     path.write_text("members: 5\nfalse-positives: 2/month\nfalse-verdicts: 1/month\n")
-    with pytest.raises(SwimnomadError, match="is an alias of false-positives"):
+    with pytest.raises(SwimnomadError, match="false-positives is set twice"):
         read_targets(path, {})
 
 
@@ -114,7 +114,7 @@ def test_file_errors_include_the_line_number(tmp_path: Path) -> None:
 def test_impossible_targets_are_rejected_before_any_run() -> None:
     with pytest.raises(UsageError, match="the fastest settings"):
         check_possible(read_targets(None, {"members": "200", "detect-within": "500ms"}))
-    stalls = {"stalls": "{for: 5s, every: 10m, of: one}", "false-verdicts": "1/month"}
+    stalls = {"stalls": "{for: 5s, every: 10m, of: one}", "false-positives": "1/month"}
     with pytest.raises(UsageError, match="indistinguishable from a crash"):
         check_possible(read_targets(None, {"members": "20", "detect-within": "4s", **stalls}))
     check_possible(read_targets(None, {"members": "20", "detect-within": "12s", **stalls}))

@@ -22,7 +22,7 @@ from tests.tools.tune.formula_engine import FormulaEngine
 
 CONSUL = Path(__file__).parents[2] / "products" / "inputs" / "consul.hcl"
 CRASH = Path(__file__).parent / "inputs" / "crash.yaml"
-ASKED = ("--members", "50", "--stalls", "7s/10m", "--false-verdicts", "1/month")
+ASKED = ("--members", "50", "--stalls", "7s/10m", "--false-positives", "1/month")
 
 
 @pytest.fixture
@@ -51,13 +51,12 @@ def assert_report_marks_both_settings(directory: Path) -> None:
 def test_output_has_configuration_and_runnable_scenarios(tune: CommandLine, tmp_path: Path) -> None:
     folder = tmp_path / "kept"
     outputs = ("--save", str(folder), "--report", str(tmp_path / "out"))
-    outcome = tune("tune", *ASKED, "--detect-within", "25s", "--format", "all", *outputs)
+    outcome = tune("tune", *ASKED, "--detect-within", "25s", *outputs)
     assert outcome.status == 0, outcome
     assert_report_marks_both_settings(tmp_path / "out")
     assert outcome.out.startswith("The recommended settings meet all targets.")
     assert "gossip_nodes" not in outcome.out
     assert "gossip_lan {" in outcome.out
-    assert "config.MemberlistConfig.SuspicionMult = " in outcome.out
     files = sorted(folder.iterdir())
     assert [file.name for file in files] == ["profile-lan.yaml", "recommended.yaml"]
     for file in files:
@@ -68,7 +67,7 @@ def test_output_has_configuration_and_runnable_scenarios(tune: CommandLine, tmp_
 def test_usage_errors_are_reported_before_any_run(tune: CommandLine) -> None:
     tune("tune", "--members", "50").assert_usage_error("no target given")
     tune("tune", *ASKED, "--network", "data-centre").assert_usage_error("cannot be combined")
-    tune("tune", *ASKED, "--fromat", "all").assert_usage_error("did you mean '--format'?")
+    tune("tune", *ASKED, "--prodcut", "loki").assert_usage_error("did you mean '--product'?")
 
 
 def test_current_settings_that_meet_the_targets_are_kept(tune: CommandLine) -> None:
@@ -92,7 +91,7 @@ def test_only_changes_to_the_current_settings_are_printed(tune: CommandLine, tmp
     answer = tune(*words, "--json", "-").json()
     assert (answer["keep"], list(answer["changes"])) == (False, ["suspicion_mult"])
     assert (answer["options"][0]["name"], answer["options"][0]["unmet"]) == ("recommended", [])
-    assert answer["wishes"]["members"] == 50
+    assert answer["targets"]["members"] == 50
 
 
 def test_no_changes_are_recommended_for_nomad(tune: CommandLine) -> None:
@@ -118,7 +117,6 @@ def test_bad_products_and_configurations_are_rejected(tune: CommandLine, tmp_pat
     tune("tune", "--product", "cosul").assert_usage_error("--product", "did you mean 'consul'?")
     tune("tune", str(path)).assert_usage_error("loki.yaml:2", "has no setting 'probe_interval'")
     tune("tune", str(CONSUL), "--product", "nomad").assert_usage_error("Nomad has no setting")
-    tune("tune", str(CONSUL), "--format", "serf").assert_usage_error("does not match the product")
     tune("tune", str(CONSUL), "--current", str(path)).assert_usage_error("not a targets file")
     tune("tune", "--current", str(tmp_path / "none.hcl")).assert_usage_error("none.hcl")
     tune("tune", "--product", "nomad", "--profile", "lan").assert_usage_error("no profile 'lan'")
@@ -144,7 +142,7 @@ def test_a_scenario_needs_no_other_options(tune: CommandLine, tmp_path) -> None:
     assert (saved.steps, saved.expect) == (given.steps, given.expect)
     assert saved.duration == given.duration + math.ceil(saved.cluster.bound(7).detection)
     answer = json.loads((tmp_path / "out.json").read_bytes())
-    assert (answer["wishes"]["scenario"], answer["wishes"]["members"]) == ("incident", 7)
+    assert (answer["targets"]["scenario"], answer["targets"]["members"]) == ("incident", 7)
     assert [one["figures"]["flaps"] for one in answer["options"]] == [0, 1]
 
 

@@ -21,7 +21,7 @@ const NETWORK = [
   { word: "partition", label: "Partition", key: "c", nodes: "side" },
   { word: "block", label: "Block UDP", key: "u", more: { transport: "udp" } },
   { word: "heal", label: "Heal all", key: "h", isGlobal: true },
-  { word: "loss", label: "Loss", key: "d", field: "share", value: 30, unit: "%" },
+  { word: "loss", label: "Loss", key: "d", field: "rate", value: 30, unit: "%" },
   { word: "latency", label: "Latency", key: "y", field: "delay", value: 200, unit: "ms" },
 ];
 const ACTIONS = [...PROCESS, ...NETWORK];

@@ -41,4 +41,3 @@ expect:
     of: exodus
   - false-positives: 0
     always: true
-duration: 60s

@@ -23,7 +23,6 @@ steps:
       steps:
         - replace: {target: each, how: leave, overlap: 10s}
     id: rollout
-duration: 90s
 expect:
   - {converged: true, within: 10s, of: rollout}
   - flaps: 0

@@ -41,7 +41,7 @@ def run_edited(name, old, new, on="sim", seed=1):
 def test_rtt_of_520_ms_exceeds_mimir_dial_timeout(on, product, connects):
     # Even if no connection succeeds in time, one run in five refutes all its suspicions.
     results = (run_edited("mimir-timeouts/slow.yaml", "mimir", product, on, n) for n in (1, 2, 3))
-    assert all(result.passed for result in results) == connects
+    assert all(result.false_positives == 0 for result in results) == connects
 
 
 def test_mimir_has_close_calls_under_10_percent_loss():

@@ -63,13 +63,10 @@ def test_fault_that_never_ends_has_no_recovery():
     assert result.headline == "No recovery from the kill of node-1 was seen."
 
 
-def test_drill_runs_on_the_model_without_costs():
-    assert (
-        run(
-            "nodes: 20, start: converged", "drill: true\nsteps: [kill: leader]", on="model"
-        ).fault_costs
-        == ()
-    )
+@pytest.mark.parametrize("on", ["sim", "model"])
+def test_drill_measures_the_detection_on_both_simulators(on):
+    result = run("nodes: 20, start: converged", "drill: true\nsteps: [kill: leader]", on=on)
+    assert [cost.detection_s for cost in result.fault_costs] == [result.detection.max_s]
 
 
 def test_written_drill_is_still_a_drill():

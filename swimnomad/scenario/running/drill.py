@@ -5,18 +5,19 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import reduce
 
 from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
 from swimnomad.products.program import OWN_AGENT
-from swimnomad.protocol.cluster_events import ViewChanged
 from swimnomad.protocol.cluster_views import RaftInfo
 from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.facts.history import AccessOutcome, TokenAnswer, TokenRequest
+from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.facts.tables import DEAD
+from swimnomad.scenario.facts.tables import Reports
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.results.result import FaultCost
 from swimnomad.scenario.running.checker import Checker
@@ -37,15 +38,15 @@ class _Trial:
     """The observations from one fault until the next."""
 
     word: str
-    running: list[str]
+    running: NodeSet
     leaders: dict[str, str]
     voters: dict[str, list[str]]
     gap_counts: dict[str, int]
     """The number of earlier leaderless periods, by Raft cluster like the two fields above."""
     nodes: tuple[str, ...] = ()
     fault: Fault | None = None
-    detected_at: dict[tuple[str, str], float] = field(default_factory=dict)
-    """The time of the first failure event, by observer and subject."""
+    reports: dict[str, Reports] = field(default_factory=dict)
+    """The failure events about each of the `nodes`."""
     voters_lost: set[str] = field(default_factory=set)
     recovered_at: float | None = None
 
@@ -55,11 +56,13 @@ class _Trial:
 
     def detection_time(self) -> float | None:
         """Return the seconds until all peers had detected the fault; None if some have not."""
-        peers = [name for name in self.running if name not in self.nodes]
-        pairs = [(peer, name) for peer in peers for name in self.nodes]
-        if not self.fault or not pairs or any(pair not in self.detected_at for pair in pairs):
-            return None
-        return round(max(self.detected_at[pair] for pair in pairs) - self.fault.start, 6)
+        peers, last = reduce(NodeSet.without, self.nodes, self.running), -math.inf
+        for name in self.nodes:
+            reports = self.reports.get(name)
+            if not (reports and (span := reports.span(name))) or peers - reports.observers(name):
+                return None
+            last = max(last, span.last)
+        return round(last - self.fault.start, 6) if self.fault and self.nodes and peers else None
 
 
 class _Writer:
@@ -121,7 +124,6 @@ class DrillRun(Run[B_co]):
         self._writer = _Writer(backend)
         self._why_no_writes = _why_no_writes(scenario)
         self.loop.before_poll = self._report_wait
-        stream.listen(ViewChanged, self._on_view)
 
     # --- steps ------------------------------------------------------------------------------------
 
@@ -149,7 +151,8 @@ class DrillRun(Run[B_co]):
             return await super()._execute(step, place)
         self._costs, leaders = self._all_costs(), self._leaders()
         gaps = {pool: len(region.gaps) for pool, region in self.facts.leadership.regions.items()}
-        trial = _Trial(step.word, self.facts.nodes.running, leaders, dict(self._voters), gaps)
+        running = self.facts.nodes.with_life("running")
+        trial = _Trial(step.word, running, leaders, dict(self._voters), gaps)
         self._trial, self._writer.longest_wait = trial, 0.0
         # The leaders are known. Asking for them again could time out on a busy machine.
         aliases = {f"leader {pool}": name for pool, name in leaders.items()}
@@ -157,6 +160,9 @@ class DrillRun(Run[B_co]):
             aliases["leader"] = next(iter(leaders.values()))
         trial.nodes = await super()._execute(with_aliases(step, aliases), place)
         trial.fault = self.log.executed[-1].fault
+        for outage in self.facts.detection.ongoing():
+            if outage.place == place:
+                trial.reports |= dict.fromkeys(outage.subjects, outage.failed)
         return trial.nodes
 
     async def wait_for_recovery(self) -> None:
@@ -194,10 +200,6 @@ class DrillRun(Run[B_co]):
             await self.wait_until(self.backend.now + POLL)
 
     # --- measuring --------------------------------------------------------------------------------
-
-    def _on_view(self, event: ViewChanged) -> None:
-        if self._trial and event.seen in DEAD:
-            self._trial.detected_at.setdefault((event.observer, event.subject), event.time)
 
     def _leaders(self) -> dict[str, str]:
         regions = self.facts.leadership.regions

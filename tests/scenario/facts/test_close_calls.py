@@ -62,7 +62,7 @@ def test_refutation_after_the_deadline_has_zero_time_left(feed) -> None:
 
 
 def outcome(**fields: object) -> Result:
-    result = Result("lab", "sim", 1, True, (), 0.1, 30.0, 5, None, detection_of([]), 0, None, None)
+    result = Result("lab", "sim", 1, True, (), 0.1, 30.0, 5, None, detection_of({}), 0, None, None)
     return msgspec.structs.replace(result, **fields)
 
 

@@ -10,7 +10,7 @@ from swimnomad.tools.tune.simulation import Trial, run_trial
 from tests.scenario.gossip.runs import converged, run, scenario_text, text_of
 
 # The partitioned node hears no announcement.
-MISSED_BY_ONE = ("at: 1s, partition: {side: node-5, for: 20s}", "at: 1s, leave: node-1")
+MISSED_BY_ONE = ("at: 1s, partition: {side: node-5, for: 1m}", "at: 1s, leave: node-1")
 MASS_LEAVE = converged(300, "consul"), "at: 1s, leave: random 100"
 
 

@@ -38,7 +38,7 @@ def result(
         cluster_seconds=30.0,
         nodes=5,
         journal_sha256=None,
-        detection=detection_of([] if last is None else [last]),
+        detection=detection_of({} if last is None else {last: 1}),
         false_positives=false_positives,
         messages=None,
         bytes=None,

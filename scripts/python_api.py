@@ -23,9 +23,8 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.writing import written_value
-from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
 from swimnomad.scenario.spec.problem import fields_of
-from swimnomad.scenario.spec.targets import TARGET_FIELDS
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, StepKind, TimedStep
 from swimnomad.scripting.arguments import StepOptions, python_name, python_text
@@ -83,6 +82,7 @@ MARKED = {
     "selection": "int | str | Sequence[str]",
     "settings": "Mapping[str, object]",
     "product": "str",
+    "target": "str",
 }
 """The Python type for each marker of `scenario/spec/quantities.py`."""
 DEPENDS_ON_PRODUCT = {("loss", "transport")}
@@ -122,9 +122,7 @@ def annotation(hint: Any) -> str:  # noqa: ANN401 - a type
 
 def parameter(name: str, field: msgspec.structs.FieldInfo, hint: Any) -> str:  # noqa: ANN401
     """Return a parameter with its type and default."""
-    kind = annotation(hint)
-    if kind == "str | Sequence[str]" and field.name in (*TARGET_FIELDS, "side"):
-        kind = "Targets"
+    kind = "Targets" if hint == Targets else annotation(hint)
     if field.required:
         return f"{name}: {kind}"
     default = {} if field.default is msgspec.NODEFAULT else written_value(field.default, hint)

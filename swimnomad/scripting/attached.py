@@ -17,13 +17,13 @@ from swimnomad.scenario.files.attaching import (
     fitted,
     ignored_keys,
     renamed,
-    targets_in,
     with_fault_targets,
 )
 from swimnomad.scenario.files.programs import without_programs
 from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
+from swimnomad.scenario.spec.target_fields import targets_in
 from swimnomad.scenario.spec.targets import SERVERS, is_random
 from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scripting.arguments import python_text, validate

@@ -15,11 +15,12 @@ from swimnomad.base.node_names import common_prefix, unused_names
 from swimnomad.errors import ConfigError, SwimnomadError
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.facts.events import CheckResult
-from swimnomad.scenario.files.attaching import targets_in, with_aliases
+from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.results.app_failures import app_check
 from swimnomad.scenario.results.check_text import check_lines
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scenario.spec.quantities import NODES_MAX
+from swimnomad.scenario.spec.target_fields import targets_in
 from swimnomad.scenario.spec.targets import raft_role
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps import STEPS

@@ -18,7 +18,7 @@ from swimnomad.scenario.facts.tables import Reports, Span
 from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.quantities import Duration
+from swimnomad.scenario.spec.quantities import Duration, Target
 from swimnomad.scenario.spec.targets import is_late
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import (
@@ -260,7 +260,7 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
     KIND: ClassVar = "story"
     IS_FINAL: ClassVar[bool] = True
     NEEDS_TWO: ClassVar[bool] = True
-    of: str
+    of: Target
     seen: Literal["alive", "failed", "left"]
     max: Duration
 

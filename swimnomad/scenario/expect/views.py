@@ -19,6 +19,7 @@ from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import Target
 from swimnomad.scenario.spec.targets import is_late, of_step
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.backend import Inspection
@@ -250,7 +251,7 @@ class TransitionsCheck(CheckKind, tag="transitions"):
     IS_UNIVERSAL: ClassVar[bool] = True
     KIND: ClassVar = "story"
     NEEDS_TWO: ClassVar[bool] = True
-    of: str
+    of: Target
     seen: tuple[View, ...]
     by: Targets = ("*",)
 

@@ -17,7 +17,6 @@ from swimnomad.base.prose import listed, some_names
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import product_named
 from swimnomad.scenario.expect.servers import LeaderCheck
-from swimnomad.scenario.files.attaching import NODE_FIELDS
 from swimnomad.scenario.files.resizing import Retargeting, resized_nodes
 from swimnomad.scenario.files.validate_form import arguments_of
 from swimnomad.scenario.files.written_fields import (
@@ -28,6 +27,7 @@ from swimnomad.scenario.files.written_fields import (
     written_fields,
 )
 from swimnomad.scenario.spec.cluster import JOINS_SKIPPED, Adaptation, Targets
+from swimnomad.scenario.spec.target_fields import target_fields
 from swimnomad.scenario.spec.units import write_duration
 from swimnomad.scenario.steps.base.kinds import Expectation, Scenario
 from swimnomad.scenario.steps.loops import RollingStep
@@ -230,7 +230,6 @@ def _without_cluster(root: yaml.MappingNode) -> yaml.MappingNode:
 
 def _targets_of(field: WrittenField) -> Targets:
     """Return the targets in a field; none if it has another type."""
-    # The `of` of an expectation is a step.
-    if field.name not in NODE_FIELDS or isinstance(field.owner, Expectation):
+    if field.name not in target_fields(type(field.owner)):
         return ()
     return field.value if isinstance(field.value, tuple) else (str(field.value),)

@@ -5,17 +5,16 @@ from __future__ import annotations
 from collections.abc import Container, Iterator, Mapping
 from typing import Any
 
-import msgspec
 from msgspec.structs import replace
 
 from swimnomad.base.node_names import common_prefix, numbered_names, real_name, unused_names
 from swimnomad.base.prose import abbreviated, listed, plural
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
+from swimnomad.scenario.spec.target_fields import targets_in, with_targets
 from swimnomad.scenario.spec.targets import (
     CLIENTS,
     SERVERS,
-    TARGET_FIELDS,
     is_glob,
     is_late,
     matching,
@@ -29,7 +28,6 @@ from swimnomad.scenario.steps.requests import KeyRotateStep
 
 _SHAPE = ("nodes", "zones", "start", "raft", "program", "programs", "clients")
 """The keys of `cluster` that need no note: they are checked, or say nothing about behaviour."""
-NODE_FIELDS = (*TARGET_FIELDS, "between", "groups", "address_of")
 _AS_IT_WAS = "an attached cluster must be left as it was"
 
 
@@ -123,21 +121,6 @@ def _targets_clients(scenario: Scenario, attached: AttachedCluster) -> bool:
     return False
 
 
-def targets_in(value: object) -> Iterator[str]:
-    """Yield the targets in any part of a scenario."""
-    if isinstance(value, tuple):
-        for item in value:
-            yield from targets_in(item)
-    elif isinstance(value, msgspec.Struct):
-        for field, item in msgspec.structs.asdict(value).items():
-            if field == "groups":
-                yield from (target for group in getattr(value, field) for target in group)
-            elif field in NODE_FIELDS:
-                yield from (item,) if isinstance(item, str) else item
-            else:
-                yield from targets_in(item)
-
-
 def with_fault_targets(scenario: Scenario) -> Scenario:
     """Keep `leader` and `random` within one region, in a drill or if the user has selected one.
 
@@ -182,27 +165,9 @@ def ignored_keys(
 
 def with_aliases(value: Any, aliases: Mapping[str, str]) -> Any:  # noqa: ANN401 - any part of a scenario
     """Return a part of a scenario with the real name for each alias among its targets."""
-    if isinstance(value, tuple):
-        return tuple(with_aliases(item, aliases) for item in value)
-    if not isinstance(value, msgspec.Struct):
-        return value
-    changes = {}
-    for field in value.__struct_fields__:
-        content = getattr(value, field)
-        if field not in NODE_FIELDS or not content:
-            changes[field] = with_aliases(content, aliases)
-        elif isinstance(content, tuple):
-            changes[field] = _real_targets(content, aliases)
-        elif "within" not in value.__struct_fields__:  # The `of` of an expectation is a step.
-            changes[field] = real_name(content, aliases)
-    return replace(value, **changes)
-
-
-def _real_targets(targets: tuple[Any, ...], aliases: Mapping[str, str]) -> tuple[Any, ...]:
-    """Replace the aliases in a list of targets, or in a list of such lists."""
-    if all(isinstance(group, tuple) for group in targets):
-        return tuple(_real_targets(group, aliases) for group in targets)
-    return tuple(name for target in targets for name in _real_names(target, aliases))
+    return with_targets(
+        value, lambda target: _real_names(target, aliases), lambda one: real_name(one, aliases)
+    )
 
 
 def _real_names(target: str, aliases: Mapping[str, str]) -> list[str]:

@@ -9,7 +9,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from swimnomad.products.consul import LAN_ONLY
-from swimnomad.scenario.spec.targets import TARGET_FIELDS, Places, matching
+from swimnomad.scenario.spec.target_fields import target_lists
+from swimnomad.scenario.spec.targets import Places, matching
 from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
 from swimnomad.scenario.steps.loops import all_steps
 
@@ -31,9 +32,7 @@ def with_tested_pool(scenario: Scenario) -> Scenario:
 
 def _hits_datacenter(fault: StepKind, places: Places) -> bool:
     """Return whether a fault selects all nodes of a datacenter, but not all datacenters."""
-    for field in TARGET_FIELDS:
-        value = getattr(fault, field, None) or ()
-        targets = (value,) if isinstance(value, str) else value
+    for _, targets in target_lists(fault):
         selected = {name for target in targets for name in matching(target, places, places)}
         spared = {region for name, region in places.items() if name not in selected}
         if spared and spared != set(places.values()):

@@ -208,6 +208,8 @@ class Reader:
             if isinstance(node, yaml.ScalarNode) and node.value.lstrip("-").isdecimal():
                 return self.quantity(node, key, _parse_int)
             return self.read(node, tuple[str, ...], key)
+        if marker == "target":
+            return self.read(node, str, key)
         if marker == "key":
             return self.quantity(node, key, _parse_key)
         if marker == "settings":

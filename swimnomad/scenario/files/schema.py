@@ -242,6 +242,8 @@ def _annotated(marker: str) -> Json:
         }  # A zone may have only clients.
     if marker == "selection":
         return _kind(tuple[str, ...])
+    if marker == "target":
+        return _kind(str)
     if marker == "key":
         return {"type": ["string", "boolean"]}
     return _ref(marker)

@@ -38,10 +38,10 @@ from swimnomad.scenario.files.validate_programs import (
 )
 from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities, refusal, supports
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
+from swimnomad.scenario.spec.target_fields import target_lists
 from swimnomad.scenario.spec.targets import (
     CLIENTS,
     SERVERS,
-    TARGET_FIELDS,
     RaftRole,
     is_random,
     matching,
@@ -64,7 +64,7 @@ from swimnomad.scenario.steps.base.kinds import (
     TimedStep,
 )
 from swimnomad.scenario.steps.boots import BootStep, RestartStep, StartStep
-from swimnomad.scenario.steps.links import NetworkFault, PartitionStep
+from swimnomad.scenario.steps.links import NetworkFault
 from swimnomad.scenario.steps.loops import (
     BATCH_ID,
     EACH,
@@ -208,9 +208,6 @@ class Validator(Survey):
             yield from self._repeated(args, key)
         elif isinstance(args, RollingStep):
             yield from self._rolling(args, key)
-        elif isinstance(args, PartitionStep):
-            for number, group in enumerate(args.groups):
-                yield from self._targets(PartitionStep(group), f"{key}.groups[{number}]")
         yield from self._targets(args, key)
 
     def _arguments(self, args: StepKind, word: str, key: str) -> Problems:
@@ -318,9 +315,8 @@ class Validator(Survey):
         """Yield the errors in a check, used as an expectation or as a condition."""
         yield from self._requirements(args, word, key)
         yield from self._targets(args, key)
-        for field in ("of", "by", "to"):
-            targets = getattr(args, field, None)
-            if not isinstance(targets, tuple):
+        for field, targets in target_lists(args):
+            if isinstance(getattr(args, field), str):
                 continue
             where = f"{key}.{key_of(args, field)}"
             if not targets and not isinstance(args, DetectedCheck):
@@ -363,14 +359,11 @@ class Validator(Survey):
         names = {**self.names, **self.clients} if has_clients else self.names
         if self.scenario.has_outside and isinstance(args, NetworkFault):
             names = {**names, OUTSIDE: ""}
-        for field in TARGET_FIELDS:
-            value = getattr(args, field, None)
-            if value is None:
-                continue
+        for field, targets in target_lists(args):
             where = f"{key}.{key_of(args, field)}"
-            if not value and field in ACTED_UPON:
+            if not targets and field in ACTED_UPON:
                 yield Problem(where, "expected at least one node, got none")
-            for target in (value,) if isinstance(value, str) else value:
+            for target in targets:
                 if self._role(target) or of_step(target) is not None:
                     yield from self._late_target(target, where)
                 elif is_random(target):

@@ -236,7 +236,7 @@ def _annotated(value: Any, marker: str) -> object:  # noqa: ANN401 - any value o
     match marker:
         case "nodes" | "selection":
             return value if isinstance(value, int) else list(value)
-        case "product" | "key":
+        case "product" | "key" | "target":
             return value
         case "settings":
             return {name: written_value(item, SETTING_KINDS[name]) for name, item in value.items()}

@@ -29,13 +29,13 @@ from swimnomad.scenario.spec.quantities import (
     Selection,
     Settings,
     Share,
+    Target,
 )
 from swimnomad.scenario.spec.targets import NodePlaces, matching
 from swimnomad.sim.cluster import node_names
 from swimnomad.sim.model_limits import MEMBERS_MAX
 
-Targets = tuple[str, ...]
-"""A selection of nodes; `targets.py` lists the forms."""
+Targets = tuple[Target, ...]
 DiskCrash = Literal["keep", "lose", "tear"]
 """What a crash does to the latest disk write: it may complete, is lost, or is half written."""
 _IMPLIED: Any = ""

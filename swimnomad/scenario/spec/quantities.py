@@ -12,6 +12,8 @@ SignedDuration = Annotated[float, "signed"]
 """Seconds that may be negative."""
 Share = Annotated[float, "share"]
 """A probability, written as a fraction or a percentage."""
+Target = Annotated[str, "target"]
+"""A selection of nodes; `targets.py` lists the forms, and `target_fields.py` finds the fields."""
 NODES_MAX = 10_000
 """Maximum number of nodes in a cluster; the model has its own limit."""
 LARGE = 1000

@@ -19,8 +19,6 @@ from typing import NamedTuple
 from swimnomad.base.names import HOST_NAME_MAX
 from swimnomad.errors import UsageError
 
-TARGET_FIELDS = ("target", "peers", "side", "against", "to", "by", "of", "source", "copy_of")
-"""The step and check arguments that hold targets."""
 _RANDOM = re.compile(r"random(?: (\d{1,5})| (\d{1,3}(?:\.\d{1,3})?)%)?(?: of (\S+))?")
 _RAFT_ROLE = re.compile(r"(zone of )?(leader|follower)(?: (\S+))?")
 _HOST_NAME = re.compile(r"([A-Za-z0-9][A-Za-z0-9-]*\.)+[A-Za-z][A-Za-z0-9-]*")

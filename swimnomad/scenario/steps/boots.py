@@ -18,7 +18,7 @@ from swimnomad.scenario.facts.nodes import NodeMoving
 from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.quantities import Settings
+from swimnomad.scenario.spec.quantities import Settings, Target
 from swimnomad.scenario.spec.settings import setting_texts
 from swimnomad.scenario.spec.validate_cluster import setting_problems, text_problems
 from swimnomad.scenario.spec.validate_names import node_name_problems
@@ -105,7 +105,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
     CHANGES_MEMBERS: ClassVar[bool] = True
     region: str = "global"
     join: bool = True
-    copy_of: str = ""
+    copy_of: Target = ""
     server: bool = False
 
     def problems(self, survey: Survey, key: str) -> Problems:
@@ -192,7 +192,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     """The new label, empty for none; None keeps the current one."""
     program: str = ""
     """A built-in product or a name from `cluster.programs`; empty keeps the current one."""
-    address_of: str = ""
+    address_of: Target = ""
 
     @property
     def keeps_log(self) -> bool:
@@ -210,9 +210,6 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
                 yield Problem(key, f"{what} is supported only on sim, without an app or a command")
             elif changes_log and not survey.cluster.raft:
                 yield Problem(key, f"{what} requires Raft; set cluster.raft: true")
-        if self.address_of and self.address_of not in survey.names:
-            known = choices(self.address_of, survey.names)
-            yield Problem(f"{key}.address-of", f"expected one of {known}, got {self.address_of!r}")
         yield from text_problems(self.label or "", f"{key}.label")
         if stopped := survey.stopped and survey.stopped & survey.matching(self.target):
             yield from survey.limit_problems(key, len(stopped), survey.server_regions(stopped))

@@ -77,6 +77,8 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
             text = "requires `against`, and is not supported with `one-way`"
             yield Problem(f"{key}.groups", text)
         taken = side | against
+        if not all(self.groups):
+            yield Problem(f"{key}.groups", "expected at least one node, got none")
         for nodes in map(survey.matching, self.groups):
             if nodes & taken:
                 yield Problem(f"{key}.groups", f"{min(nodes & taken)!r} is on two sides")
@@ -386,7 +388,7 @@ class HealStep(StepKind, frozen=True, tag="heal"):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     SHORT: ClassVar[str] = "step"
-    step: Targets = ()
+    step: tuple[str, ...] = ()
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Require the IDs of earlier steps that can be healed."""

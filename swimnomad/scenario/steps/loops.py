@@ -10,10 +10,9 @@ from msgspec.structs import replace
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
-from swimnomad.scenario.spec.targets import TARGET_FIELDS
+from swimnomad.scenario.spec.target_fields import with_targets
 from swimnomad.scenario.steps.base.kinds import (
     STEP_TIMEOUT,
-    CheckKind,
     Condition,
     StepKind,
     Survey,
@@ -24,7 +23,7 @@ EACH = "each"
 """The target that refers to the current batch inside `rolling`."""
 BATCH_ID = "the batch"
 """The internal step ID of the current batch. `each` expands to `of` with this ID."""
-Args = TypeVar("Args", StepKind, CheckKind)
+Part = TypeVar("Part")
 
 
 class RepeatStep(StepKind, frozen=True, tag="repeat"):
@@ -64,12 +63,12 @@ class RollingStep(StepKind, frozen=True, tag="rolling"):
     @property
     def batch_steps(self) -> tuple[TimedStep, ...]:
         """The steps with `each` replaced by a target that the runner can resolve."""
-        return tuple(map(_for_batch, self.steps))
+        return _for_batch(self.steps)
 
     @property
     def between_batches(self) -> TimedStep:
         """A step whose `after` is the wait between two batches."""
-        return TimedStep(self, after=_condition_for_batch(self.wait), timeout=self.timeout)
+        return TimedStep(self, after=_for_batch(self.wait), timeout=self.timeout)
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Require a step that acts on the batch, and reject nesting."""
@@ -109,24 +108,9 @@ def _words(steps: Iterable[TimedStep]) -> str:
     return ", ".join(step.word for step in steps)
 
 
-def _for_batch(step: TimedStep) -> TimedStep:
-    args = _targets_for_batch(step.args)
-    if isinstance(args, RepeatStep):
-        args = replace(args, steps=tuple(map(_for_batch, args.steps)))
-    return replace(step, args=args, after=_condition_for_batch(step.after))
+def _for_batch(part: Part) -> Part:
+    def change(target: str) -> str:
+        return f"of {BATCH_ID}" if target == EACH else target
 
-
-def _condition_for_batch(after: float | Condition | None) -> float | Condition | None:
-    return Condition(_targets_for_batch(after.args)) if isinstance(after, Condition) else after
-
-
-def _targets_for_batch(args: Args) -> Args:
-    batch = f"of {BATCH_ID}"
-    changes: dict[str, object] = {}
-    for field in TARGET_FIELDS:
-        targets = getattr(args, field, ())
-        if targets == EACH:
-            changes[field] = batch
-        elif isinstance(targets, tuple) and EACH in targets:
-            changes[field] = tuple(batch if one == EACH else one for one in targets)
-    return replace(args, **changes)
+    changed: Part = with_targets(part, lambda target: (change(target),), change)
+    return changed

@@ -14,7 +14,7 @@ from swimnomad.scenario.facts.lists import AddressesTracked
 from swimnomad.scenario.facts.nodes import ForcedOut, LeavePending
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.quantities import Duration
+from swimnomad.scenario.spec.quantities import Duration, Target
 from swimnomad.scenario.spec.targets import is_random
 from swimnomad.scenario.spec.units import show_short
 from swimnomad.scenario.steps.base.backend import Growth, SerfRequests, ability
@@ -97,7 +97,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     CHANGES_MEMBERS: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True
     TEXT: ClassVar[str] = "force {who} to leave"
-    by: str = ""
+    by: Target = ""
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         from swimnomad.scenario.steps.wan_pool import force_leave_refusal

@@ -144,7 +144,7 @@ class TagsStep(NodeStep, frozen=True, tag="tags"):
     DISTURBS: ClassVar[bool] = False
     TEXT: ClassVar[str] = "change the tags of {who}"
     set: dict[str, str] = msgspec.field(default_factory=dict)
-    remove: Targets = ()
+    remove: tuple[str, ...] = ()
 
     def problems(self, survey: Survey, key: str) -> Problems:
         if not self.set and not self.remove:

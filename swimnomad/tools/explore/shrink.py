@@ -22,6 +22,7 @@ from swimnomad.base.names import Value
 from swimnomad.errors import SwimnomadError
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.target_fields import target_fields
 from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
 from swimnomad.scenario.steps.requests import EventStep
 from swimnomad.tools.explore.repertoire import finished_checks, requires_recovery
@@ -256,8 +257,8 @@ def _fewer_nodes(scenario: Scenario) -> Iterator[Scenario]:
 def _renamed(args: Value, victim: str, renamed: dict[str, str]) -> Value | None:
     """Remove a node from step arguments and rename the rest; return None if no target remains."""
     changes: dict[str, Any] = {}
-    for field in NODE_FIELDS:
-        value = getattr(args, field, None)
+    for field in target_fields(type(args)):
+        value = getattr(args, field)
         if isinstance(value, str) and value:
             if value == victim:
                 return None
@@ -267,13 +268,6 @@ def _renamed(args: Value, victim: str, renamed: dict[str, str]) -> Value | None:
             if not changes[field]:
                 return None
     return replace(args, **changes)
-
-
-NODE_FIELDS = ("target", "peers", "side", "against", "to", "by", "copy_of", "address_of")
-"""The step arguments that contain node names."""
-
-
-# --- arguments, times, settings -------------------------------------------------------------------
 
 
 def _plainer_steps(scenario: Scenario) -> Iterator[Scenario]:
@@ -298,7 +292,9 @@ def _plainer_args(args: Value) -> Iterator[Value]:
         elif field.name == "delay":
             for delay in _plainer_delays(value):
                 yield replace(args, delay=delay)
-        elif field.name in NODE_FIELDS and isinstance(value, tuple) and len(value) > 1:
+        elif (
+            field.name in target_fields(type(args)) and isinstance(value, tuple) and len(value) > 1
+        ):
             for name in value:
                 yield replace(args, **{field.name: (name,)})
 

@@ -23,9 +23,9 @@ from swimnomad.protocol.gossip_settings import (
 )
 from swimnomad.protocol.swim.config import PROFILES
 from swimnomad.scenario.spec.capabilities import supports
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, Targets
+from swimnomad.scenario.spec.quantities import Target
 from swimnomad.scenario.spec.settings import SETTING_KINDS
-from swimnomad.scenario.spec.targets import TARGET_FIELDS
 from swimnomad.scenario.spec.units import write_duration, write_share
 from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.steps import STEPS
@@ -128,7 +128,7 @@ def _arguments(kind: type[StepKind]) -> list[Json]:
     for field in msgspec.structs.fields(kind):
         of = hints[field.name]
         default = None if field.default is msgspec.NODEFAULT else field.default
-        what = "nodes" if field.name in TARGET_FIELDS else _kind_of(of)
+        what = "nodes" if of in (Target, Targets) else _kind_of(of)
         found.append(
             {
                 "name": field.encode_name,

@@ -6,7 +6,7 @@ import random
 from collections.abc import Container, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
-from typing import Self, TypeVar
+from typing import Any, Self, TypeVar
 
 import msgspec
 
@@ -18,7 +18,8 @@ from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.limits import exceeded_limit
-from swimnomad.scenario.spec.targets import TARGET_FIELDS, is_random, of_step, raft_role, resolve
+from swimnomad.scenario.spec.target_fields import target_lists
+from swimnomad.scenario.spec.targets import is_random, of_step, raft_role, resolve
 from swimnomad.scenario.steps.base.active_faults import LastingFaults, StepIdentity
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, Growth, RaftAccess, ability
@@ -27,11 +28,6 @@ Args = TypeVar("Args", bound=msgspec.Struct)
 ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
 JOIN_SEEDS_MAX = 3
 """Maximum number of running nodes that a started or restarted node joins."""
-
-
-def _targets_in(args: msgspec.Struct, field: str) -> Sequence[str]:
-    targets = getattr(args, field, ())
-    return (targets,) if isinstance(targets, str) else targets
 
 
 class _SettingsByNode(dict[str, NodeSettings]):
@@ -202,22 +198,24 @@ class StepContext:
         Raises:
             UsageError: If there is no leader, or the step acted on no node.
         """
-        changes: dict[str, object] = {}
-        for field in TARGET_FIELDS:
-            value, targets = getattr(args, field, ()), _targets_in(args, field)
-            if not any(of_step(target) or raft_role(target) for target in targets):
-                continue
-            names: dict[str, None] = {}
-            for target in targets:
-                names.update(dict.fromkeys(await self._resolve_target(target, names)))
-            changes[field] = next(iter(names)) if isinstance(value, str) else tuple(names)
+        changes = {
+            field: await self._settled(getattr(args, field))
+            for field, targets in target_lists(args)
+            if any(of_step(target) or raft_role(target) for target in targets)
+        }
         return msgspec.structs.replace(args, **changes)
+
+    async def _settled(self, value: Any) -> object:  # noqa: ANN401 - a field with targets
+        if not isinstance(value, str) and isinstance(value[0], tuple):
+            return tuple([await self._settled(targets) for targets in value])
+        names: dict[str, None] = {}
+        for target in (value,) if isinstance(value, str) else value:
+            names.update(dict.fromkeys(await self._resolve_target(target, names)))
+        return next(iter(names)) if isinstance(value, str) else tuple(names)
 
     async def lacks_leader(self, args: msgspec.Struct) -> bool:
         """Return whether the arguments name a Raft role while running servers have no leader."""
-        if not any(
-            raft_role(target) for field in TARGET_FIELDS for target in _targets_in(args, field)
-        ):
+        if not any(raft_role(target) for _, targets in target_lists(args) for target in targets):
             return False
         groups = self.facts.nodes.groups(self.facts.nodes.running_servers)
         return None in [await leading(self.backend, servers) for servers in groups]

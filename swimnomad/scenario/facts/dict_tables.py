@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Container, Hashable, Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Container, Hashable, Mapping, MutableMapping
+from typing import Protocol
 
 from swimnomad.base.overlay import differing_keys
 from swimnomad.protocol.cluster_views import Seen
@@ -15,16 +15,25 @@ from swimnomad.scenario.facts.tables import CORRECT, DEAD, Dispute, ListRule, Re
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Change
 
-if TYPE_CHECKING:
-    from swimnomad.scenario.facts.lists import MemberLists
-
 _NO_VIEWS: Mapping[str, Seen] = {}
+
+
+class ReportedLists(Protocol):
+    """The attributes of `MemberLists` that the tables read."""
+
+    views: dict[str, MutableMapping[str, Seen]]
+    leaving: dict[str, dict[str, bool]]
+    strangers: dict[str, dict[str, str]]
+    wrong_addresses: dict[str, dict[str, bool]]
+    ever_failed: set[str]
+    suspects: dict[str, set[str]]
+    keep_dead: bool
 
 
 class DictTables:
     """Implements `ListTables`."""
 
-    def __init__(self, lists: MemberLists, nodes: NodeTable, timeline: Timeline) -> None:
+    def __init__(self, lists: ReportedLists, nodes: NodeTable, timeline: Timeline) -> None:
         self._lists, self._nodes, self._timeline = lists, nodes, timeline
 
     def status(self, observer: str, subject: str) -> Seen:
@@ -92,7 +101,7 @@ class CorrectPairs:
     failed.
     """
 
-    def __init__(self, lists: MemberLists, nodes: NodeTable) -> None:
+    def __init__(self, lists: ReportedLists, nodes: NodeTable) -> None:
         self._nodes, self._wrong_addresses = nodes, lists.wrong_addresses
 
     def allowed(self, observer: str, subject: str) -> Container[str] | None:
@@ -136,7 +145,7 @@ class _Agreement:
     holds_since: float | None = None
     first_wrong: float | None = None
 
-    def __init__(self, lists: MemberLists) -> None:
+    def __init__(self, lists: ReportedLists) -> None:
         self._lists = lists
 
     def follow(self, change: Change) -> None:

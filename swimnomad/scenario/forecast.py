@@ -7,20 +7,18 @@ them, because `Pace` measures its speed.
 
 from __future__ import annotations
 
-import math
 from collections import deque
 from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.storms import skips_joins, storm_of
-from swimnomad.scenario.files.validate import minimum_length, problems
+from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.results.skipping import planned_seconds, skipping_hint
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
+from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scenario.steps.links import LossStep
-from swimnomad.scenario.steps.loops import all_steps
-from swimnomad.scenario.steps.rollout import RolloutStep
+from swimnomad.scenario.steps.loops import all_steps, minimum_length
 from swimnomad.sim.model_limits import is_compiled
 
 GOSSIP_COST = 1e-4
@@ -41,8 +39,6 @@ UNCOMPILED_FACTOR = 300
 """By how much the model is slower without Numba."""
 PROGRAM_COST = 0.3
 """CPU seconds to run the user's code on one node."""
-RESTART_SECONDS = 15.0
-"""Typical simulated time for a batch of a rollout, besides its pauses."""
 PROGRESS_SECONDS, WARNING_SECONDS = 3.0, 90.0
 """Estimated CPU seconds from which a single run shows its progress, and announces its length."""
 HINT_SECONDS = 30.0
@@ -59,7 +55,7 @@ def run_cost(scenario: Scenario, on: str) -> float:
     nodes = sum(cluster.sizes.values())
     steps = [step.args for step in all_steps(scenario.steps)]
     seconds = planned_seconds(scenario) + cluster.bound(nodes).detection
-    seconds += max((_length(step, nodes) for step in steps), default=0.0)
+    seconds += max((step.usual_length(nodes) for step in steps), default=0.0)
     if not capabilities(on).is_simulated:
         return seconds
     storm = storm_of(scenario)
@@ -75,13 +71,6 @@ def run_cost(scenario: Scenario, on: str) -> float:
     joins = JOIN_COST * nodes**2 if cluster.start == "empty" else 0.0
     churn = nodes * (storm.starts * START_COST + storm.stops * STOP_COST)
     return seconds * rate + joins + churn + PROGRAM_COST * nodes * cluster.runs_commands
-
-
-def _length(step: StepKind, nodes: int) -> float:
-    if isinstance(step, RolloutStep):
-        each = RESTART_SECONDS + step.downtime + step.ready_after + step.pause
-        return math.ceil(nodes / step.batch) * each
-    return step.span
 
 
 def least_length(scenario: Scenario) -> float:

@@ -17,7 +17,6 @@ from swimnomad.scenario.steps.base.kinds import (
     Scenario,
     TimedStep,
 )
-from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import all_steps
 
 PLACES = 9
@@ -89,7 +88,7 @@ class Script:
         after, timeout = self._awaited() or (None, STEP_TIMEOUT)
         action.step = replace(action.step, after=after, timeout=timeout)
         self.actions.append(action)
-        if any(isinstance(step.args, StartStep) for step in all_steps((action.step,))):
+        if any(step.args.ADDS_NODES for step in all_steps((action.step,))):
             self.starts.append(action.step)
         self.now, self._condition, self._delay = action.released, None, 0.0
 

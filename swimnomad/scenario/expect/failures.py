@@ -19,6 +19,7 @@ from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Target
+from swimnomad.scenario.spec.target_fields import targets_in
 from swimnomad.scenario.spec.targets import is_late
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import (
@@ -63,13 +64,10 @@ class DetectedCheck(CheckKind, tag="detected"):
             place = next(name for name, one in survey.steps.items() if one is step)
             allowed = "a kill, a pause or a partition; for other steps use `status`"
             yield Problem(key, f"counts from {place} ({step.word}), but needs {allowed}")
-        elif (
-            nodes := survey.matching(getattr(step.args, "target", ()))
-        ) and nodes <= survey.clients.keys():
+        elif (nodes := survey.matching(step.args.subjects)) and nodes <= survey.clients.keys():
             yield Problem(key, "its step acts only on Nomad clients, which no member list has")
         elif self.of and not any(map(is_late, self.of)):
-            hit = [*getattr(step.args, "target", ()), *getattr(step.args, "side", ())]
-            hit += getattr(step.args, "against", ())
+            hit = list(targets_in(step.args))
             may_match = any(is_late(one) or "*" in one for one in hit)
             if not may_match and not survey.matching(hit) & survey.matching(self.of):
                 allowed = f"expected nodes affected by its step ({', '.join(hit)})"

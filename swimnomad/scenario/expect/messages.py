@@ -52,7 +52,7 @@ class ArrivalCheck(CheckKind):
 
     def waits_from(self, facts: Facts, now: float) -> float:
         """Return the send time, so that deliveries before the wait are also counted."""
-        return facts.messages.sent.get((self.SENT_BY.KIND, self.name), now)
+        return facts.messages.sent.get((self.SENT_BY.SENDS, self.name), now)
 
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
@@ -168,7 +168,7 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
 
     def _advice(self, missing: list[str]) -> str:
         """Explain the missing replies that had no direct link, but could have been relayed."""
-        facts, key = self.scene.facts, (self.SENT_BY.KIND, self.name)
+        facts, key = self.scene.facts, (self.SENT_BY.SENDS, self.name)
         if not missing or len(senders := facts.messages.senders.get(key, ())) != 1:
             return ""
         sent, sender = facts.messages.sent[key], senders[0]

@@ -183,6 +183,7 @@ class NodeTable:
         """The nodes that each step with an ID acted on most recently."""
         self.forced_out: set[str] = set()
         """The targets of `force-leave` and `prune` steps."""
+        self.pruned: set[str] = set()
         self.pruned_at = -math.inf
         """The time of the latest `prune` step."""
         self.second_leave: ForcedOut | None = None
@@ -388,6 +389,7 @@ class NodeTable:
     def _on_forced_out(self, event: ForcedOut) -> None:
         self.forced_out.add(event.node)
         if event.is_pruned:
+            self.pruned.add(event.node)
             self.pruned_at = event.time
         elif event.has_left and self.second_leave is None:
             self.second_leave = event

@@ -22,9 +22,7 @@ from swimnomad.scenario.spec.targets import (
 )
 from swimnomad.scenario.steps.base.kinds import CheckKind, Scenario, StepKind
 from swimnomad.scenario.steps.base.links import needs_carrier, standing_rules
-from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import all_steps
-from swimnomad.scenario.steps.requests import KeyRotateStep
 
 _SHAPE = ("nodes", "zones", "start", "raft", "program", "programs", "clients")
 """The keys of `cluster` that need no note: they are checked, or say nothing about behaviour."""
@@ -98,8 +96,7 @@ def fitted(
 
 def _added_names(scenario: Scenario, attached: AttachedCluster) -> dict[str, str]:
     """Return an unused name for each node such as `node-4` that a file adds to its own."""
-    steps = (step.args for step in all_steps(scenario.steps))
-    started = [name for args in steps if isinstance(args, StartStep) for name in args.target]
+    started = [name for step in all_steps(scenario.steps) for name in step.args.new_nodes]
     own = scenario.cluster.node_places
     prefix = common_prefix(own)
     added = [name for name in started if name not in own and common_prefix([name]) == prefix]
@@ -193,7 +190,7 @@ def refusals(
         yield Problem(key, why)
     elif getattr(args, "data", "") == "empty":
         yield Problem(f"{key}.data", f"would delete a node's data, and {_AS_IT_WAS}")
-    elif getattr(args, "label", None) is not None or isinstance(args, KeyRotateStep):
+    elif isinstance(args, StepKind) and args.changes_settings:
         yield Problem(key, f"would change a node's settings, and {_AS_IT_WAS}")
 
 

@@ -16,7 +16,7 @@ from swimnomad.scenario.files.attaching import renamed
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.base.kinds import Scenario, TimedStep, word_of
-from swimnomad.scenario.steps.rollout import RolloutStep
+from swimnomad.scenario.steps.rollout import RolloutStep, rollout_of
 
 _SHAPES = ("zones", "regions", "labels", "app")
 """The keys of `cluster` that are kept, because they define what the scenario tests."""
@@ -88,8 +88,7 @@ class Likeness(Value, frozen=True):
         names = list(scenario.cluster.node_places)
         aliases = {f"node-{number}": name for number, name in enumerate(names, 1)}
         aliases |= {name: name for name in (*names, *scenario.cluster.client_places)}
-        has_rollout = any(isinstance(step.args, RolloutStep) for step in scenario.steps)
-        notes = (*self.notes, *(self.rollout_notes if has_rollout else ()))
+        notes = (*self.notes, *(self.rollout_notes if rollout_of(scenario) else ()))
         return replace(renamed(scenario, aliases), notes=notes)
 
 

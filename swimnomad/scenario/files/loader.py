@@ -31,9 +31,7 @@ from swimnomad.scenario.files.attaching import fitted, with_fault_targets
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.datacenters import with_tested_pool
 from swimnomad.scenario.files.errors import Errors, read_each
-from swimnomad.scenario.files.network_file import read_named
 from swimnomad.scenario.files.outside import outside
-from swimnomad.scenario.files.program_file import find_program, with_files
 from swimnomad.scenario.files.programs import with_default_timings
 from swimnomad.scenario.files.reading import Reader, parse_or, show
 from swimnomad.scenario.files.role_names import with_role_names
@@ -59,9 +57,8 @@ from swimnomad.scenario.steps.base.kinds import (
     StepKind,
     TimedStep,
 )
-from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.links import ALL_NODES, LossStep, PartitionStep
-from swimnomad.scenario.steps.loops import LoopStep, all_steps
+from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.sim.model_limits import MEMBERS_MAX
 
 if TYPE_CHECKING:
@@ -242,6 +239,8 @@ def load_nodes(
     if like is not None:
         scenario = like.adapted(scenario)
     if program:
+        from swimnomad.scenario.files.program_file import find_program
+
         chosen = find_program(program, scenario.cluster)
         cluster = msgspec.structs.replace(scenario.cluster, program=chosen)
         scenario = msgspec.structs.replace(scenario, cluster=cluster)
@@ -332,6 +331,10 @@ class _Parser:
             )
         if key == "cluster":
             cluster = self.cluster = read_cluster(self._reader, node)
+            if not (cluster.program or cluster.programs):
+                return cluster
+            from swimnomad.scenario.files.program_file import with_files
+
             return with_files(cluster, self._folder, self._reader)
         if key == "network":
             return self._network(found)
@@ -369,6 +372,8 @@ class _Parser:
             return network
 
         def read(name: str) -> NetworkSpec:
+            from swimnomad.scenario.files.network_file import read_named
+
             return read_named(name, self._folder, self._reader)
 
         named: NetworkSpec = self._reader.quantity(node, "network", read)
@@ -447,11 +452,7 @@ class _Parser:
                 remedy = f"a {kind} cannot be negated or turned off, so remove it instead"
                 reader.fail(where, key, f"expected true, got false; {remedy}")
             where = yaml.ScalarNode("", "", where.start_mark, where.end_mark)
-        special: dict[str, Callable[[yaml.Node, str], object]] = {}
-        if issubclass(known[word], LoopStep):
-            special = {"steps": self._steps, "wait": self._after}
-        elif issubclass(known[word], StartStep):
-            special = {"target": self._new_nodes}
+        special = self._special_readers(known[word])
         args: Word = self._short_form(known[word], where, key) or reader.struct(
             where, known[word], key, special
         )
@@ -466,6 +467,14 @@ class _Parser:
             return msgspec.structs.replace(args, times=RECURRENCES)
         return args
 
+    def _special_readers(self, kind: type) -> dict[str, Callable[[yaml.Node, str], object]]:
+        """Return the readers of those arguments of a step that depend on the rest of the file."""
+        if not issubclass(kind, StepKind):
+            return {}
+        if kind.RUNS_STEPS:
+            return {"steps": self._steps, "wait": self._after}
+        return {"target": self._new_nodes} if kind.ADDS_NODES else {}
+
     def _is_name(self, text: str) -> bool:
         """Return whether a node, a zone, a region or an earlier step has this name."""
         places = self.cluster.all_places if self.cluster.can_be_listed else {}
@@ -473,8 +482,8 @@ class _Parser:
 
     def note_started(self, args: StepKind | CheckKind) -> None:
         """Remember the nodes that a step starts, so that their names are not given out again."""
-        if isinstance(args, StartStep):
-            self._started.update(args.target)
+        if isinstance(args, StepKind):
+            self._started.update(args.new_nodes)
 
     def _short_form(self, kind: type, node: yaml.Node, key: str) -> Any:  # noqa: ANN401 - a `kind`
         """Parse `partition: [[a, b], [c]]`; return None for any other form."""

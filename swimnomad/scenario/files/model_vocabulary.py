@@ -15,7 +15,6 @@ from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.steps.base.kinds import Condition, Scenario, TimedStep
 from swimnomad.scenario.steps.boots import BootStep
 from swimnomad.scenario.steps.links import LatencyStep, LossStep
-from swimnomad.scenario.steps.loops import LoopStep, RollingStep
 from swimnomad.sim.model_limits import check_settings
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
@@ -91,11 +90,10 @@ def _steps(steps: Sequence[TimedStep], above: str) -> Problems:
         if isinstance(step.after, Condition):
             yield from _word(step.after.word, f"{key}.after", CHECK_WORDS)
         yield from _word(step.word, key, STEP_WORDS)
-        if isinstance(step.args, RollingStep) and isinstance(step.args.wait, Condition):
-            yield from _word(step.args.wait.word, f"{key}.rolling.wait", CHECK_WORDS)
-        if isinstance(step.args, LoopStep):
-            yield from _steps(step.args.steps, f"{key}.{step.word}.steps")
-        elif isinstance(step.args, BootStep):
+        if isinstance(wait := step.args.inner_wait, Condition):
+            yield from _word(wait.word, f"{key}.{step.word}.wait", CHECK_WORDS)
+        yield from _steps(step.args.inner_steps, f"{key}.{step.word}.steps")
+        if isinstance(step.args, BootStep):
             yield from _boot(step.args, f"{key}.{step.word}")
         elif isinstance(step.args, LatencyStep):
             yield from _latency(step.args.latency, f"{key}.latency.delay")

@@ -22,15 +22,14 @@ from swimnomad.scenario.files.storms import skips_joins
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.kinds import Requirement, Scenario, StepKind
-from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.loops import all_steps, map_steps
 
 
 def programs_of(scenario: Scenario) -> list[Program]:
     """Return each program that a node runs, at the start or after a restart."""
     cluster = scenario.cluster
-    restarts = [one.args for one in all_steps(scenario.steps) if isinstance(one.args, RestartStep)]
-    later = [cluster.program_named(step.program) for step in restarts if step.program]
+    names = (step.args.new_program for step in all_steps(scenario.steps))
+    later = [cluster.program_named(name) for name in names if name]
     found: list[Program] = []
     initial = cluster.node_programs.values() if cluster.kind else [cluster.main_program]
     for program in (*initial, *later):
@@ -274,4 +273,4 @@ def without_programs(scenario: Scenario) -> Scenario:
 
 
 def _without_program(args: StepKind) -> StepKind:
-    return replace(args, program="") if isinstance(args, RestartStep) else args
+    return replace(args, program="") if args.new_program else args

@@ -40,7 +40,7 @@ from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.files.traces import Traces
 from swimnomad.scenario.spec.problem import Problem, fields_of
-from swimnomad.scenario.spec.quantities import NODES_MAX
+from swimnomad.scenario.spec.quantities import NODES_MAX, Share
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import (
     comma_advice,
@@ -274,7 +274,7 @@ class Reader:
         else:
             allowed = f"a mapping with the keys {', '.join(fields)}" if fields else "no value"
             self.fail(node, key, f"expected {allowed}, got {show(node)}")
-        if "rate" in fields:  # Saved scenarios call it `share`. A key that `--set` adds comes last.
+        if hints.get("rate") == Share:  # Saved files may call it `share`. The last key counts.
             found = {"rate" if name == "share" else name: one for name, one in found.items()}
         errors = Errors()
         values: dict[str, Any] = {}

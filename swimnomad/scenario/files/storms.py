@@ -9,16 +9,7 @@ from typing import NamedTuple
 from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck
 from swimnomad.scenario.spec.targets import NodePlaces, matching, of_step, random_pick
 from swimnomad.scenario.steps.base.kinds import Condition, Scenario, StepKind, TimedStep
-from swimnomad.scenario.steps.boots import RestartStep, StartStep
-from swimnomad.scenario.steps.links import PartitionStep
-from swimnomad.scenario.steps.loops import EACH, RepeatStep, RollingStep, all_steps
-from swimnomad.scenario.steps.nodes import (
-    ChurnStep,
-    GracefulLeaveStep,
-    KillStep,
-    PauseStep,
-    ReplaceStep,
-)
+from swimnomad.scenario.steps.loops import EACH, all_steps
 
 JOINING_MAX = 1000
 """The largest cluster whose joins the model always simulates. They take a few seconds."""
@@ -72,7 +63,7 @@ class _Count:
         self._by_id: dict[str, int] = {}
         self.nodes = self._initial = self._current = sum(scenario.cluster.sizes.values())
         steps = list(all_steps(scenario.steps))
-        starts = sum(len(step.args.target) for step in steps if isinstance(step.args, StartStep))
+        starts = sum(len(step.args.new_nodes) for step in steps)
         self._early = starts if any(step.background for step in steps) else 0
         """The nodes that count from the outset, because a background step may select them."""
         self._current += self._early
@@ -84,47 +75,35 @@ class _Count:
     def add(self, steps: Sequence[TimedStep], times: int, batch: int) -> None:
         """Count steps that are executed this many times, in which `each` selects `batch` nodes."""
         for step in steps:
-            args, size = step.args, self._current
-            if isinstance(args, RepeatStep):
-                self.add(args.steps, times * args.times, batch)
-            elif isinstance(args, RollingStep):
-                size, each = self._size(args.target, batch), max(args.batch, 1)
-                self._by_id[step.id] = size
-                self.add(args.steps, times * (size // each), min(each, size))
-                self.add(args.steps, times * bool(size % each), size % each)
-            elif times and isinstance(args, ChurnStep):
-                rounds = times * int(args.lasting / args.every) if args.every > 0 else 0
-                rounds = 0 if args.how == "pause" else rounds
-                self.starts, self.stops = self.starts + rounds, self.stops + rounds
-            elif times and isinstance(args, _PROCESS_STEPS):
-                size = self._add_step(args, times * args.injections(self._scenario.duration), batch)
-            elif isinstance(args, PartitionStep | PauseStep):
-                self._add_silence(args, times * args.injections(self._scenario.duration), batch)
-            self._by_id[step.id] = size
-
-    def _add_silence(self, args: PartitionStep | PauseStep, times: int, batch: int) -> None:
-        targets = args.side if isinstance(args, PartitionStep) else args.target
-        weight = min(args.length / self._suspicion, 1.0) if args.length and self._suspicion else 1.0
-        self.silenced += times * self._size(targets, batch) * weight
+            args = step.args
+            size = len(args.new_nodes) or self._size(args.subjects, batch)
+            self._by_id[step.id] = size if args.subjects else self._current
+            for rounds in args.inner_rounds(size):
+                inner_batch = batch if rounds.batch is None else rounds.batch
+                self.add(args.inner_steps, times * rounds.times, inner_batch)
+            if times and not args.RUNS_STEPS:
+                count = times * args.injections(self._scenario.duration) * args.rounds
+                self._add_step(args, count, args.nodes_per_round(size))
 
     @cached_property
     def _suspicion(self) -> float:
         """The longest time for which a node is suspected before it is marked failed."""
         return self._scenario.cluster.bound(self._initial).suspicion_max
 
-    def _add_step(self, args: StepKind, times: int, batch: int) -> int:
-        assert isinstance(args, _PROCESS_STEPS)
-        size = len(args.target) if isinstance(args, StartStep) else self._size(args.target, batch)
-        if isinstance(args, StartStep | ReplaceStep):
+    def _add_step(self, args: StepKind, times: int, size: int) -> None:
+        if args.ADDS_NODES or args.replaces_nodes:
             self.nodes += times * size
-        if isinstance(args, StartStep) and not self._early:
+        if args.ADDS_NODES and not self._early:
             self._current += size
-        if isinstance(args, StartStep | ReplaceStep | RestartStep) or args.length:
+        if args.starts_processes:
             self.starts += times * size
-        if isinstance(args, KillStep | GracefulLeaveStep | ReplaceStep):
+        if args.stops_processes:
             self.stops += times * size
-        self.in_flux = max(self.in_flux, 2 * size if isinstance(args, ReplaceStep) else size)
-        return size
+        if args.starts_processes or args.stops_processes:
+            self.in_flux = max(self.in_flux, 2 * size if args.replaces_nodes else size)
+        elif args.DETECTED_NODES:
+            is_brief = 0 < args.length < self._suspicion
+            self.silenced += times * size * (args.length / self._suspicion if is_brief else 1.0)
 
     def _size(self, targets: Sequence[str], batch: int) -> int:
         """Return an upper bound on the number of nodes that some targets select."""
@@ -146,6 +125,3 @@ class _Count:
         # It may also select any node that a step has added.
         added = self.nodes - self._initial + self._early
         return len(matching(target, self._places, self._places)) + added
-
-
-_PROCESS_STEPS = (StartStep, RestartStep, ReplaceStep, KillStep, GracefulLeaveStep)

@@ -12,9 +12,8 @@ step can refer to nodes and IDs that an earlier step introduced.
 
 from __future__ import annotations
 
-import math
 import re
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -63,14 +62,10 @@ from swimnomad.scenario.steps.base.kinds import (
     Survey,
     TimedStep,
 )
-from swimnomad.scenario.steps.boots import BootStep, RestartStep, StartStep
-from swimnomad.scenario.steps.links import NetworkFault
 from swimnomad.scenario.steps.loops import (
-    BATCH_ID,
     EACH,
-    RepeatStep,
-    RollingStep,
     all_steps,
+    earliest_start,
 )
 
 if TYPE_CHECKING:
@@ -132,10 +127,7 @@ class Validator(Survey):
     def all(self) -> Problems:
         """Yield the errors of the whole scenario."""
         scenario = self.scenario
-        started = [
-            step.args for step in all_steps(scenario.steps) if isinstance(step.args, StartStep)
-        ]
-        later = [name for args in started for name in args.target]
+        later = [name for step in all_steps(scenario.steps) for name in step.args.new_nodes]
         if self.on != ATTACHED:  # A running cluster is valid as it is.
             yield from _local(cluster_problems(scenario.cluster, self.on, later))
             yield from _local(program_problems(scenario.cluster, self.on))
@@ -170,7 +162,7 @@ class Validator(Survey):
                 before = f"the previous step, which runs at {self._earliest:g} s or later"
                 yield Problem(f"{key}.at", f"{step.at:g} s is before {before}; steps run in order")
         if isinstance(step.after, Condition):
-            yield from self._condition(step.after.args, f"{key}.after")
+            yield from self.condition_problems(step.after.args, f"{key}.after")
             if not step.timeout > 0:
                 yield Problem(f"{key}.timeout", "must be greater than 0 s")
         elif step.timeout != STEP_TIMEOUT:
@@ -178,12 +170,12 @@ class Validator(Survey):
         if step.background and (is_repeated or not can_overlap(step)):
             text = "allowed only on steps that take time, and not inside a loop"
             yield Problem(f"{key}.background", text)
-        begin = self._earliest if is_repeated else _begin(step, self._earliest)
+        begin = self._earliest if is_repeated else earliest_start(step, self._earliest)
         yield from self._action(step.args, step.word, f"{key}.{step.word}")
         self.steps[key] = step
         self._has_replaced |= step.args.replaces_nodes
         if not is_repeated:
-            self._earliest = begin + (0.0 if step.background else _length(step))
+            self._earliest = begin + (0.0 if step.background else step.args.minimum_length)
         if step.id:
             if step.id in self.ids:
                 yield Problem(f"{key}.id", f"duplicate step ID {step.id!r}")
@@ -198,16 +190,10 @@ class Validator(Survey):
             yield from self._raft_clusters.problems(args, key)
         # A real agent that has stopped still counts towards the limits, since it keeps its address.
         if args.fault_kind.ends_process and not args.length and capabilities(self.on).is_simulated:
-            for target in getattr(args, "target", ()):  # A random target may select any node.
+            for target in args.subjects:  # A random target may select any node.
                 self.stopped.update(matching(target, self.places, self.places) or self.places)
-        if isinstance(args, BootStep):
-            yield from setting_name_problems(self._programs, args.changes, f"{key}.overrides")
-        if isinstance(args, RestartStep):
-            yield from self._restart(args, key)
-        elif isinstance(args, RepeatStep):
-            yield from self._repeated(args, key)
-        elif isinstance(args, RollingStep):
-            yield from self._rolling(args, key)
+        if args.new_program:
+            yield from name_problems(self.cluster, args.new_program, f"{key}.program", self.on)
         yield from self._targets(args, key)
 
     def _arguments(self, args: StepKind, word: str, key: str) -> Problems:
@@ -217,8 +203,6 @@ class Validator(Survey):
             found = getattr(args, field)
             if found is not None and not least <= found <= most:
                 yield Problem(f"{key}.{field}", f"expected {least} to {most}, got {found}")
-        if getattr(args, "rate", None) == 0:
-            yield Problem(f"{key}.rate", "must be greater than 0%")
         delay = getattr(args, "delay", None)
         if delay.is_zero if isinstance(delay, Latency) else delay == 0:
             yield Problem(f"{key}.delay", "must be greater than 0 s")
@@ -257,54 +241,37 @@ class Validator(Survey):
             why = f", which was not found in {found.title}" if found else "; set cluster.raft: true"
             yield Problem(key, f"{word} requires Raft{why}", needs_raft=True)
 
-    def _restart(self, args: RestartStep, key: str) -> Problems:
-        if args.label:
+    def program_problems(
+        self, settings: Mapping[str, object], key: str, label: str = ""
+    ) -> Problems:
+        yield from setting_name_problems(self._programs, settings, f"{key}.overrides")
+        if label:
             yield from unsupported(self._programs, "labels", f"{key}.label")
-        if args.program:
-            yield from name_problems(self.cluster, args.program, f"{key}.program", self.on)
-
-    def _repeated(self, args: RepeatStep, key: str) -> Problems:
-        length = minimum_length(args.steps)
-        if 0 < args.every < length:
-            text = f"{args.every:g} s is shorter than one round, which takes {length:g} s"
-            yield Problem(f"{key}.every", text)
-        yield from self._inner_steps(args.steps, key, is_once=args.times == 1)
-
-    def _rolling(self, args: RollingStep, key: str) -> Problems:
-        self.ids[BATCH_ID] = between = args.between_batches
-        yield from self._inner_steps(args.batch_steps, key, is_once=False)
-        if isinstance(between.after, Condition):
-            yield from self._condition(between.after.args, f"{key}.wait")
-        elif args.timeout != STEP_TIMEOUT:
-            yield Problem(f"{key}.timeout", "needs a condition in `wait`, such as `converged`")
-        self.ids.pop(BATCH_ID, None)
 
     def _count(self, steps: Iterable[TimedStep]) -> int:
         """Return how many steps are executed, counting every round, batch and recurrence."""
         total = 0
         for step in steps:
             args = step.args
-            if isinstance(args, RepeatStep):
-                total += 1 + args.times * self._count(args.steps)
-            elif isinstance(args, RollingStep):
-                nodes = len(self.matching(args.target)) or len(self.names)
-                total += 1 + math.ceil(nodes / max(args.batch, 1)) * self._count(args.steps)
-            else:
-                total += args.injections(self.scenario.duration) * args.rounds
+            total += args.injections(self.scenario.duration) * args.rounds
+            if args.inner_steps:
+                nodes = len(self.matching(args.subjects)) or len(self.names)
+                times = sum(rounds.times for rounds in args.inner_rounds(nodes))
+                total += times * self._count(args.inner_steps)
         return total
 
-    def _inner_steps(self, steps: Sequence[TimedStep], key: str, *, is_once: bool) -> Problems:
+    def inner_problems(self, steps: Sequence[TimedStep], key: str, *, is_once: bool) -> Problems:
         if not steps:
             yield Problem(f"{key}.steps", "expected at least one step, got none")
         for place, inner in enumerate(steps):
-            if isinstance(inner.args, StartStep) and not is_once:
+            if inner.args.ADDS_NODES and not is_once:
                 text = "a node can be started only once; use restart, or replace for a new name"
                 yield Problem(f"{key}.steps[{place}]", text)
             yield from self._step(inner, f"{key}.steps[{place}]", is_repeated=True)
 
     # --- checks -----------------------------------------------------------------------------------
 
-    def _condition(self, args: CheckKind, key: str) -> Problems:
+    def condition_problems(self, args: CheckKind, key: str) -> Problems:
         word = Condition(args).word
         if word not in CONDITIONS:
             yield Problem(key, f"expected one of {', '.join(CONDITIONS)}, got {word}")
@@ -357,7 +324,7 @@ class Validator(Survey):
         """Check that each target matches an initial node, or one that an earlier step starts."""
         has_clients = isinstance(args, StepKind) and args.HITS_CLIENTS
         names = {**self.names, **self.clients} if has_clients else self.names
-        if self.scenario.has_outside and isinstance(args, NetworkFault):
+        if self.scenario.has_outside and isinstance(args, StepKind) and args.HITS_OUTSIDE:
             names = {**names, OUTSIDE: ""}
         for field, targets in target_lists(args):
             where = f"{key}.{key_of(args, field)}"
@@ -440,28 +407,6 @@ class Validator(Survey):
 
 def _local(found: Iterable[Problem]) -> Problems:
     return (replace(one, is_local=True) for one in found)
-
-
-def _begin(step: TimedStep, earliest: float) -> float:
-    """Return a step's earliest start, given the earliest end of the previous step."""
-    if isinstance(step.after, float | int):
-        return earliest + step.after
-    return max(earliest, step.at or 0.0)
-
-
-def _length(step: TimedStep) -> float:
-    """Return a step's minimum duration in seconds, which is known only for repeats."""
-    if not isinstance(step.args, RepeatStep):
-        return 0.0
-    return step.args.times * max(step.args.every, minimum_length(step.args.steps))
-
-
-def minimum_length(steps: Sequence[TimedStep]) -> float:
-    """Return the minimum duration of consecutive steps, in seconds."""
-    end = 0.0
-    for step in steps:
-        end = _begin(step, end) + _length(step)
-    return end
 
 
 def _recurrence(args: StepKind, key: str) -> Problems:

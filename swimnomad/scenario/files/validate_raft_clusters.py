@@ -23,13 +23,13 @@ class RaftClusterRules:
 
     def problems(self, args: StepKind, key: str) -> Problems:
         """Yield the errors of the next step. The survey must know the nodes that it starts."""
-        if isinstance(args, StartStep) and not (args.join or args.copy_of):
-            self._alone.update(args.target)
-            return
-        if isinstance(args, JoinStep):
-            yield from self._join(args, key)
-        elif isinstance(args, StartStep):
+        if isinstance(args, StartStep):
+            if not (args.join or args.copy_of):
+                self._alone.update(args.target)
+                return
             yield from self._start(args, key)
+        elif isinstance(args, JoinStep):
+            yield from self._join(args, key)
         elif isinstance(args, RestartStep) and args.label is not None:
             yield from self._relabel(args, args.label, f"{key}.label")
             self._has_relabelled = True

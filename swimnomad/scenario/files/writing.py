@@ -9,6 +9,7 @@ Traces are written as lists of delays, so the output does not depend on other fi
 from __future__ import annotations
 
 import typing
+from collections.abc import Container
 from typing import Annotated, Any
 
 import msgspec
@@ -31,7 +32,6 @@ from swimnomad.scenario.steps.base.kinds import (
     StepKind,
     TimedStep,
 )
-from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
 
 LINE_WIDTH = 100
 
@@ -175,17 +175,11 @@ def _expectation(expectation: Expectation) -> dict[str, object]:
 
 def _arguments(args: StepKind | CheckKind) -> object:
     """Return the arguments of a step or check, in short form if that is sufficient."""
-    if isinstance(args, RepeatStep):
-        written: dict[str, object] = {"times": args.times}
-        if args.every:
-            written["every"] = write_duration(args.every)
-        return {**written, "steps": [_step(step) for step in args.steps]}
-    if isinstance(args, RollingStep):
-        written = _fields(msgspec.structs.replace(args, steps=(), wait=None))
-        del written["steps"]
-        if args.wait is not None:
-            written["wait"] = _after(args.wait)
-        return {**written, "steps": [_step(step) for step in args.steps]}
+    if isinstance(args, StepKind) and args.inner_steps:
+        written = _fields(args, ("wait", "steps"))
+        if args.inner_wait is not None:
+            written["wait"] = _after(args.inner_wait)
+        return {**written, "steps": [_step(step) for step in args.inner_steps]}
     fields = _fields(args)
     short = args.SHORT
     if list(fields) == [short] and not isinstance(fields[short], dict):
@@ -193,7 +187,7 @@ def _arguments(args: StepKind | CheckKind) -> object:
     return fields
 
 
-def _fields(value: msgspec.Struct) -> dict[str, object]:
+def _fields(value: msgspec.Struct, omitted: Container[str] = ()) -> dict[str, object]:
     """Return the non-default fields of a struct, by their keys in scenario files."""
     kind = type(value)
     hints = typing.get_type_hints(kind, include_extras=True)
@@ -203,7 +197,7 @@ def _fields(value: msgspec.Struct) -> dict[str, object]:
         default = field.default
         if field.default_factory is not msgspec.NODEFAULT:
             default = field.default_factory()
-        if field.required or found != default:
+        if key not in omitted and (field.required or found != default):
             written[key] = written_value(found, hints[field.name])
     return written
 

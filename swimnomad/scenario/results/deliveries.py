@@ -18,7 +18,6 @@ from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.kinds import Scenario
-from swimnomad.scenario.steps.requests import EventStep
 
 NAMES_MAX = 3
 """Maximum number of event and query names that a summary describes."""
@@ -126,7 +125,7 @@ def tags(run: ObservedRun) -> Clauses:
 
 
 def _shown_kinds(run: ObservedRun) -> set[str]:
-    return {step.args.KIND for step in run.shown_steps() if isinstance(step.args, EventStep)}
+    return {step.args.SENDS for step in run.shown_steps() if step.args.SENDS}
 
 
 def _tag_changes(facts: Facts) -> Iterator[tuple[str, TagChange]]:

@@ -30,7 +30,6 @@ from swimnomad.scenario.steps.base.kinds import CheckKind, Scenario, StepKind, w
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.nodes import ForceLeaveStep, ResumeStep
-from swimnomad.scenario.steps.requests import EventStep
 
 PHRASES_MAX = 5
 ENDINGS = (HealStep, ResumeStep)
@@ -94,7 +93,7 @@ class ObservedRun(NamedTuple):
         checks = [expectation.args for expectation in self.scenario.expect]
         if not checks or any(isinstance(check, EventDeliveredCheck) for check in checks):
             return list(self.steps)
-        return [step for step in self.steps if type(step.args) is not EventStep]
+        return [step for step in self.steps if step.args.SENDS != "event"]
 
 
 def describe_steps(run: ObservedRun) -> str:
@@ -206,7 +205,7 @@ def _targets(group: Sequence[ExecutedStep], names: str) -> tuple[str, str]:
     count = times(len(group))
     if len(set(hits)) == 1:
         return names, f" ({count})" if len(group) > 1 else ""
-    if all(getattr(step.args, "target", None) == ("leader",) for step in group):
+    if all(step.args.subjects == ("leader",) for step in group):
         return "the leader", f" ({count})"
     are_disjoint = sum(sizes) == len(frozenset().union(*hits))
     if are_disjoint:

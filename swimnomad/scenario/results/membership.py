@@ -31,7 +31,7 @@ from swimnomad.scenario.results.topics import Clause, Clauses, Topic
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import wrong_views
-from swimnomad.scenario.steps.nodes import ConflictStep, JoinStep, PruneStep
+from swimnomad.scenario.steps.nodes import ConflictStep, JoinStep
 
 STOPPED_NODES_MAX = 100
 """Maximum number of stopped nodes whose final status is looked up. Each lookup is O(n)."""
@@ -301,7 +301,7 @@ def _warning(run: ObservedRun, kind: str) -> str:
 def _final_statuses(run: ObservedRun) -> Clauses:
     """Yield the final status of stopped and pruned nodes, unless all peers list them as failed."""
     facts = run.facts
-    pruned = {name for step in run.steps if isinstance(step.args, PruneStep) for name in step.nodes}
+    pruned = facts.nodes.pruned
     gone = [
         name
         for name, life in facts.nodes.lives.items()

@@ -10,13 +10,12 @@ from msgspec.structs import replace
 from swimnomad.base.prose import plural
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.facts.faults import CRASH
-from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.results.result import Result, SkippedTime
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.spec.wiring import default_link, links_of
 from swimnomad.scenario.steps.base.kinds import Scenario, TimedStep
 from swimnomad.scenario.steps.links import HealStep
-from swimnomad.scenario.steps.loops import LoopStep, RepeatStep
+from swimnomad.scenario.steps.loops import minimum_length
 from swimnomad.scenario.steps.nodes import ResumeStep
 
 if TYPE_CHECKING:
@@ -120,9 +119,9 @@ def _busy_seconds(steps: Sequence[TimedStep], seconds: float, recovery: float, n
         args = step.args
         now = max(now, step.at) if step.at is not None else now + minimum_length([step])
         busy += now - since.pop(step.word, now)
-        if isinstance(args, LoopStep):
-            rounds = args.times if isinstance(args, RepeatStep) else nodes
-            busy += rounds * _busy_seconds(args.steps, seconds, recovery, nodes)
+        if args.inner_steps:
+            times = sum(rounds.times for rounds in args.inner_rounds(nodes))
+            busy += times * _busy_seconds(args.inner_steps, seconds, recovery, nodes)
         elif args.is_ended_by(HealStep, ResumeStep) and not args.length:
             since.setdefault(args.ENDED_BY, now)
         else:  # A cluster is idle while a node stays dead.

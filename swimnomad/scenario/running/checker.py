@@ -37,7 +37,6 @@ from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 from swimnomad.scenario.steps.base.check_context import Counts, Scene
 from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Scenario, TimedStep
-from swimnomad.scenario.steps.links import HealStep
 
 
 class _Unexpired(NamedTuple):
@@ -231,8 +230,7 @@ class Checker(CheckInputs):
             self.note_phase("ended", step, place)
         elif self._needs_end_of(step):
             self._unexpired.append(_Unexpired(end, step, place))
-        if isinstance(heal := step.args, HealStep):
-            self._end_steps(lambda unexpired: heal.ends(unexpired.step))
+        self._end_steps(lambda unexpired: step.args.heals(unexpired.step))
 
     def after_faults(self, end: float) -> None:
         """Start the checks whose time limit counts from the end of the last step or fault."""

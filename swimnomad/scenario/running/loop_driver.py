@@ -12,9 +12,8 @@ from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.running.step_log import StepLog
 from swimnomad.scenario.steps.base.backend import Backend
-from swimnomad.scenario.steps.base.kinds import TimedStep
+from swimnomad.scenario.steps.base.kinds import StepKind, TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext
-from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 
 
@@ -97,9 +96,9 @@ class RecurringFaults:
         self._steps[place] = step
         self._schedule(step, place, start, injections - 1)
 
-    def stop(self, heal: HealStep) -> None:
+    def stop(self, args: StepKind) -> None:
         """Stop the recurring faults that a step heals."""
-        self._steps = {place: step for place, step in self._steps.items() if not heal.ends(step)}
+        self._steps = {place: step for place, step in self._steps.items() if not args.heals(step)}
 
     def _schedule(self, step: TimedStep, place: str, previous: float, remaining: int) -> None:
         """Schedule the next injection of a recurring fault, if any remain."""

@@ -44,7 +44,6 @@ from swimnomad.scenario.steps.base.kinds import (
     TimedStep,
 )
 from swimnomad.scenario.steps.base.step_context import StepContext
-from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
 
@@ -176,7 +175,7 @@ class Run(Generic[B_co]):
             await self.checker.before_step(step, place)
             self.loop.wake()
             hit = await self._dispatch(step, label, place)
-            if not isinstance(step.args, RolloutStep):  # That has only been waiting for a while.
+            if not step.args.ENDS_RECOVERED:
                 self.loop.calm_since = self.backend.now
             self.checker.after_step(step, place, self.end_of(step, start))
         except StepFailed:  # One of its inner steps.
@@ -203,56 +202,51 @@ class Run(Generic[B_co]):
         return hit
 
     async def _dispatch(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
-        args = step.args
-        if isinstance(args, RepeatStep):
-            return await run_rounds(self, step, args, label, place)
-        if not isinstance(args, RollingStep | RolloutStep):
-            return await self._inject(step, place)
-        hit = await self._select(args)
-        if isinstance(args, RollingStep):
-            await run_batches(self, step, args, hit, label, place)
-        else:
-            from swimnomad.scenario.running.rollout_driver import RolloutDriver
-
-            await RolloutDriver(self, self._context, args, label, place).roll_out(hit)
-        return hit
-
-    async def _inject(self, step: TimedStep, place: str) -> tuple[str, ...]:
-        """Execute a step that is not a loop, and schedule its recurrences; return its nodes."""
-        start = self.backend.now
+        """Run a loop, or else execute a step and schedule its recurrences. Return its nodes."""
+        args, start = step.args, self.backend.now
+        if args.RUNS_STEPS:
+            return await self._run_inner_steps(step, label, place)
         hit = await self._execute(step, place)
-        if isinstance(step.args, HealStep):
-            self._recurring.stop(step.args)
-        elif step.args.period:
+        self._recurring.stop(args)
+        if args.period:
             self._recurring.add(step, place, start, self._injections(step, start))
         return hit
+
+    async def _run_inner_steps(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
+        args, context = step.args, self._context
+        if isinstance(args, RepeatStep):
+            return await run_rounds(self, step, args, label, place)
+        names = context.choose((await context.settled(args)).subjects)
+        if isinstance(args, RollingStep):
+            await run_batches(self, step, args, names, label, place)
+        elif isinstance(args, RolloutStep):
+            from swimnomad.scenario.running.rollout_driver import RolloutDriver
+
+            await RolloutDriver(self, context, args, label, place).roll_out(names)
+        return names
 
     def _injections(self, step: TimedStep, start: float) -> int:
         return step.args.injections(self.origin + self.scenario.duration - start)
 
     async def _execute(self, step: TimedStep, place: str) -> tuple[str, ...]:
-        """Execute a step once and log it for the summary; return its nodes."""
-        start, faults = self.backend.now, self.facts.faults.all
-        known = len(faults)
-        hit = await self._perform(step, place)
-        self.log.note_execution(step.args, start, hit, faults[known:])
-        self.lateness.note_execution(step, place, self.log.executed[-1])
-        return hit
-
-    async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
-        """Execute one step and return the nodes it acted on.
+        """Execute a step once, log it for the summary, and return the nodes that it acted on.
 
         `place` is the step's position in its file, such as `2` or `2.1`. It identifies the faults
         of a step that has no ID.
         """
-        args, title = step.args, f"{place} ({step.word})"
-        identity = StepIdentity(step.id or f"step-{place}", title, args.fault_kind)
+        args, start, faults = step.args, self.backend.now, self.facts.faults.all
+        known = len(faults)
+        identity = StepIdentity(
+            step.id or f"step-{place}", f"{place} ({step.word})", args.fault_kind
+        )
         context = self._context.for_step(identity, step.id)
         if not args.RESOLVES_TARGETS:
             await self._wait_for_election(args)
             args = await context.settled(args)
         hit = await args.do(context, place)
         context.note_hit(hit)
+        self.log.note_execution(step.args, start, hit, faults[known:])
+        self.lateness.note_execution(step, place, self.log.executed[-1])
         return hit
 
     async def _wait_for_election(self, args: StepKind) -> None:
@@ -262,10 +256,6 @@ class Run(Generic[B_co]):
         limit = self.backend.now + ELECTION_TIME
         while self.backend.now < limit and await self._context.lacks_leader(args):
             await self.backend.wait_until(self.backend.now + ELECTION_POLL)
-
-    async def _select(self, args: RollingStep | RolloutStep) -> tuple[str, ...]:
-        """Return the nodes of a rolling step or a rollout, in processing order."""
-        return self._context.choose((await self._context.settled(args)).target)
 
     def end_of(self, step: TimedStep, start: float) -> float:
         """Return the expiry time of the last fault of a step that started at `start`."""

@@ -55,6 +55,7 @@ class BootStep(NodeStep, frozen=True, kw_only=True):
         return {**({} if self.encrypt is None else {"encrypt": self.encrypt}), **self.overrides}
 
     def problems(self, survey: Survey, key: str) -> Problems:
+        yield from survey.program_problems(self.changes, key, getattr(self, "label", None) or "")
         if survey.cluster.app and not getattr(self, "join", True):
             yield Problem(f"{key}.join", "cannot be false with `app`, which joins by itself")
         if not self.changes:
@@ -103,6 +104,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
     ENDED_BY: ClassVar[str] = "kill or leave"
     STARTS_NODES: ClassVar[bool] = True
     CHANGES_MEMBERS: ClassVar[bool] = True
+    ADDS_NODES: ClassVar[bool] = True
     region: str = "global"
     join: bool = True
     copy_of: Target = ""
@@ -193,6 +195,14 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     program: str = ""
     """A built-in product or a name from `cluster.programs`; empty keeps the current one."""
     address_of: Target = ""
+
+    @property
+    def changes_settings(self) -> bool:
+        return self.label is not None
+
+    @property
+    def new_program(self) -> str:
+        return self.program
 
     @property
     def keeps_log(self) -> bool:

@@ -36,6 +36,7 @@ class NetworkFault(StepKind, frozen=True):
 
     IS_UNIVERSAL: ClassVar[bool] = True
     HITS_CLIENTS: ClassVar[bool] = True
+    HITS_OUTSIDE: ClassVar[bool] = True
     LIVE: ClassVar[str] = SHIM
     ENDED_BY: ClassVar[str] = "heal"
     RECURS: ClassVar[bool] = True
@@ -64,6 +65,10 @@ class PartitionStep(NetworkFault, frozen=True, tag="partition"):
     every: Duration | None = None
     times: int | None = None
     groups: tuple[Targets, ...] = ()
+
+    @property
+    def subjects(self) -> Targets:
+        return self.side
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Require at least one node on each side, and none on both."""
@@ -202,6 +207,10 @@ class ShareStep(LinkStep, frozen=True):
     VERB: ClassVar[str] = ""
     rate: Share = 0.1
 
+    def problems(self, survey: Survey, key: str) -> Problems:
+        if self.rate == 0:
+            yield Problem(f"{key}.rate", "must be greater than 0%", is_local=True)
+
     def effect(self) -> str:
         """Return a description such as `corrupt 10% of UDP packets {}`."""
         return f"{self.VERB} {write_share(self.rate)} of UDP packets {{}}"
@@ -221,6 +230,7 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
     transport: Literal["udp", "tcp", "both"] = "udp"
 
     def problems(self, survey: Survey, key: str) -> Problems:
+        yield from super().problems(survey, key)
         yield from burst_problems(LinkFields(loss=self.rate, burst=self.burst), key, "rate")
         product = survey.cluster.definition
         if self.transport == "udp" and product.packets == "tcp":
@@ -411,8 +421,7 @@ class HealStep(StepKind, frozen=True, tag="heal"):
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         return await run.lasting.heal(self.step)
 
-    def ends(self, step: TimedStep) -> bool:
-        """Return whether this heals the faults of a step."""
+    def heals(self, step: TimedStep) -> bool:
         return step.args.is_ended_by(HealStep) and (not self.step or step.id in self.step)
 
     def text(self, who: str) -> str:

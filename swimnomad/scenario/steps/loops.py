@@ -14,6 +14,7 @@ from swimnomad.scenario.spec.target_fields import with_targets
 from swimnomad.scenario.steps.base.kinds import (
     STEP_TIMEOUT,
     Condition,
+    InnerRounds,
     StepKind,
     Survey,
     TimedStep,
@@ -38,6 +39,23 @@ class RepeatStep(StepKind, frozen=True, tag="repeat"):
     steps: tuple[TimedStep, ...]
     every: Duration = 0.0
 
+    @property
+    def inner_steps(self) -> tuple[TimedStep, ...]:
+        return self.steps
+
+    def inner_rounds(self, nodes: int) -> Iterator[InnerRounds]:
+        yield InnerRounds(self.times)
+
+    @property
+    def minimum_length(self) -> float:
+        return self.times * max(self.every, minimum_length(self.steps))
+
+    def problems(self, survey: Survey, key: str) -> Problems:
+        if 0 < self.every < (length := minimum_length(self.steps)):
+            text = f"{self.every:g} s is shorter than one round, which takes {length:g} s"
+            yield Problem(f"{key}.every", text)
+        yield from survey.inner_problems(self.steps, key, is_once=self.times == 1)
+
     def text(self, who: str) -> str:
         """Return a description such as `repeat 2 times: kill, restart`."""
         return f"repeat {self.times} times: {_words(self.steps)}"
@@ -61,6 +79,20 @@ class RollingStep(StepKind, frozen=True, tag="rolling"):
     timeout: Duration = STEP_TIMEOUT
 
     @property
+    def inner_steps(self) -> tuple[TimedStep, ...]:
+        return self.steps
+
+    @property
+    def inner_wait(self) -> float | Condition | None:
+        return self.wait
+
+    def inner_rounds(self, nodes: int) -> Iterator[InnerRounds]:
+        size = max(self.batch, 1)
+        full, rest = divmod(nodes, size)
+        yield InnerRounds(full, min(size, nodes))
+        yield InnerRounds(min(rest, 1), rest)
+
+    @property
     def batch_steps(self) -> tuple[TimedStep, ...]:
         """The steps with `each` replaced by a target that the runner can resolve."""
         return _for_batch(self.steps)
@@ -71,26 +103,29 @@ class RollingStep(StepKind, frozen=True, tag="rolling"):
         return TimedStep(self, after=_for_batch(self.wait), timeout=self.timeout)
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """Require a step that acts on the batch, and reject nesting."""
+        """Require a step that acts on the batch, reject nesting, and validate the inner steps."""
         if any(isinstance(step.args, RollingStep) for step in all_steps(self.steps)):
             yield Problem(f"{key}.steps", "rolling steps cannot be nested")
         elif self.steps and self.batch_steps == self.steps:
             yield Problem(f"{key}.steps", f"no step acts on the batch; write `kill: {EACH}`")
+        survey.ids[BATCH_ID] = between = self.between_batches
+        yield from survey.inner_problems(self.batch_steps, key, is_once=False)
+        if isinstance(between.after, Condition):
+            yield from survey.condition_problems(between.after.args, f"{key}.wait")
+        elif self.timeout != STEP_TIMEOUT:
+            yield Problem(f"{key}.timeout", "needs a condition in `wait`, such as `converged`")
+        survey.ids.pop(BATCH_ID, None)
 
     def text(self, who: str) -> str:
         """Return a description such as `roll through 30 nodes, 1 at a time: leave, restart`."""
         return f"roll through {who}, {self.batch} at a time: {_words(self.steps)}"
 
 
-LoopStep = RepeatStep | RollingStep
-
-
 def all_steps(steps: Iterable[TimedStep]) -> Iterator[TimedStep]:
     """Yield every step, including those inside `repeat` and `rolling`."""
     for step in steps:
         yield step
-        if isinstance(step.args, LoopStep):
-            yield from all_steps(step.args.steps)
+        yield from all_steps(step.args.inner_steps)
 
 
 def map_steps(
@@ -99,9 +134,24 @@ def map_steps(
     """Yield the steps with changed arguments, also inside `repeat` and `rolling`."""
     for step in steps:
         args = change(step.args)
-        if isinstance(args, LoopStep):
-            args = replace(args, steps=tuple(map_steps(args.steps, change)))
+        if args.inner_steps:
+            args = replace(args, steps=tuple(map_steps(args.inner_steps, change)))
         yield replace(step, args=args)
+
+
+def earliest_start(step: TimedStep, earliest: float) -> float:
+    """Return a step's earliest start, given the earliest end of the previous step."""
+    if isinstance(step.after, float | int):
+        return earliest + step.after
+    return max(earliest, step.at or 0.0)
+
+
+def minimum_length(steps: Iterable[TimedStep]) -> float:
+    """Return the minimum duration of consecutive steps, in seconds."""
+    end = 0.0
+    for step in steps:
+        end = earliest_start(step, end) + step.args.minimum_length
+    return end
 
 
 def _words(steps: Iterable[TimedStep]) -> str:

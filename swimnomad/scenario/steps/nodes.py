@@ -97,6 +97,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     CHANGES_MEMBERS: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True
     TEXT: ClassVar[str] = "force {who} to leave"
+    PRUNES: ClassVar[bool] = False
     by: Target = ""
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
@@ -113,12 +114,9 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
         now = run.backend.now
         if run.facts.nodes.is_live(name):
             run.stream.emit(FaultInjected(now, self.fault_kind, (name,), end=now))
-        prunes, has_left = (
-            isinstance(self, PruneStep),
-            "left" in run.facts.lists.tables.peers_by_status(name),
-        )
-        run.stream.emit(ForcedOut(now, name, prunes, has_left))
-        await ability(run.backend, SerfRequests).force_leave(by, name, prune=prunes)
+        has_left = "left" in run.facts.lists.tables.peers_by_status(name)
+        run.stream.emit(ForcedOut(now, name, self.PRUNES, has_left))
+        await ability(run.backend, SerfRequests).force_leave(by, name, prune=self.PRUNES)
 
 
 class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
@@ -128,6 +126,7 @@ class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
     LOOK: ClassVar = FaultLook("prune", "host", is_instant=True)
     LIVE: ClassVar[str] = "with `prune`"
     TEXT: ClassVar[str] = "prune {who}"
+    PRUNES: ClassVar[bool] = True
 
 
 class OutageStep(NodeStep, frozen=True):
@@ -302,6 +301,17 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
     @property
     def rounds(self) -> int:
         return int(self.lasting / self.every + ROUNDING) if self.every else 0
+
+    def nodes_per_round(self, nodes: int) -> int:
+        return 1
+
+    @property
+    def stops_processes(self) -> bool:
+        return self.how != "pause"
+
+    @property
+    def starts_processes(self) -> bool:
+        return self.stops_processes
 
     @property
     def span(self) -> float:

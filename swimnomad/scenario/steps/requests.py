@@ -39,7 +39,7 @@ class EventStep(StepKind, frozen=True, tag="event"):
     NEEDS_SERF: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True
     DISTURBS: ClassVar[bool] = False
-    KIND: ClassVar[NewsKind] = "event"
+    SENDS: ClassVar[NewsKind] = "event"
     TEXT: ClassVar[str] = "send event {step.name} from {who}"
     name: str
     payload: str = ""
@@ -48,13 +48,13 @@ class EventStep(StepKind, frozen=True, tag="event"):
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose(self.target, "running")
         start = run.backend.now
-        run.stream.emit(MessageSent(start, self.KIND, self.name, names))
+        run.stream.emit(MessageSent(start, self.SENDS, self.name, names))
         for name in names:
             try:
                 await self.send(run, name)
             except (OperationError, UsageError):
                 if name == names[0]:  # If it was sent after all, its deliveries show that.
-                    run.stream.emit(MessageRefused(run.backend.now, self.KIND, self.name, start))
+                    run.stream.emit(MessageRefused(run.backend.now, self.SENDS, self.name, start))
                 raise
         return names
 
@@ -72,7 +72,7 @@ class QueryStep(EventStep, frozen=True, tag="query"):
     NEEDS: ClassVar = SerfRequests
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/query`"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"relay": (0, RELAY_FACTOR_MAX)}
-    KIND: ClassVar[NewsKind] = "query"
+    SENDS: ClassVar[NewsKind] = "query"
     TEXT: ClassVar[str] = "send query {step.name} from {who}"
     relay: int = 0
 
@@ -98,6 +98,10 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
     DISTURBS: ClassVar[bool] = False
     TEXT: ClassVar[str] = "rotate the gossip key via {who}"
     target: Targets = ("random",)
+
+    @property
+    def changes_settings(self) -> bool:
+        return True
 
     def problems(self, survey: Survey, key: str) -> Problems:
         if not survey.cluster.encrypt:

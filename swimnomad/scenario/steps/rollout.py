@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import ClassVar, Literal
 
@@ -12,6 +13,8 @@ from swimnomad.scenario.steps.base.backend import Inspection
 from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Scenario, StepKind, Survey
 from swimnomad.scenario.steps.loops import all_steps
 
+RESTART_SECONDS = 15.0
+"""Typical simulated time for a batch, besides its pauses."""
 Readiness = Literal["running", "leader", "voter"]
 
 
@@ -33,6 +36,7 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
     NEEDS: ClassVar = Inspection
     SHORT: ClassVar[str] = "target"
     RUNS_STEPS: ClassVar[bool] = True
+    ENDS_RECOVERED: ClassVar[bool] = True
     WRITES: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True
     DISTURBS: ClassVar[bool] = False
@@ -56,6 +60,10 @@ class RolloutStep(StepKind, frozen=True, tag="rollout"):
     @property
     def replaces_nodes(self) -> bool:
         return self.name == "new"
+
+    def usual_length(self, nodes: int) -> float:
+        each = RESTART_SECONDS + self.downtime + self.ready_after + self.pause
+        return math.ceil(nodes / self.batch) * each
 
     def problems(self, survey: Survey, key: str) -> Problems:
         cluster = survey.cluster

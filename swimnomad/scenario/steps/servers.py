@@ -118,6 +118,7 @@ class RecoverStep(StepKind, frozen=True, tag="recover"):
     whose server is gone may remain only if no setting removes it.
     """
 
+    RECOVERS_CLUSTER: ClassVar[bool] = True
     NEEDS: ClassVar = ServerControl
     NEEDS_RAFT: ClassVar[bool] = True
     TAKES_TIME: ClassVar[bool] = True

@@ -168,7 +168,7 @@ def _has_address_ids(cluster: ScenarioCluster) -> bool:
 
 def _costs_a_voter(step: StepKind, cluster: ScenarioCluster) -> bool:
     if not isinstance(step, boots.RestartStep):
-        return isinstance(step, nodes.ReplaceStep)
+        return step.replaces_nodes
     changes_id = bool(step.overrides) or step.address == "new"
     return step.data != "same" or (changes_id and _has_address_ids(cluster))
 

@@ -11,7 +11,6 @@ from swimnomad.scenario.expect.programs import FinishedCheck, with_test_check
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Expectation, Scenario
-from swimnomad.scenario.steps.servers import RecoverStep
 
 EMPTY_DATA, NEW_ADDRESS = "empty-data", "new-address"
 """The variants of `restart` that count as faults of their own."""
@@ -108,7 +107,7 @@ def repertoire_of(
 
 def requires_recovery(scenario: Scenario) -> bool:
     """Return whether a scenario ends with a `recover` step."""
-    return any(isinstance(step.args, RecoverStep) for step in scenario.steps[-1:])
+    return any(step.args.RECOVERS_CLUSTER for step in scenario.steps[-1:])
 
 
 def finished_checks(base: Scenario) -> tuple[Expectation, ...]:

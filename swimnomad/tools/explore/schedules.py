@@ -395,6 +395,6 @@ def _live_through(lives: Lives, steps: tuple[TimedStep, ...]) -> None:
     }
     for step in steps:
         if life := becomes.get(type(step.args)):
-            for name in getattr(step.args, "target", ()):
-                if name in lives or isinstance(step.args, boots.StartStep):
+            for name in step.args.subjects:
+                if name in lives or step.args.ADDS_NODES:
                     lives[name] = life

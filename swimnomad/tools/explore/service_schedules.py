@@ -23,7 +23,7 @@ from msgspec.structs import replace
 from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.steps import boots, links, nodes
-from swimnomad.scenario.steps.base.kinds import NodeStep, Scenario, StepKind, TimedStep
+from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
 from swimnomad.tools.explore.repertoire import EMPTY_DATA, NEW_ADDRESS, Repertoire
 from swimnomad.tools.explore.schedules import (
     CONVERGES,
@@ -170,8 +170,7 @@ def random_service_scenario(
 
 def _node_of(fault: StepKind) -> str:
     """Return the first node that a generated step names."""
-    assert isinstance(fault, links.PartitionStep | links.LinkStep | NodeStep)
-    return (fault.side if isinstance(fault, links.PartitionStep) else fault.target)[0]
+    return fault.subjects[0]
 
 
 def _lose_replies(draft: ServiceDraft, time: float, length: float) -> list[TimedStep]:

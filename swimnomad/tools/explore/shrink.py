@@ -24,7 +24,7 @@ from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.target_fields import target_fields
 from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
-from swimnomad.scenario.steps.requests import EventStep
+from swimnomad.scenario.steps.links import ShareStep
 from swimnomad.tools.explore.repertoire import finished_checks, requires_recovery
 from swimnomad.tools.explore.schedules import CONVERGES, INVARIANTS_HOLD
 from swimnomad.tools.explore.trial import (
@@ -280,10 +280,10 @@ def _plainer_args(args: Value) -> Iterator[Value]:
     """Yield variants of `args` with one argument reset to its default or simplified."""
     for field in msgspec.structs.fields(type(args)):
         value = getattr(args, field.name)
-        is_drawn = field.name in ("by", "to") or isinstance(args, EventStep)
+        is_drawn = field.name in ("by", "to") or (isinstance(args, StepKind) and args.SENDS)
         if field.default is not msgspec.NODEFAULT and value != field.default and not is_drawn:
             yield replace(args, **{field.name: field.default})
-        if field.name == "rate":
+        if field.name == "rate" and isinstance(args, ShareStep):
             for share in SHARES:
                 if value not in SHARES[: SHARES.index(share) + 1]:
                     yield replace(args, rate=share)

@@ -16,7 +16,6 @@ from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.expect.servers import NoLostWritesCheck
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.history import KeyAccess
-from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, simulated_run
 from swimnomad.scenario.running.isolation import isolated
@@ -26,7 +25,7 @@ from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import wrong_views
 from swimnomad.scenario.steps.base.kinds import Scenario, word_of
-from swimnomad.scenario.steps.servers import RecoverStep
+from swimnomad.scenario.steps.loops import minimum_length
 from swimnomad.sim.invariants import KEPT_WRITES, RAFT_INVARIANTS
 
 LINEARIZABLE = "linearizable"
@@ -177,7 +176,7 @@ def _violations(run: Run[SimBackend], result: Result) -> Iterator[tuple[BrokenIn
         if check.name == LOST_WRITES and not check.passed and result.lost_data:
             yield BrokenInvariant(LOST_WRITES, check.measured), safe_until == math.inf
     recovered_at = -math.inf  # A recovery renews the promise, unless data was at risk.
-    for action in (one for one in run.actions if isinstance(one.step.args, RecoverStep)):
+    for action in (one for one in run.actions if one.step.args.RECOVERS_CLUSTER):
         if action.problem:
             is_promised = action.ended < safe_until and not any(
                 recovered_at <= one.time <= action.ended for one in excesses

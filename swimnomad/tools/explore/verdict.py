@@ -13,7 +13,6 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.settings import profile_of
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.kinds import Scenario
-from swimnomad.scenario.steps.servers import RecoverStep
 from swimnomad.sim.invariants import INVARIANTS, NEED_CALM, RAFT_INVARIANTS
 from swimnomad.tools.explore.repertoire import Repertoire
 from swimnomad.tools.explore.search import SearchReport
@@ -77,7 +76,7 @@ def checked_claims(report: SearchReport, scenario: Scenario) -> list[str]:
     if cluster.runs_own_code:
         return _claims_about_code(report.repertoire, cluster)
     names = [name for name in INVARIANTS if cluster.raft or name not in RAFT_INVARIANTS]
-    has_recovery = any(isinstance(step.args, RecoverStep) for step in scenario.steps)
+    has_recovery = any(step.args.RECOVERS_CLUSTER for step in scenario.steps)
     return [*names, UNRECOVERED] if has_recovery else names
 
 

@@ -18,11 +18,11 @@ from swimnomad.scenario.expect.failures import (
 )
 from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.expect.servers import LeaderChangesCheck
-from swimnomad.scenario.files.validate import minimum_length
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.spec.cluster import StallSpec
 from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Scenario, TimedStep
 from swimnomad.scenario.steps.links import StallStep
+from swimnomad.scenario.steps.loops import minimum_length
 from swimnomad.scenario.steps.nodes import KillStep
 from swimnomad.tools.tune.advice import Advice
 from swimnomad.tools.tune.distributions import quantile

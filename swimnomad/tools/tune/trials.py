@@ -84,8 +84,8 @@ def longest_outage(targets: Targets, kind: OutageKind) -> PauseStep | StallStep 
         target = ("*" if spec.of == "all" else "random",)
         length = round(quantile(spec.lasting, 0.99), 1)
         steps.append(StallStep(lasting=length, target=target, packets=spec.packets))
-    timed = [one for one in steps if isinstance(one, PauseStep | StallStep) and one.length]
-    wanted = (one for one in timed if isinstance(one, PauseStep) == (kind == "pause"))
+    step_type = PauseStep if kind == "pause" else StallStep
+    wanted = (one for one in steps if isinstance(one, step_type) and one.length)
     return max(wanted, key=lambda one: one.length, default=None)
 
 

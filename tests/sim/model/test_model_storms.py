@@ -122,7 +122,7 @@ def test_event_that_is_too_large_fails_its_step_as_on_sim():
         ("rolling: {target: 'node-1?', batch: 4, steps: [replace: each]}", 110, 8),
         ("repeat: {times: 3, steps: [replace: random 5]}", 115, 10),
         ("{kill: random 3, id: crash}, replace: of crash", 103, 6),
-        ("churn: {every: 1s}", 100, 0),
+        ("churn: {every: 1s}", 100, 1),
         (
             "{repeat: {times: 2, steps: [replace: random 10%]}, background: true}, start: 20",
             144,

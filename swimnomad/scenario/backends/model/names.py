@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import chain, islice
 from typing import NamedTuple, TypeVar
 
 from swimnomad.scenario.spec.targets import matching, of_step, random_pick
@@ -49,9 +49,9 @@ def name_samples(scenario: Scenario) -> NameSamples:
     members = _spaced(list(regions))
     arriving, departing = list(added), []
     for step in steps:
-        if step.DISTURBS and not isinstance(step, StartStep):
-            targets = getattr(step, "target", ()) or getattr(step, "side", ())
-            names = [name for one in targets for name in _selected(one, members, regions, places)]
+        if step.DISTURBS and not step.ADDS_NODES:
+            selected = (_selected(one, members, regions, places) for one in step.subjects)
+            names = list(chain.from_iterable(selected))
             departing += names
             for name in names:
                 successor = f"{name}-r1" if step.replaces_nodes else name

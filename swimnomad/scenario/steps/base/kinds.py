@@ -20,6 +20,7 @@ from swimnomad.protocol.cluster_events import Life
 from swimnomad.scenario.facts.events import Unobserved
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import LEAVE, FaultKind
+from swimnomad.scenario.facts.messages import NewsKind
 from swimnomad.scenario.facts.topic import Aspect, Change
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster, Setup, Targets
 from swimnomad.scenario.spec.limits import exceeded_limit
@@ -50,6 +51,13 @@ class FaultLook(NamedTuple):
     is_instant: bool = False
 
 
+class InnerRounds(NamedTuple):
+    """The inner steps of a loop run this many times, on batches of one size if it has batches."""
+
+    times: int
+    batch: int | None = None
+
+
 class StepKind(Value, frozen=True, rename=_key):
     """Base class for steps. It defines their arguments, validation and execution.
 
@@ -69,6 +77,8 @@ class StepKind(Value, frozen=True, rename=_key):
     """The states that the target nodes must be in; empty for any state."""
     HITS_CLIENTS: ClassVar[bool] = False
     """Whether its targets include Nomad's clients, which do not gossip."""
+    HITS_OUTSIDE: ClassVar[bool] = False
+    """Whether its targets include the outside of a simulated cluster with real ports."""
     NOUN: ClassVar[str] = ""
     """The step's fault in a sentence, such as `a packet flood`."""
     FLAP_DURING: ClassVar[str] = ""
@@ -90,12 +100,20 @@ class StepKind(Value, frozen=True, rename=_key):
     """The term for the nodes that peers should mark failed afterwards; empty if there are none."""
     CHANGES_MEMBERS: ClassVar[bool] = False
     """Whether the step adds or removes members without stopping a process."""
+    ADDS_NODES: ClassVar[bool] = False
+    """Whether its `target` names new nodes, or gives their number."""
+    SENDS: ClassVar[NewsKind | None] = None
+    """The kind of message that the step makes a node broadcast."""
     TAKES_TIME: ClassVar[bool] = False
     """Whether the step has to wait for a node to report completion."""
     STARTS_NODES: ClassVar[bool] = False
     """Whether its checks measure from its return, since starting real processes takes time."""
     RUNS_STEPS: ClassVar[bool] = False
     """Whether the runner executes the step as a series of other steps."""
+    ENDS_RECOVERED: ClassVar[bool] = False
+    """Whether the step returns only after the cluster has recovered from it."""
+    RECOVERS_CLUSTER: ClassVar[bool] = False
+    """Whether the step undoes all faults, and fails unless the cluster then recovers."""
     RESOLVES_TARGETS: ClassVar[bool] = False
     """Whether it resolves Raft roles and `of STEP` by itself, again in each of its rounds."""
     WRITES: ClassVar[bool] = False
@@ -118,6 +136,68 @@ class StepKind(Value, frozen=True, rename=_key):
     def is_ended_by(cls, *steps: type[StepKind]) -> bool:
         """Return whether one of these steps undoes this one."""
         return cls.ENDED_BY in map(word_of, steps)
+
+    @property
+    def subjects(self) -> Targets:
+        """The targets that the step acts on, as opposed to its peers or helpers."""
+        return getattr(self, "target", ())
+
+    @property
+    def new_nodes(self) -> Targets:
+        """The names of the nodes that the step adds, other than replacements."""
+        return self.subjects if self.ADDS_NODES else ()
+
+    @property
+    def inner_steps(self) -> tuple[TimedStep, ...]:
+        """The steps that the file lists inside this one, under `steps`."""
+        return ()
+
+    @property
+    def inner_wait(self) -> float | Condition | None:
+        """What the step waits for between two rounds of its inner steps."""
+        return None
+
+    def inner_rounds(self, nodes: int) -> Iterator[InnerRounds]:
+        """Yield how often its inner steps run, if its `subjects` select this many nodes."""
+        yield from ()
+
+    @property
+    def minimum_length(self) -> float:
+        """The seconds that the step takes at least."""
+        return 0.0
+
+    def heals(self, step: TimedStep) -> bool:
+        """Return whether this step ends the faults of an earlier one, and their recurrences."""
+        return False
+
+    @property
+    def stops_processes(self) -> bool:
+        """Whether the step kills nodes, or makes them leave."""
+        return self.fault_kind.ends_process or self.replaces_nodes
+
+    @property
+    def starts_processes(self) -> bool:
+        """Whether the step starts nodes, also when its fault expires."""
+        is_temporary = self.fault_kind.ends_process and self.length > 0
+        return self.STARTS_NODES or self.replaces_nodes or is_temporary
+
+    @property
+    def changes_settings(self) -> bool:
+        """Whether the step leaves a node with another label or gossip key."""
+        return False
+
+    @property
+    def new_program(self) -> str:
+        """The program to which the step switches its nodes; empty if they keep theirs."""
+        return ""
+
+    def nodes_per_round(self, nodes: int) -> int:
+        """Return on how many nodes each of its `rounds` acts, if its `subjects` select `nodes`."""
+        return nodes
+
+    def usual_length(self, nodes: int) -> float:
+        """Estimate the seconds from the step's start until its last action, in a cluster."""
+        return self.span
 
     @property
     def replaces_nodes(self) -> bool:
@@ -417,8 +497,7 @@ class TimedStep(Value, frozen=True):
 
     def planned_text(self) -> str:
         """Describe the step before it runs, with its targets as the file names them."""
-        targets = getattr(self.args, "target", None) or getattr(self.args, "side", None) or ()
-        return self.text([*map(target_text, (targets,) if isinstance(targets, str) else targets)])
+        return self.text([*map(target_text, self.args.subjects)])
 
     def waiting(self, title: str) -> str:
         """Describe what the step waits for; return an empty string if it runs immediately."""
@@ -504,6 +583,20 @@ class Survey:
         """The steps so far by ID."""
         self.stopped: set[str] = set()
         """The nodes that the steps so far may have stopped. They do not count towards a limit."""
+
+    def inner_problems(self, steps: Sequence[TimedStep], key: str, *, is_once: bool) -> Problems:
+        """Yield the errors of the steps inside a loop, and take them into the survey."""
+        raise NotImplementedError
+
+    def condition_problems(self, args: CheckKind, key: str) -> Problems:
+        """Yield the errors of a condition that a step waits for."""
+        raise NotImplementedError
+
+    def program_problems(
+        self, settings: Mapping[str, object], key: str, label: str = ""
+    ) -> Problems:
+        """Yield errors for a step's `overrides` and `label` that the nodes' programs lack."""
+        raise NotImplementedError
 
     def matching(self, targets: Sequence[str]) -> set[str]:
         """Return the known nodes that match these names, globs, zones and regions."""

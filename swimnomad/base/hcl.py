@@ -71,11 +71,12 @@ def parse(text: str) -> Object:
     Raises:
         ConfigError: `At <line>:<column>: <problem>`, which never quotes the text.
     """
-    text = plain_lines(text)  # ACL policy rules arrive without newline normalization
-    is_json = text.lstrip("\ufeff \t\r\n").startswith("{")
+    # ACL policy rules arrive as they were pasted, without `decode_text`.
+    text = plain_lines(text.removeprefix("\ufeff"))
+    is_json = text.lstrip(" \t\n").startswith("{")
     if is_json:
         _check_json(text)
-    return _Parser(text.removeprefix("\ufeff"), is_json).document()
+    return _Parser(text, is_json).document()
 
 
 def plain(tree: Tree) -> object:
@@ -339,7 +340,7 @@ def _check_json(text: str) -> None:
     """
     text = _JSON_STRING_OR_LAST_COMMA.sub(lambda match: match[1] or " ", text)
     try:
-        json.loads(text.removeprefix("\ufeff"))
+        json.loads(text)
     except json.JSONDecodeError as error:
         raise ConfigError(f"At {error.lineno}:{error.colno}: {error.msg}") from None
     except ValueError as error:  # an integer exceeds Python's digit limit

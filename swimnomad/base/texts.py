@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-import codecs
 import os
+from collections.abc import Iterable, Iterator
 from pathlib import Path
+
+import webencodings
 
 from swimnomad.base.inputs import note_input
 from swimnomad.errors import ConfigError
@@ -20,19 +22,28 @@ def decode_text(data: bytes, source: object) -> str:
     Raises:
         ConfigError: If decoding fails. The message names `source` and the line.
     """
-    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    encoding, name = ("utf-16", "UTF-16") if is_wide else ("utf-8-sig", "UTF-8")
     try:
-        text = plain_lines(data.decode(encoding))
+        text = plain_lines(webencodings.decode(data, "utf-8", "strict")[0])
     except UnicodeDecodeError as error:
-        line = plain_lines(data[: error.start].decode(encoding, "ignore")).count("\n") + 1
-        found = data[error.start : error.end][:4].hex()
-        problem = f"invalid {name} bytes ({found}); {SAVE_AS}"
+        before = error.object[: error.start].decode(error.encoding)
+        line, found = plain_lines(before).count("\n") + 1, error.object[error.start : error.end]
+        problem = f"invalid {error.encoding[:6].upper()} bytes ({found[:4].hex()}); {SAVE_AS}"
         raise ConfigError(f"{source}:{line}: {problem}") from None
     if "\0" in text:  # Probably UTF-16 without a byte order mark.
         line = text.count("\n", 0, text.index("\0")) + 1
         raise ConfigError(f"{source}:{line}: the file contains NUL characters; {SAVE_AS}")
     return text
+
+
+def decode_chunks(chunks: Iterable[bytes]) -> Iterator[str]:
+    """Decode a stream like `decode_text`. Line endings stay, and invalid bytes become U+FFFD."""
+    pieces: Iterator[str] = webencodings.iter_decode(chunks, "utf-8")[0]
+    return pieces
+
+
+def is_utf16(head: bytes) -> bool:
+    """Return whether those functions decode a file that starts with these bytes as UTF-16."""
+    return webencodings.decode(head[:2], "utf-8")[1] is not webencodings.UTF8
 
 
 def plain_lines(text: str) -> str:

@@ -10,6 +10,7 @@ import msgspec
 from swimnomad.base.names import Address, host_of_ip
 from swimnomad.base.redaction import redact
 from swimnomad.base.suggestions import choices
+from swimnomad.base.texts import decode_chunks
 from swimnomad.errors import MalformedMessage
 from swimnomad.products.launch import LeaderSource, LogPatterns, MemberSource
 from swimnomad.products.logs.messages import LogMessage, MessageKind
@@ -203,7 +204,7 @@ def member_in_line(line: str, patterns: LogPatterns) -> MemberEntry | None:
 
 
 def _text(data: bytes) -> str:
-    return data.decode("utf-8-sig", errors="replace").strip()
+    return "".join(decode_chunks([data])).strip()
 
 
 def _json(text: str) -> object:

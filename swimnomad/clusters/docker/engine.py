@@ -24,6 +24,7 @@ import trio
 
 from swimnomad.base.children import until_input_closes
 from swimnomad.base.names import Value
+from swimnomad.base.texts import decode_chunks
 from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX
 from swimnomad.clusters.docker.container import Container, parse_container
 from swimnomad.errors import OperationError, UsageError
@@ -199,7 +200,7 @@ async def read_files(container: Container, path: str) -> dict[str, str]:
             depth = member.name.count("/")
             is_wanted = depth == 0 or (depth == 1 and member.name.endswith((".hcl", ".json")))
             if is_wanted and member.isfile() and (file := tar.extractfile(member)):
-                text = file.read(TEXT_BYTES_MAX).decode("utf-8-sig", "replace")
+                text = "".join(decode_chunks([file.read(TEXT_BYTES_MAX)]))
                 texts[str(source.parent / member.name)] = text
     return texts
 

@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swimnomad.base.names import Value
-from swimnomad.base.texts import read_text
+from swimnomad.base.texts import decode_chunks, read_text
 from swimnomad.clusters.state.namespace import NamespaceFacts
 from swimnomad.errors import ConfigError
 from swimnomad.products.catalog import BY_NAME
@@ -25,8 +25,8 @@ Format 1 also lacks `kubernetes` and the nodes' settings."""
 BYTES_MAX = 500_000_000
 MARK = "swimnomad_cluster_state"
 _END_BYTES = 256
-_FIRST_KEY = re.compile(rb'[\xef\xbb\xbf\xfe\xff]*\s*\{\s*"%b"' % MARK.encode())
-_LAST_KEY = re.compile(rb'"%b"\s*:\s*\d+\s*\}\s*\Z' % MARK.encode())
+_FIRST_KEY = re.compile(rf'\s*\{{\s*"{MARK}"')
+_LAST_KEY = re.compile(rf'"{MARK}"\s*:\s*\d+\s*\}}\s*\Z')
 
 
 class ClusterState(Value, frozen=True):
@@ -52,10 +52,9 @@ def is_state_file(path: Path) -> bool:
             tail = file.read(_END_BYTES)
     except OSError:
         return False
-    # UTF-16 and UTF-32 pad ASCII with zero bytes.
-    head, tail = head.replace(b"\0", b""), tail.replace(b"\0", b"")
+    text = "".join(decode_chunks([head, tail]))
     # If the keys were sorted, the mark is the last one.
-    return bool(_FIRST_KEY.match(head) or _LAST_KEY.search(tail))
+    return bool(_FIRST_KEY.match(text) or _LAST_KEY.search(text))
 
 
 def load_state(path: Path) -> ClusterState:

@@ -6,7 +6,6 @@ vague, and it would prompt on the terminal for the password of an encrypted key.
 
 from __future__ import annotations
 
-import codecs
 import hashlib
 from datetime import datetime
 from pathlib import Path
@@ -21,6 +20,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from swimnomad.base.names import Value
+from swimnomad.base.texts import is_utf16
 from swimnomad.errors import ConfigError, error_text
 from swimnomad.nomad.config.blocks import TlsConfig
 from swimnomad.nomad.config.ciphers import split_suites
@@ -88,7 +88,7 @@ def _read(key: str, path: str) -> bytes:
         raise ConfigError(f"{key} cannot be read: {path}: {why}") from None
     if len(data) > FILE_BYTES_MAX:
         raise ConfigError(f"{key} cannot be used: {path} is larger than {FILE_BYTES_MAX} bytes")
-    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    is_wide = is_utf16(data)
     if is_wide or (b"\r" in data and b"\n" not in data):
         found = "UTF-16 encoding" if is_wide else "CR line endings"
         allowed = "save the file as UTF-8 with LF line endings"

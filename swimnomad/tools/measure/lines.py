@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import codecs
 import sys
 from collections.abc import Iterator
 from contextlib import nullcontext
-from itertools import chain
 from pathlib import Path
 from typing import BinaryIO
 
-from swimnomad.base.texts import SAVE_AS, plain_lines
+from swimnomad.base.texts import SAVE_AS, decode_chunks, plain_lines
 from swimnomad.errors import UsageError
 from swimnomad.products.logs.lines import without_colours
 
@@ -49,14 +47,9 @@ def read_lines(path: Path) -> Iterator[str]:
 
 
 def _split(file: BinaryIO, source: str) -> Iterator[str]:
-    first = file.read(_CHUNK_BYTES)
-    is_wide = first.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    decoder = codecs.getincrementaldecoder("utf-16" if is_wide else "utf-8-sig")("replace")
-    size, rest = 0, ""
-    for chunk in chain([first], iter(lambda: file.read(_CHUNK_BYTES), b"")):
-        size += len(chunk)
-        _check_size(size, source)
-        text = rest + decoder.decode(chunk)
+    rest = ""
+    for piece in decode_chunks(_chunks(file, source)):
+        text = rest + piece
         if "\0" in text:
             problem = "the file contains NUL characters, so it is compressed or not plain text"
             raise UsageError(f"{source}: {problem}; {SAVE_AS}")
@@ -69,6 +62,14 @@ def _split(file: BinaryIO, source: str) -> Iterator[str]:
         yield from lines
     if rest:
         yield rest.removesuffix("\r")
+
+
+def _chunks(file: BinaryIO, source: str) -> Iterator[bytes]:
+    size = 0
+    while chunk := file.read(_CHUNK_BYTES):
+        size += len(chunk)
+        _check_size(size, source)
+        yield chunk
 
 
 def _check_size(size: int, source: str) -> None:

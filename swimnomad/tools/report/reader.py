@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import codecs
 import os
 from pathlib import Path
 
-from swimnomad.base.texts import decode_text, read_file
+from swimnomad.base.texts import decode_chunks, read_file
 from swimnomad.errors import UsageError
 from swimnomad.tools.report.record import Ending, RecordLine, RunRecord, decode_header, decode_line
 
@@ -53,7 +52,7 @@ def read_record_bytes(path: Path) -> bytes:
     if os.path.exists(path) and not os.path.isfile(path):  # a pipe might never end
         raise UsageError(f"{path}: not a regular file")
     data = read_file(path, RECORD_BYTES_MAX)
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        data = decode_text(data, path).encode()
+    if data.startswith(b"\x1f\x8b"):
+        raise UsageError(f"{path}: the record is compressed; unpack it with gunzip")
     # After a power failure, a file may end in NUL bytes where data was never written.
-    return data.removeprefix(codecs.BOM_UTF8).rstrip(b"\0")
+    return "".join(decode_chunks([data])).rstrip("\0").encode()

@@ -66,7 +66,7 @@ def as_log_lines(chunks: Iterator[bytes]) -> Iterator[bytes]:
             return _from_document(chunks)
         return map(_from_json_lines, chunks) if _EXPORTED.search(first) else chunks
     for number, line in enumerate(start.split(b"\n", _TITLE_LINES_MAX)[:-1], 1):
-        header = decoded(line[:_HEADER_BYTES_MAX]).strip("\ufeff\r")
+        header = decoded(line[:_HEADER_BYTES_MAX]).strip("\r")
         if match := _HEADER.fullmatch(header):
             columns = [name.strip(' "').lower() for name in header.split(match[1])]
             if set(columns) & {*_TEXT, "msg"}:

@@ -99,8 +99,5 @@ class Scanner:
 
 
 def decoded(line: bytes) -> str:
-    """Return the text of a line in UTF-8 or Windows-1252."""
-    try:
-        return line.decode()
-    except UnicodeDecodeError:
-        return line.decode("cp1252", "replace")
+    """Return UTF-8 as text. Concatenated logs can have a byte order mark before any line."""
+    return line.decode("utf-8-sig", "replace")

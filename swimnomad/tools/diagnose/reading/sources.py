@@ -6,7 +6,6 @@ Formats are recognised by content. Everything is read as a stream; nothing is wr
 from __future__ import annotations
 
 import bz2
-import codecs
 import gzip
 import io
 import lzma
@@ -21,6 +20,7 @@ from pathlib import Path
 from typing import IO, Any, Final, cast
 
 from swimnomad.base.inputs import note_input
+from swimnomad.base.texts import decode_chunks, is_utf16
 from swimnomad.errors import UsageError
 
 STDIN: Final = Path("-")
@@ -175,7 +175,8 @@ class _Unpacker:
         if stream.head[257:262] == b"ustar":
             self._read_tar(name, stream, depth)
         else:
-            self._consume(name, _chunks(stream, _encoding(stream.head)))
+            _check_text(stream.head)
+            self._consume(name, _chunks(stream))
 
     def read_zip(self, name: str, file: IO[bytes]) -> None:
         with zipfile.ZipFile(file) as archive:
@@ -224,35 +225,29 @@ class _BinaryFile(UnreadableFile):
     """A file is not text, which inside an archive is normal."""
 
 
-def _encoding(head: bytes) -> str | None:
-    """Return the codec of a UTF-16 or UTF-32 file, or None if it is compatible with ASCII."""
+def _check_text(head: bytes) -> None:
+    """Raise `_BinaryFile` unless a file starts like text."""
     for magic, problem in _UNSUPPORTED.items():
         if head.startswith(magic):
             raise _BinaryFile(problem)
     if head.startswith(b"PK\x03\x04"):
         raise _BinaryFile("a zip archive must be passed as a file")
-    if head.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
-        return "utf-32"
-    if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return "utf-16"
-    even, odd = head[0::2].count(0), head[1::2].count(0)
-    if max(even, odd) > 0.4 * len(head) and min(even, odd) < 0.05 * len(head):
-        return "utf-16-le" if odd > even else "utf-16-be"
+    if is_utf16(head):
+        return
     # Runs of NUL are normal after a power failure or logrotate's copytruncate.
     content = head.replace(b"\0", b"")
     if len(content.translate(None, _TEXT_BYTES)) > 0.03 * len(content):
         raise _BinaryFile("a binary file, not a log")
-    return None
 
 
-def _chunks(stream: _Stream, encoding: str | None) -> Iterator[bytes]:
+def _chunks(stream: _Stream) -> Iterator[bytes]:
     """Yield the text in pieces that end with a line feed. Overlong lines are truncated."""
-    decoder = codecs.getincrementaldecoder(encoding)("replace") if encoding else None
+    pieces: Iterator[bytes] = iter(stream.read, b"")
+    if is_utf16(stream.head):  # The scanner searches UTF-8 bytes, and decodes only what it finds.
+        pieces = map(str.encode, decode_chunks(pieces))
     ends_with_cr = b"\r" in stream.head and b"\n" not in stream.head
     rest = bytearray()
-    while data := stream.read():
-        if decoder is not None:
-            data = decoder.decode(data).encode()
+    for data in pieces:
         if ends_with_cr:
             data = data.replace(b"\r", b"\n")
         if b"\0" in data:

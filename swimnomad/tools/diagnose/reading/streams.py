@@ -189,7 +189,7 @@ class Collector:
                 limit = f"{FILES_MAX:,} files of {CHUNK_BYTES >> 10} KiB"
                 self.problems.append(f"{name}: configuration is limited to {limit}")
             return
-        text = decoded(data).removeprefix("\ufeff").replace("\r\n", "\n")
+        text = decoded(data).replace("\r\n", "\n")
         try:
             self.documents.append(parse_document(text, Path(name), BLOCKS))
         except UsageError as error:

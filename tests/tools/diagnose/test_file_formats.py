@@ -56,7 +56,8 @@ def save(tmp_path):
 
 
 SAVED = {
-    **{codec: TEXT.encode(codec) for codec in ("utf-8-sig", "utf-16", "utf-16-be", "cp1252")},
+    **{codec: TEXT.encode(codec) for codec in ("utf-8-sig", "utf-16")},
+    "utf-16-be": f"\ufeff{TEXT}".encode("utf-16-be"),
     "crlf": DATA.replace(b"\n", b"\r\n"),
     "cr": DATA.replace(b"\n", b"\r"),
     "no-break spaces": TEXT.replace(" ", "\xa0").encode(),
@@ -77,6 +78,16 @@ def test_log_parses_identically_in_every_file_format(data, save, tmp_path):
     [logs] = read_logs([save(data)])
     assert [(e.subject, e.line, e.time) for e in logs.events] == [("köln", 2, 1709287201)]
     assert [path.name for path in tmp_path.iterdir()] == ["input"]
+
+
+@pytest.mark.parametrize("codec", ["cp1252", "utf-16-be"])
+def test_other_encoding_is_read_with_a_note_if_that_changes_a_name(codec, save):
+    [logs] = read_logs([save(TEXT.encode(codec))])
+    assert [(e.subject, e.line, e.time) for e in logs.events] == [("k\ufffdln", 2, 1709287201)]
+    assert any(note.endswith("not valid UTF-8; save the file as UTF-8.") for note in logs.notes)
+    [logs] = read_logs([save(TEXT.replace("ö", "o").encode(codec))])
+    assert [e.subject for e in logs.events] == ["koln"]
+    assert not any("UTF-8" in note for note in logs.notes)
 
 
 def test_consul_debug_archive():

@@ -14,6 +14,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from swimnomad.base.prose import abbreviated, plural
+from swimnomad.base.texts import SAVE_AS
 from swimnomad.errors import UsageError
 from swimnomad.products.catalog import BY_NAME, LOG_FORMATS
 from swimnomad.products.logs.timestamps import rfc3339
@@ -162,7 +163,8 @@ def _clusters(collector: Collector, product: str | None, inputs: str) -> list[Lo
     for logs in clusters:
         logs.nodes = _node_facts(logs, by_product, nodes)
     used = list(chain(*by_product.values()))
-    clusters[0].notes = [*_notes(collector, used, foreign), *clusters[0].notes]
+    notes = [*_notes(collector, used, foreign), *_encoding_notes(clusters)]
+    clusters[0].notes = [*notes, *clusters[0].notes]
     return clusters
 
 
@@ -251,6 +253,15 @@ def _is_document(stream: LogStream) -> bool:
     return all(
         line.precision is None and not (line.event and line.event.entry) for line in stream.records
     )
+
+
+def _encoding_notes(clusters: Sequence[Logs]) -> list[str]:
+    """Return a note if the name of a node could not be decoded, since two may then look alike."""
+    events = (event for logs in clusters for event in logs.events)
+    files = sorted({event.file for event in events if "\ufffd" in event.subject})
+    if not files:
+        return []
+    return [f"Node names in {abbreviated(files, _LISTED_MAX)} are not valid UTF-8; {SAVE_AS}."]
 
 
 def _notes(

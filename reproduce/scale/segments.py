@@ -14,7 +14,8 @@ from xml.etree.ElementTree import tostring
 
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
-from swimnomad.tools.report.line_chart import LEFT, WIDTH, Axis, line_chart
+from swimnomad.tools.report.axes import Axis
+from swimnomad.tools.report.line_chart import FRAME, line_chart
 from swimnomad.tools.report.markup import tag
 
 FILE = Path(__file__).with_suffix(".json")
@@ -25,7 +26,7 @@ RATES = (0.5, 1.0, 2.0, 4.0)
 SECONDS = 60
 _STYLE = """
 svg { background: white; font: 12px sans-serif; } line { stroke: #d8dde3; }
-text { fill: #4a5360; text-anchor: middle; } .value { text-anchor: end; }
+text { fill: #4a5360; text-anchor: middle; } .name { text-anchor: end; }
 path { fill: none; stroke-width: 2; } .label { text-anchor: start; stroke: none; }
 path.series-3 { stroke: #c7372f; } text.series-3 { fill: #c7372f; }
 path.series-0 { stroke: #2f6fc7; } text.series-0 { fill: #2f6fc7; }
@@ -68,11 +69,11 @@ def write_chart() -> None:
     across = Axis.up_to(max(RATES), 4, "{:g} per s".format)
     up = Axis.up_to(max(whole), 4, "{:,.0f}".format)
     drawing = line_chart("The deepest intent queue against the churn rate", lines, across, up)[1]
-    drawing.attrib |= {"xmlns": "http://www.w3.org/2000/svg", "width": str(WIDTH)}
+    drawing.attrib |= {"xmlns": "http://www.w3.org/2000/svg", "width": str(FRAME.width)}
     drawing.append(tag("style", _STYLE))
     for row, (label, (colour, _)) in enumerate(lines.items()):
         drawing.append(
-            tag("text", label, x=LEFT + 10, y=26 + 16 * row, class_=f"label series-{colour}")
+            tag("text", label, x=FRAME.left + 10, y=26 + 16 * row, class_=f"label series-{colour}")
         )
     CHART.write_text(tostring(drawing, "unicode") + "\n", encoding="utf-8")
     print(f"Wrote {CHART}.")

@@ -13,6 +13,7 @@ from swimnomad.products.logs.timestamps import rfc3339
 from swimnomad.tools.diagnose.descriptions import message_of, period
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.model import ACCUSATIONS, LogEvent, Logs
+from swimnomad.tools.report.axes import Axis, Frame, Plot
 from swimnomad.tools.report.markup import tag
 
 NODES_MAX: Final = 40
@@ -61,11 +62,9 @@ def timeline(logs: Logs, findings: Sequence[Finding], pool: str) -> Element:
     start, end = _window(logs, findings)
     left = 16 + 8 * max(len(_label(name)) for name in nodes)
     height = _TOP + _LANE * len(nodes)
-
-    def x(time: float) -> float:
-        return left + (_WIDTH - 30 - left) * min(max((time - start) / (end - start), 0), 1)
-
-    parts = list(_axis(start, end, x, height)) if logs.timed else []
+    frame = Frame(_WIDTH, height, left, right=_WIDTH - 30, top=_TOP - 4, floor=height)
+    plot = Plot(frame, _time_axis(start, end), Axis(0, 1, {}))
+    x, parts = plot.x, list(plot.axes(has_columns=True, label_y=12)) if logs.timed else []
     by_lane = defaultdict(list)
     for event in logs.events:
         is_shown = event.kind in _CLASSES and event.pool == pool and not event.startup
@@ -85,8 +84,9 @@ def timeline(logs: Logs, findings: Sequence[Finding], pool: str) -> Element:
                 title = f"inferred: {finding.cause}, {period(since, until or end)}"
                 parts.append(_box("inferred", x(since), x(until or end), top + 1, 30, title))
         parts += _marks(by_lane[name], x, top)
-    size = f"0 0 {_WIDTH} {height}"
-    return tag("svg", *parts, viewBox=size, role="img", aria_label="Timeline", class_="lanes")
+    picture = plot.picture(*parts, role="img", description="Timeline")
+    picture.set("class", "lanes")
+    return picture
 
 
 def _window(logs: Logs, findings: Sequence[Finding]) -> tuple[float, float]:
@@ -101,14 +101,14 @@ def _window(logs: Logs, findings: Sequence[Finding]) -> tuple[float, float]:
     return min([first, *starts]) - 1, last + 1
 
 
-def _axis(start: float, end: float, x: Callable[[float], float], height: int) -> Iterator[Element]:
+def _time_axis(start: float, end: float) -> Axis:
+    def show(time: float) -> str:
+        stamp = rfc3339(time)
+        return stamp[11:19] if end - start < 86400 else f"{stamp[5:10]} {stamp[11:16]}"
+
     wanted = (end - start) / 10
     step = next((step for step in _STEPS if step >= wanted), 86400 * (int(wanted / 86400) + 1))
-    for time in range(int(start // step + 1) * step, int(end) + 1, step):
-        stamp = rfc3339(time)
-        text = stamp[11:19] if end - start < 86400 else f"{stamp[5:10]} {stamp[11:16]}"
-        yield tag("line", x1=x(time), x2=x(time), y1=_TOP - 4, y2=height, class_="grid")
-        yield tag("text", text, x=x(time), y=12, class_="tick")
+    return Axis.between(start, end, step, show)
 
 
 def _box(kind: str, left: float, right: float, top: float, height: float, title: str) -> Element:

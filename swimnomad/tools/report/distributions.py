@@ -18,13 +18,12 @@ from swimnomad.scenario.results.result import Quantity, Result, declared_figures
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.runs_summary import show_interval
 from swimnomad.tools.batch.statistics import Estimate, percentile
+from swimnomad.tools.report.axes import Axis, Frame, Plot, nice_step
 from swimnomad.tools.report.markup import tag
 
 BINS_MAX, TICKS_MAX, SEEDS_NAMED_MAX = 28, 6, 8
-WIDTH, HEIGHT = 420, 150
-LEFT, RIGHT, TOP, BOTTOM = 30, 46, 30, 26
-"""Chart margins. Runs without a value are drawn on the right, percentile labels at the top."""
-FLOOR = HEIGHT - BOTTOM
+FRAME = Frame(420, 150, left=30, right=374, top=30, floor=124)
+"""Runs without a value are drawn to the right of the plot area, and percentile labels above it."""
 
 
 @dataclass(frozen=True)
@@ -116,13 +115,6 @@ def _time_of(result: Result, place: int) -> float | None:
     return result.checks[place].after_s if len(result.checks) >= -place else None
 
 
-def nice_step(span: float, parts_max: int) -> float:
-    """Return the smallest 1-2-5 tick step that gives at most `parts_max` intervals."""
-    rough = span / parts_max
-    power = 10.0 ** math.floor(math.log10(rough))
-    return next(power * part for part in (1, 2, 5, 10) if power * part >= rough * (1 - 1e-9))
-
-
 def histogram(
     distribution: Distribution, pages: Container[int], address_of: Callable[[int], str]
 ) -> Element:
@@ -142,14 +134,17 @@ def histogram(
         bins.setdefault(math.floor(value / step), []).append(seed)
     tallest = max(len(without), *map(len, bins.values()))
 
-    def across(value: float) -> float:
-        return LEFT + (value / step - first) / (last - first) * (WIDTH - LEFT - RIGHT)
+    tick_step = nice_step((last - first) * step, TICKS_MAX)
+    across = Axis.between(
+        first * step, last * step, tick_step, lambda tick: f"{_short(tick, tick_step)} s"
+    )
+    plot = Plot(FRAME, across, Axis(0, tallest, {0: "", tallest: str(tallest)}))
 
     def bar(x: float, width: float, seeds: Sequence[int], words: str) -> Element:
-        parts, top = [], float(FLOOR)
+        parts, top = [], plot.y(0)
         for kind in ("passed", "unknown", "failed"):
             count = sum(distribution.outcomes[seed] == kind for seed in seeds)
-            height = count / tallest * (FLOOR - TOP)
+            height = plot.y(0) - plot.y(count)
             top -= height
             if count:
                 size = max(width - 1, 1)
@@ -158,29 +153,17 @@ def histogram(
         title = tag("title", f"{words}: {_seeds(seeds)}")
         return tag("a" if address else "g", title, *parts, href=address)
 
-    picture = tag(
-        "svg", viewBox=f"0 0 {WIDTH} {HEIGHT}", role="group", aria_label=_describe(distribution)
-    )
+    picture = plot.picture(*plot.axes(), role="group", description=_describe(distribution))
     for place, seeds in sorted(bins.items()):
         span = f"{_short(place * step, step)} to {_short((place + 1) * step, step)} s"
-        width = (WIDTH - LEFT - RIGHT) / (last - first)
-        picture.append(bar(across(place * step), width, seeds, span))
-    picture.extend(_axis(first * step, last * step, across))
-    picture.append(tag("text", str(tallest), class_="tick name", x=LEFT - 5, y=TOP + 4))
-    picture.extend(_marks(distribution.percentiles, across))
+        width = (FRAME.right - FRAME.left) / (last - first)
+        picture.append(bar(plot.x(place * step), width, seeds, span))
+    picture.extend(_marks(distribution.percentiles, plot.x))
     if without:
-        place = WIDTH - RIGHT + 14
+        place = FRAME.right + 14
         picture.append(bar(place, 19, without, "never"))
-        picture.append(tag("text", "never", class_="tick", x=place + 9, y=FLOOR + 14))
+        picture.append(tag("text", "never", class_="tick", x=place + 9, y=FRAME.floor + 19))
     return picture
-
-
-def _axis(low: float, high: float, across: Callable[[float], float]) -> Iterator[Element]:
-    step = nice_step(high - low, TICKS_MAX)
-    yield tag("line", class_="axis", x1=LEFT, x2=WIDTH - RIGHT, y1=FLOOR, y2=FLOOR)
-    for place in range(math.ceil(low / step - 1e-6), math.floor(high / step + 1e-6) + 1):
-        text = f"{_short(place * step, step)} s"
-        yield tag("text", text, class_="tick", x=across(place * step), y=FLOOR + 14)
 
 
 def _marks(found: Mapping[str, Estimate], across: Callable[[float], float]) -> Iterator[Element]:
@@ -191,9 +174,9 @@ def _marks(found: Mapping[str, Estimate], across: Callable[[float], float]) -> I
         at = max(x, free)
         free = at + 26
         title = tag("title", f"{name}: {show_interval(one)}")
-        line = tag("line", class_="percentile", x1=x, x2=x, y1=TOP - 8, y2=FLOOR)
-        lead = tag("line", class_="percentile", x1=x, x2=at, y1=TOP - 8, y2=TOP - 12)
-        word = tag("text", name, class_="tick", x=at, y=TOP - 15)
+        line = tag("line", class_="percentile", x1=x, x2=x, y1=FRAME.top - 8, y2=FRAME.floor)
+        lead = tag("line", class_="percentile", x1=x, x2=at, y1=FRAME.top - 8, y2=FRAME.top - 12)
+        word = tag("text", name, class_="tick", x=at, y=FRAME.top - 15)
         yield tag("g", title, line, lead if at > x else None, word)
 
 

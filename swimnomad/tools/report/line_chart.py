@@ -2,30 +2,14 @@
 
 from __future__ import annotations
 
-import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Mapping, Sequence
 from xml.etree.ElementTree import Element
 
-from swimnomad.tools.report.distributions import nice_step
+from swimnomad.tools.report.axes import Axis, Frame, Plot
 from swimnomad.tools.report.markup import tag
 
 Points = Sequence[tuple[float, float]]
-WIDTH, HEIGHT = 520, 190
-LEFT, RIGHT, TOP, FLOOR = 62, 495, 10, 160
-
-
-class Axis(NamedTuple):
-    """An axis from 0, with round ticks."""
-
-    ticks: Sequence[float]
-    show: Callable[[float], str]
-
-    @classmethod
-    def up_to(cls, most: float, parts: int, show: Callable[[float], str]) -> Axis:
-        """Return an axis that reaches `most`, which must be positive, in at most `parts` steps."""
-        step = nice_step(most, parts)
-        return cls([number * step for number in range(math.ceil(most / step - 1e-9) + 1)], show)
+FRAME = Frame(520, 190, left=62, right=495, top=10, floor=148)
 
 
 def line_chart(
@@ -36,28 +20,25 @@ def line_chart(
     marks: Sequence[float] = (),
 ) -> Element:
     """Draw lines, each with its label and the number of its colour, and a tick at each mark."""
-
-    def x(value: float) -> float:
-        return LEFT + value / across.ticks[-1] * (RIGHT - LEFT)
-
-    def y(value: float) -> float:
-        return FLOOR - value / up.ticks[-1] * (FLOOR - TOP)
-
-    def axes() -> Iterator[Element]:
-        for tick in up.ticks:
-            yield tag("line", x1=LEFT, x2=RIGHT, y1=y(tick), y2=y(tick))
-            yield tag("text", up.show(tick), x=LEFT - 6, y=y(tick) + 4, class_="value")
-        for tick in across.ticks:
-            yield tag("text", across.show(tick), x=x(tick), y=FLOOR + 22)
-        for place in dict.fromkeys(round(x(mark)) for mark in marks):
-            yield tag("line", x1=place, x2=place, y1=FLOOR, y2=FLOOR + 7, class_="mark")
-
-    paths = (
-        tag("path", d=_path([(x(a), y(b)) for a, b in points]), class_=f"series-{colour}")
-        for colour, points in lines.values()
+    plot = Plot(FRAME, across, up)
+    ticks = (
+        tag("line", x1=x, x2=x, y1=FRAME.floor, y2=FRAME.floor + 7, class_="mark")
+        for x in dict.fromkeys(round(plot.x(mark)) for mark in marks)
     )
-    box = f"0 0 {WIDTH} {HEIGHT}"
-    drawing = tag("svg", *axes(), *paths, viewBox=box, role="img", aria_label=caption)
+    paths = {
+        label: (colour, _path([(plot.x(a), plot.y(b)) for a, b in points]))
+        for label, (colour, points) in lines.items()
+    }
+    return path_chart(caption, plot, paths, *ticks)
+
+
+def path_chart(
+    caption: str, plot: Plot, lines: Mapping[str, tuple[int, str]], *others: Element
+) -> Element:
+    """Draw SVG paths, each with its label and the number of its colour, and a legend."""
+    paths = (tag("path", d=path, class_=f"series-{colour}") for colour, path in lines.values())
+    against = f", against the {plot.across.title}" if plot.across.title else ""
+    drawing = plot.picture(*plot.axes(), *others, *paths, role="img", description=caption + against)
     labels = [
         tag("span", tag("i", class_=f"series-{colour}"), label)
         for label, (colour, _) in lines.items()

@@ -12,9 +12,10 @@ from swimnomad.base.prose import plural
 from swimnomad.scenario.results.check_text import CHECK_STATUS
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.report.axes import Axis
 from swimnomad.tools.report.contents import figures_in
 from swimnomad.tools.report.epidemic import spread_charts
-from swimnomad.tools.report.line_chart import Axis, line_chart
+from swimnomad.tools.report.line_chart import line_chart
 from swimnomad.tools.report.markup import document, table, tag, with_code
 from swimnomad.tools.report.record import CheckLine, PoolLine, RunRecord, StepLine
 
@@ -85,7 +86,7 @@ def _charts(record: RunRecord) -> Iterator[Element]:
         return
     across = Axis.up_to(max(times), 6, show_seconds)
     steps = [line.time for line in record.lines if isinstance(line, StepLine)]
-    marks = [time for time in steps if 0 <= time <= across.ticks[-1]]
+    marks = [time for time in steps if 0 <= time <= across.high]
 
     def chart(caption: str, lines: _Values, least: float, show: Callable[[float], str]) -> Element:
         bounded = {label: list(map(_bounded, values)) for label, (_, values) in lines.items()}

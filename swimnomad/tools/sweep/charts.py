@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import islice, product
@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element
 
 from swimnomad.tools.batch.measures import MEASURES, show_round
 from swimnomad.tools.batch.statistics import Estimate
-from swimnomad.tools.report.distributions import nice_step
+from swimnomad.tools.report.axes import Axis, Frame, Plot
 from swimnomad.tools.report.epidemic import CURVES_MAX
 from swimnomad.tools.report.markup import tag
 from swimnomad.tools.sweep.grid import Setting
@@ -21,18 +21,14 @@ MAPS_MAX = 12
 """Maximum number of heat maps per measure. The table still lists every combination."""
 LOG_RATIO = 20
 """Ratio of the highest to the lowest value from which an axis is logarithmic."""
-INSET = 24
-"""Pixels between each end of a numeric axis and its outermost value."""
+INSET = 0.06
+"""The fraction of a numeric axis between each of its ends and the outermost value."""
 SERIES_GAP = 5
 """Pixels by which lines are shifted against each other, so that their intervals do not overlap."""
 HEAT_MAX = 62
 """Colour intensity of the highest cell in percent, low enough to keep its text readable."""
-WIDTH, HEIGHT = 460, 250
-LEFT, RIGHT, TOP, BOTTOM = 62, 14, 12, 46
-FLOOR = HEIGHT - BOTTOM
+FRAME = Frame(460, 250, left=62, right=446, top=12, floor=204)
 TICKS_MAX = 5
-LETTER = 6.5
-"""Approximate width of one character in an axis label."""
 
 
 @dataclass(frozen=True)
@@ -145,29 +141,19 @@ def curves(picture: Picture) -> Element:
     """
     along, *others = picture.settings
     series = others[0].values if others else ("",)
-    top = _top(picture)
-    step = nice_step(top, TICKS_MAX)
-    ceiling = math.ceil(top / step - 1e-9) * step
-    positions = _positions(along)
+    measure, positions = MEASURES[picture.name], _positions(along)
     heading = picture.headings[along.key] + (" (log scale)" if _is_logarithmic(along) else "")
-
-    def height(value: float) -> float:
-        return FLOOR - min(value / ceiling, 1.0) * (FLOOR - TOP)
-
-    parts = [*_y_axis(picture, step, ceiling), *_x_labels(positions)]
-    middle = (LEFT + WIDTH - RIGHT) / 2
-    parts.append(tag("text", heading, class_="tick", x=middle, y=HEIGHT - 10))
+    up = Axis.up_to(_top(picture), TICKS_MAX, lambda tick: show_round(tick, measure.quantity))
+    plot = Plot(FRAME, Axis(0, 1, dict(positions), heading), up)
+    parts = list(plot.axes())
     for number, one in enumerate(series):
         places = [
-            (x + SERIES_GAP * (number - (len(series) - 1) / 2), values)
+            (plot.x(x) + SERIES_GAP * (number - (len(series) - 1) / 2), values)
             for x, value in positions
             if (values := (value, one) if others else (value,)) in picture.combinations
         ]
-        parts.append(_curve(picture, places, height, number))
-    title = MEASURES[picture.name].title
-    drawing = tag(
-        "svg", *parts, viewBox=f"0 0 {WIDTH} {HEIGHT}", role="group", aria_label=f"{title}, curves"
-    )
+        parts.append(_curve(picture, places, plot.y, number))
+    drawing = plot.picture(*parts, role="group", description=f"{measure.title}, curves")
     return tag("figure", drawing, _key(picture, others[0]) if others else None)
 
 
@@ -182,7 +168,7 @@ def _curve(
         found = picture.combinations[values].measures[picture.name]
         if math.isinf(found.value):  # A point at the top of the axis would read as a measurement.
             label = picture.combinations[values].show(picture.name)
-            marks.append(tag("text", label, class_="tick", x=x, y=TOP - 2))
+            marks.append(tag("text", label, class_="tick", x=x, y=FRAME.top - 2))
             continue
         y = height(found.value)
         points.append(f"{x:.1f},{y:.1f}")
@@ -210,42 +196,22 @@ def _top(picture: Picture) -> float:
     return min(max(known, default=highest), 2 * highest) or max(known, default=0.0) or 1.0
 
 
-def _y_axis(picture: Picture, step: float, ceiling: float) -> Iterator[Element]:
-    quantity = MEASURES[picture.name].quantity
-    for number in range(round(ceiling / step) + 1):
-        y = FLOOR - number * step / ceiling * (FLOOR - TOP)
-        yield tag("line", class_="grid", x1=LEFT, x2=WIDTH - RIGHT, y1=y, y2=y)
-        text = show_round(number * step, quantity)
-        yield tag("text", text, class_="tick name", x=LEFT - 6, y=y + 4)
-
-
 def _is_logarithmic(setting: Setting) -> bool:
     numbers = setting.numbers
     return numbers is not None and 0 < min(numbers) * LOG_RATIO <= max(numbers)
 
 
 def _positions(setting: Setting) -> list[tuple[float, str]]:
-    """Return the x-coordinate and the label of each value, from left to right."""
-    numbers, width = setting.numbers, WIDTH - LEFT - RIGHT
+    """Return each value with its position from 0 to 1, in ascending order of that."""
+    numbers, values = setting.numbers, setting.values
     if numbers is None or min(numbers) == max(numbers):
-        gap = width / len(setting.values)
-        return [(LEFT + gap * (index + 0.5), value) for index, value in enumerate(setting.values)]
+        return [((index + 0.5) / len(values), value) for index, value in enumerate(values)]
     if _is_logarithmic(setting):
         numbers = [math.log(number) for number in numbers]
     lowest = min(numbers)
-    scale = (width - 2 * INSET) / (max(numbers) - lowest)
-    pixels = (LEFT + INSET + (number - lowest) * scale for number in numbers)
-    return sorted(zip(pixels, setting.values, strict=True))
-
-
-def _x_labels(positions: Sequence[tuple[float, str]]) -> Iterator[Element]:
-    """Yield the x-axis labels, skipping some if they would overlap."""
-    taken_until = -math.inf
-    for x, value in positions:
-        half = (len(value) + 1) * LETTER / 2
-        if x - half >= taken_until:
-            taken_until = x + half
-            yield tag("text", value, class_="tick", x=x, y=FLOOR + 17)
+    scale = (1 - 2 * INSET) / (max(numbers) - lowest)
+    positions = (INSET + (number - lowest) * scale for number in numbers)
+    return sorted(zip(positions, values, strict=True))
 
 
 def _key(picture: Picture, setting: Setting) -> Element:

@@ -21,10 +21,10 @@ from swimnomad.tools.batch.measures import (
     TRAFFIC,
     show_round,
 )
-from swimnomad.tools.report.distributions import nice_step
+from swimnomad.tools.report.axes import LETTER, Axis, Frame, Plot
 from swimnomad.tools.report.markup import tag
 from swimnomad.tools.report.overview import overview_style
-from swimnomad.tools.sweep.charts import LETTER, TICKS_MAX
+from swimnomad.tools.sweep.charts import TICKS_MAX
 from swimnomad.tools.sweep.outcomes import Combination, SweepTable
 
 AXES = (
@@ -40,8 +40,7 @@ AXES = (
     (TRAFFIC, "close_calls"),
 )
 """Candidate (x, y) measures in order of preference; the first pair with data is drawn."""
-WIDTH, HEIGHT = 760, 340
-LEFT, RIGHT, TOP, FLOOR = 84, 740, 22, 290
+FRAME = Frame(760, 340, left=84, right=740, top=22, floor=290)
 LINE = 15
 """Height of a label, in pixels."""
 LABELS_MAX = 24
@@ -63,25 +62,6 @@ class Point:
     title: str
     page: str | None = None
     kind: str = ""
-
-
-class _Axis:
-    """A linear scale from 0 to a round number at or above `highest`."""
-
-    def __init__(
-        self, measure: tuple[str, Quantity], highest: float, start: float, end: float
-    ) -> None:
-        self.title, quantity = measure
-        step = nice_step(highest or 1.0, TICKS_MAX)
-        count = max(math.ceil(highest / step - 1e-9), 1)
-        self._start, self._scale = start, (end - start) / (count * step)
-        self.ticks = [
-            (self.pixel(tick * step), show_round(tick * step, quantity))
-            for tick in range(count + 1)
-        ]
-
-    def pixel(self, value: float) -> float:
-        return self._start + value * self._scale
 
 
 def tradeoff_chart(
@@ -130,22 +110,21 @@ def scatter_chart(
     points: Sequence[Point], x: tuple[str, Quantity], y: tuple[str, Quantity], caption: str
 ) -> Element:
     """Plot the points and their Pareto front; `x` and `y` are each axis's title and quantity."""
-    across = _Axis(x, max(point.x for point in points), LEFT, RIGHT)
-    up = _Axis(y, max(point.y for point in points), FLOOR, TOP)
+    across = _axis(*x, max(point.x for point in points))
+    up = _axis(*y, max(point.y for point in points))
+    plot = Plot(FRAME, across, up)
     front = _pareto_front([point for point in points if point.kind != HARMFUL])
     others = [point for point in points if point not in front]
     others.sort(key=lambda point: point.kind in ("", HARMFUL))  # Never omit a highlighted point.
     drawn = [*front, *others[:POINTS_MAX]]
-    line = " ".join(f"{across.pixel(one.x):.1f},{up.pixel(one.y):.1f}" for one in front)
-    drawing = tag(
-        "svg",
-        *_grid(across, up),
+    line = " ".join(f"{plot.x(one.x):.1f},{plot.y(one.y):.1f}" for one in front)
+    drawing = plot.picture(
+        *plot.axes(has_columns=True),
         tag("path", class_="front", d=f"M{line}") if front else None,
-        *(_mark(point, across, up) for point in sorted(drawn, key=lambda point: bool(point.kind))),
-        *_labels([point for point in drawn if point.label][:LABELS_MAX], across, up),
-        viewBox=f"0 0 {WIDTH} {HEIGHT}",
+        *(_mark(point, plot) for point in sorted(drawn, key=lambda point: bool(point.kind))),
+        *_labels([point for point in drawn if point.label][:LABELS_MAX], plot),
         role="group",
-        aria_label=f"{up.title} against {across.title}",
+        description=f"{up.title} against {across.title}",
     )
     return tag("figure", drawing, tag("figcaption", caption, class_="quiet"), class_="tradeoff")
 
@@ -182,27 +161,19 @@ def _pareto_front(points: Sequence[Point]) -> list[Point]:
     return front
 
 
-def _grid(across: _Axis, up: _Axis) -> Iterator[Element]:
-    for y, text in up.ticks:
-        yield tag("line", class_="grid", x1=LEFT, x2=RIGHT, y1=y, y2=y)
-        yield tag("text", text, class_="tick name", x=LEFT - 10, y=y + 4)
-    for x, text in across.ticks:
-        yield tag("line", class_="grid", x1=x, x2=x, y1=TOP, y2=FLOOR)
-        yield tag("text", text, class_="tick", x=x, y=FLOOR + 20)
-    yield tag("text", across.title, class_="title", x=(LEFT + RIGHT) / 2, y=HEIGHT - 8)
-    turned = f"translate(14 {(TOP + FLOOR) / 2}) rotate(-90)"
-    yield tag("text", up.title, class_="title", transform=turned)
+def _axis(title: str, quantity: Quantity, highest: float) -> Axis:
+    return Axis.up_to(highest, TICKS_MAX, lambda tick: show_round(tick, quantity), title)
 
 
-def _mark(point: Point, across: _Axis, up: _Axis) -> Element:
+def _mark(point: Point, plot: Plot) -> Element:
     kind = point.kind or "plain"
-    circle = tag("circle", class_=kind, cx=across.pixel(point.x), cy=up.pixel(point.y), r=5)
+    circle = tag("circle", class_=kind, cx=plot.x(point.x), cy=plot.y(point.y), r=5)
     return tag("a" if point.page else "g", tag("title", point.title), circle, href=point.page)
 
 
-def _labels(points: Sequence[Point], across: _Axis, up: _Axis) -> Iterator[Element]:
+def _labels(points: Sequence[Point], plot: Plot) -> Iterator[Element]:
     """Yield non-overlapping point labels, giving priority to earlier points."""
-    centres = [(across.pixel(point.x), up.pixel(point.y)) for point in points]
+    centres = [(plot.x(point.x), plot.y(point.y)) for point in points]
     taken = [(x - 4, x + 4, y + 4) for x, y in centres]  # left, right, baseline
     for point, (x, y) in zip(points, centres, strict=True):
         width = len(point.label) * LETTER
@@ -212,7 +183,9 @@ def _labels(points: Sequence[Point], across: _Axis, up: _Axis) -> Iterator[Eleme
             for left in (x + 6, x - 6 - width, x - width / 2)
         ]
         for left, base in places:
-            is_inside = left >= LEFT and left + width <= WIDTH and LINE - 4 <= base <= FLOOR
+            is_inside = (
+                FRAME.left <= left <= FRAME.width - width and LINE - 4 <= base <= FRAME.floor
+            )
             if is_inside and not any(
                 left < end + 1 and start < left + width + 1 and abs(base - other) < LINE - 3
                 for start, end, other in taken

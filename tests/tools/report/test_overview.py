@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.results.result import Result
-from swimnomad.tools.report.distributions import distributions_of, nice_step
+from swimnomad.tools.report.axes import nice_step
+from swimnomad.tools.report.distributions import distributions_of
 from swimnomad.tools.report.overview import SQUARES_MAX, RunSet, overview_page, scenarios_page
 from swimnomad.tools.report.worst_runs import WorstRuns
 from tests.tools.report.page_reader import PageReader

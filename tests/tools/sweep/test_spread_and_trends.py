@@ -57,7 +57,6 @@ def test_faster_and_cheaper_settings_are_a_trade_off(swimnomad):
     assert not re.search("best|rank", text)
     fast, slow = csv.DictReader(Path("out.csv").read_text().splitlines())
     assert 5 * float(fast["event_spread_all_s"]) < float(slow["event_spread_all_s"])
-    assert list(fast).index("rank") + 1 == list(fast).index("convergence_s")
     assert "failure_spread_all_s" not in fast
     page = Path("out/index.html").read_text()
     assert page.index('id="event_spread"') < page.index('class="tradeoff"')

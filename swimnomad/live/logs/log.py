@@ -18,6 +18,7 @@ import msgspec
 
 from swimnomad.base.durations import Duration
 from swimnomad.base.names import Value
+from swimnomad.base.texts import printable
 from swimnomad.live.runtime.loop import current_loop
 from swimnomad.nomad.requests.monitor import LINES_MAX, lost_line
 
@@ -86,15 +87,6 @@ def _quoted(value: object) -> str:
     if text and not any(char in text for char in ' "=\\'):
         return text
     return '"' + text.replace('"', '\\"') + '"'
-
-
-def _escaped(text: str) -> str:
-    """Escape characters with which a peer could forge log lines or control a terminal."""
-    return text if text.isprintable() else "".join(map(_escaped_char, text))
-
-
-def _escaped_char(char: str) -> str:
-    return char if char.isprintable() else char.encode("unicode_escape").decode()
 
 
 def encoded(line: LogLine, *, as_json: bool) -> bytes:
@@ -232,11 +224,11 @@ class AgentLog:
         if not sinks and not readers:
             return
         safe = {
-            key: value if isinstance(value, int | float) else _escaped(str(value))
+            key: value if isinstance(value, int | float) else printable(str(value))
             for key, value in pairs.items()
         }
         now = self._wall_time() if self._wall_time else time.time()
-        line = LogLine(now, level, module, _escaped(message), safe)
+        line = LogLine(now, level, module, printable(message), safe)
         for sink in sinks:
             sink(line)
         # Encode once per format, since hundreds of readers may watch a busy agent.

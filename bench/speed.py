@@ -31,8 +31,8 @@ from pathlib import Path
 from bench import agents
 
 ROOT = Path(__file__).resolve().parent.parent
-BASELINE = "2c8f1cfe"
-"""The previous release, 0.7.0."""
+BASELINE = "c0bb507c"
+"""The previous release, 0.9.0."""
 PEER = "peer"
 AGENTS = 5
 AGENT_IDLE_SECONDS = 60.0

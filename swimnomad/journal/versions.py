@@ -1,20 +1,4 @@
-"""Compatibility with journals written by earlier versions.
-
-format 2, commit 08ce260   Raft without the check for lost entries (`raft.memory`)
-format 2, commit c984ef2   Raft recipes have `marks`
-format 3                   the header names the version
-format 4                   with `compat: upstream`, the reconnect interval starts after each attempt
-format 5                   with the safe rules, a node that is leaving sends no join intent
-format 7                   a packet's messages are handled in memberlist's order; with the safe
-                           rules, a pruned server is removed from the server tables, a leave from a
-                           push/pull is sent to its member, a node that is leaving ignores such a
-                           leave, and a leave wins a tie with a join from a push/pull; with
-                           `compat: upstream`, a refutation replaces no alive message, and a node
-                           that is leaving can change its tags; in a first election, an empty
-                           server's vote counts only if the server is older than the bootstrap;
-                           a lost packet has its checksum
-format 8                   a Raft log has an ID, and no vote is conditional (`old_votes`)
-"""
+"""Replays a journal with the rules of its writer. docs/reference/journals.md lists them."""
 
 from __future__ import annotations
 

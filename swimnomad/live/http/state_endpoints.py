@@ -167,7 +167,7 @@ async def autopilot(agent: Agent, call: Call) -> object:
     if call.method == "GET":
         config = await _ask(OperatorAutopilotGetConfiguration, agent, call)
         return _ordered(call, config)
-    # Nomad rejects POST and an empty `cas`, but version 0.1.0 accepted both.
+    # Nomad rejects POST and an empty `cas`. Both are harmless, and other endpoints accept them.
     if call.method not in WRITE:
         raise _invalid(404)
     config, cas = read_autopilot(call.body), bool(call.query.first("cas"))

@@ -317,7 +317,7 @@ def _from_index_1(found: Found) -> Found:
 
 
 def _by_prefix(work: WorkView, kind: type[W], prefix: str) -> Incremental[tuple[W, ...]]:
-    # Nomad rejects a prefix that is not whole hexadecimal bytes, but version 0.1.0 accepted it.
+    # Nomad rejects a prefix that is not whole hexadecimal bytes. Here it just matches by its text.
     key = key_of(prefix)
     return tuple((yield from work.scan(kind, lambda one: key_of(one.id).startswith(key))))
 

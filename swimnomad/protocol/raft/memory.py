@@ -14,7 +14,7 @@ Marks are also stored on disk, so that they survive a restart of all servers. No
 write, because a stale mark is still correct. They also tell a restarted server which of its entries
 are committed, and it lets no leader replace those.
 
-Version 0.1.0 closes the connection on `Recall`. It cannot take part in a restore either.
+A server that does not know `Recall` closes the connection, and is not waited for.
 """
 
 from __future__ import annotations

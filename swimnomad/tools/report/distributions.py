@@ -66,7 +66,7 @@ def distributions_of(results: Sequence[Result]) -> list[Distribution]:
 
     add("Detection time of the slowest peer", lambda result: result.detection.max_s, is_due=False)
     add("Detection time of the median peer", lambda result: result.detection.p50_s, is_due=False)
-    add("Convergence after the last step", lambda result: result.convergence_s, is_due=True)
+    add("Convergence after the last change", lambda result: result.convergence_s, is_due=True)
     add("Longest flap", _longest_flap, is_due=False)
     for field, figure in declared_figures().items():
         if figure.quantity in (Quantity.SECONDS, Quantity.PERIOD):

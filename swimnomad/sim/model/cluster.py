@@ -85,6 +85,7 @@ class ModelCluster:
         self.network = ModelNetwork(tables, paths, tcp)
         self.peers: Records = tables.allocate("peers", capacity)
         self.members: Records = tables.allocate("members", capacity)
+        tables.allocate("settled", capacity)
         self.lists = ModelLists(tables)
         self.listeners: list[Callable[[Records], None]] = []
         compiled = compiled_loops()
@@ -114,7 +115,7 @@ class ModelCluster:
 
     def depths(self, queue: int) -> Ints:
         """Return the depth of one kind of queue on each member."""
-        depths: Ints = self.members["rings"]["length"][:, 2 * queue : 2 * queue + 2].sum(1)
+        depths: Ints = self.members["lanes"]["length"][:, 2 * queue : 2 * queue + 2].sum(1)
         return depths + self.members["backlog"]["depth"] if queue == layout.BROADCASTS else depths
 
     def run_until(self, time: float, must_stop: Callable[[], object] | None = None) -> bool:
@@ -185,6 +186,7 @@ class ModelCluster:
         tables, state, pool = self.tables, self.state, self.tables.pool
         state.random = int(rng.integers(1, MULTIPLIER * WORD - 1))
         state.samples[:] = rng.integers(WORD, size=layout.SAMPLES_AHEAD).tolist()
+        state.unused_event = state.latest.event = layout.NO_EVENT
         self.peers["slot"] = layout.NO_SLOT
         tables.allocate("alarms", self.capacity)[:] = layout.NEVER
         for kind, ticker in enumerate(state.tickers):
@@ -207,8 +209,9 @@ class ModelCluster:
         first.has_roster = first.has_joined = first.has_waited = True
         first.clock, first.event_clock = JOINED_AT + 1, 1
         first.timers[:] = [layout.NEVER] * layout.TIMERS
-        settled = first.settled
-        settled.rank, settled.ltime, settled.status = FIRST_RANK, JOINED_AT, layout.LISTED_ALIVE
+        settled = self.tables["settled"][:count]
+        settled["rank"], settled["ltime"] = FIRST_RANK, JOINED_AT
+        settled["status"] = layout.LISTED_ALIVE
         members = self.members[:count]
         rows = members.view(np.uint8).reshape(count, -1)  # Much faster than copying by field.
         rows[1:] = rows[0]

@@ -31,10 +31,11 @@ class ModelLists:
     def __init__(self, tables: Tables) -> None:
         self._tables = tables
         self._peers, self._members = tables["peers"], tables["members"]
+        self._settled = tables["settled"]
 
     def of(self, subject: int) -> Ints:
         """Return a member's status in the list of each member. Only the live ones are valid."""
-        slot, settled = self._peers["slot"][subject], self._members["settled"][subject]
+        slot, settled = self._peers["slot"][subject], self._settled[subject]
         if slot != NO_SLOT:
             statuses: Ints = self._tables.cells["status"][:, slot].copy()
             return statuses
@@ -83,7 +84,7 @@ class ModelLists:
     def has_suspicions(self, members: Ints) -> bool:
         """Return whether any of these live members suspects another of them."""
         slots = self._peers["slot"][members]
-        blocks = self._blocks(members, slots[slots != NO_SLOT], "rank")
+        blocks = _blocks(self._tables.views["rank"], members, slots[slots != NO_SLOT])
         return any((ranks & STATE == SUSPECT).any() for ranks in blocks)
 
     def in_flux(self) -> Mask:
@@ -115,23 +116,24 @@ class ModelLists:
 
     def _scan(self, observers: Ints, slots: Ints, forbidden: Ints) -> Ints:
         counts = np.zeros(len(slots), np.int64)
-        for statuses in self._blocks(observers, slots):
+        for statuses in _blocks(self._tables.cells["status"], observers, slots):
             counts += (forbidden >> statuses & 1).sum(0)
         return counts
-
-    def _blocks(self, observers: Ints, slots: Ints, field: str = "status") -> Iterator[Ints]:
-        values = self._tables.cells[field]
-        step = max(BLOCK_CELLS // max(len(slots), 1), 1)
-        for first in range(0, len(observers) if len(slots) else 0, step):
-            yield values[observers[first : first + step, None], slots]
 
     def _settled_listings(self, observers: Ints, subjects: Ints) -> tuple[Ints, Ints]:
         """Return the status of each settled subject, and how many observers list it."""
         status = np.full(len(subjects), LISTED_ALIVE, np.int8)
         listing = np.full(len(subjects), np.count_nonzero(self._members["has_roster"][observers]))
         if len(gone := where(self._peers["life"][subjects] == STOPPED)):
-            settled = self._members["settled"][subjects[gone]]
+            settled = self._settled[subjects[gone]]
             boots = np.sort(self._members["boot"][observers])
             status[gone] = settled["status"]
             listing[gone] = boots.searchsorted(settled["last_boot"], "right")
         return status, listing
+
+
+def _blocks(values: Ints, observers: Ints, slots: Ints) -> Iterator[Ints]:
+    """Yield the values for these slots, for a few observers at a time."""
+    step = max(BLOCK_CELLS // max(len(slots), 1), 1)
+    for first in range(0, len(observers) if len(slots) else 0, step):
+        yield values[observers[first : first + step, None], slots]

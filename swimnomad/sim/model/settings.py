@@ -16,9 +16,12 @@ from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.suspicion import Suspicion, confirmations_needed
 from swimnomad.protocol.wire.compound import HEADER_BYTES, PART_OVERHEAD_BYTES
 from swimnomad.sim.model.loops.layout import GOSSIP_TICKER, PROBE_TICKER, Settings
+from swimnomad.sim.model.loops.packets import COUNTED_BITS
 from swimnomad.sim.model.tables import Tables
 
 SWEEPS_PER_PROBE = 4
+FEW_CONFIRMATIONS = 10
+"""The confirmations up to which the accuser numbers in `View.counted` are enough."""
 
 
 class MessageSizes(NamedTuple):
@@ -65,6 +68,8 @@ def store_settings(
             if name in source.__struct_fields__:
                 setattr(settings, name, getattr(source, name))
     settings.is_safe, settings.has_serf = swim.compat == "safe", has_serf
+    words = 1 if confirmations_needed(swim, settings.capacity) <= FEW_CONFIRMATIONS else 2
+    settings.accuser_numbers = words * COUNTED_BITS - 1
     settings.join_retry = joins.retry
     settings.ignores_old_events = joins.ignores_old_events == "always"
     settings.ignores_old_events_if_alone = joins.ignores_old_events == "while-alone"

@@ -3,21 +3,32 @@
 from __future__ import annotations
 
 import ctypes
+import math
 from collections.abc import Callable
+from functools import cache
 from types import SimpleNamespace
 from typing import Any, cast
 
 import numpy as np
 
-from swimnomad.sim.model.arrays import Records
-from swimnomad.sim.model.loops.layout import ACCUSATION, MESSAGE_TYPES, Pool
-from swimnomad.sim.model.loops.queues import SPARE_ENTRIES
+from swimnomad.sim.model.arrays import Ints, Records
+from swimnomad.sim.model.loops.layout import ACCUSATION, BLOCK_SLOTS, MESSAGE_TYPES, Pool
+from swimnomad.sim.model.loops.packets import COUNTED_BITS
 from swimnomad.sim.model.loops.schedule import LOG_ROWS
+from swimnomad.sim.model.memory import release, zeros
 from swimnomad.sim.model_limits import SLOTS_MAX, TooManySubjects
 
-GROWTH = 1.5
-HEAP_MIN = 1024
+GROWTH = 1.25
+EVENTS_MIN = 1024
+HOLES = 0.2
+"""The fraction of a full lane that is holes. With fewer, it would be compacted too often."""
+SPARE_INTENTS = 4
+"""The intents or user events that one event may add to a lane."""
+COPY_BYTES = 1 << 22
+"""The bytes that are copied to a larger table before their old memory is freed."""
 _POINTERS: dict[str, Any] = dict(cast("Any", Pool._fields_))
+_SPARSE = "entries", "log", "events", "heaps"
+_dtype: Callable[[Any], np.dtype[Any]] = cache(np.dtype)
 
 
 class Tables:
@@ -37,7 +48,9 @@ class Tables:
         self._pool = pool = Pool()
         self.address = ctypes.addressof(pool)
         plain = SimpleNamespace(state=pool.state, settings=pool.settings)
-        plain.entries, plain.ticks = [None] * MESSAGE_TYPES, [None] * len(pool.ticks)
+        for name, pointers in _POINTERS.items():
+            if issubclass(pointers, ctypes.Array):
+                setattr(plain, name, [None] * len(getattr(pool, name)))
         self.pool = cast("Pool", plain)
         self.check_memory: Callable[[int, int], None] = lambda _members, _slots: None
         self._arrays: dict[tuple[str, int | None], Records] = {}
@@ -57,10 +70,16 @@ class Tables:
         """The cells, by observer and slot."""
         return self._arrays["cells", None].reshape(self._settings.capacity, self._state.slots)
 
+    @property
+    def views(self) -> Records:
+        """The views, by observer and slot."""
+        return self._arrays["views", None].reshape(self._settings.capacity, self._state.slots)
+
     def allocate(self, name: str, length: int, index: int | None = None) -> Any:  # noqa: ANN401
         """Replace a table, or the one at `index` in a list of tables, with zeros, and return it."""
         pointer = _POINTERS[name] if index is None else _POINTERS[name]._type_
-        array = self._arrays[name, index] = np.zeros(length, np.dtype(pointer._type_))
+        array = zeros(length, _dtype(pointer._type_), is_sparse=name in _SPARSE)
+        self._arrays[name, index] = array
         address = array.ctypes.data
         checked = (pointer._type_ * length).from_buffer(array.view(np.uint8))
         if index is None:
@@ -77,29 +96,30 @@ class Tables:
         Raises:
             TooManySubjects: If there are more subjects than slots can be numbered.
         """
-        state = self._state
+        state, settings = self._state, self._settings
         if (slots := state.slots_used + subjects + 1) > state.slots:
             self._resize_slots(slots)
+        packets = settings.gossip_nodes + settings.indirect_checks + 4
         for kind in range(MESSAGE_TYPES):
-            # A member queues one claim per subject, but any number of intents.
-            intents = max(state.longest_rings[kind], subjects) + SPARE_ENTRIES
-            if (size := state.slots if kind <= ACCUSATION else intents) > state.ring_sizes[kind]:
-                self._resize_ring(kind, size)
-        longest_packet = sum(state.ring_sizes)
-        per_event = 2 * self._settings.capacity + 8 * state.slots + 16
-        self._extend("sent", longest_packet, 0)
+            self._reserve_entries(kind, subjects)
+            self._reserve_runs(kind, packets)
+        longest_packet = sum(space.size for space in state.entry_space)
+        self._extend("new_places", longest_packet + 1, 0)
+        per_event = 2 * settings.capacity + 8 * state.slots + 16
         self._extend("log", LOG_ROWS + per_event, state.log_length)
         state.parked_mark = max(state.parked_mark, 2 * state.parked_length + 1)
         self._extend("parked", state.parked_mark + 1, state.parked_length)
-        state.heap_mark = max(state.heap_mark, 2 * state.heap_length, HEAP_MIN)
-        packets = self._settings.gossip_nodes + self._settings.indirect_checks + 4
-        spare = per_event + state.parked_mark + packets * (longest_packet + 4)
-        self._extend("heap", state.heap_mark + spare, state.heap_length)
+        if state.events_end >= state.events_mark:
+            state.events_mark = max(2 * state.events_end, EVENTS_MIN)
+        events = state.events_mark + per_event + state.parked_mark + packets * (longest_packet + 4)
+        self._extend("events", events, state.events_end)
+        for heap, length in enumerate(state.heap_lengths):
+            self._extend("heaps", events, length, heap)
 
-    def _extend(self, name: str, length: int, used: int) -> None:
-        old = self._arrays.get((name, None))
+    def _extend(self, name: str, length: int, used: int, index: int | None = None) -> None:
+        old = self._arrays.get((name, index))
         if old is None or len(old) < length:
-            new = self.allocate(name, int(length * GROWTH))
+            new = self.allocate(name, int(length * GROWTH), index)
             if old is not None:
                 new[:used] = old[:used]
 
@@ -110,24 +130,58 @@ class Tables:
                 f"more than {SLOTS_MAX - 1:,} members and user events are in flux at once, which is"
                 " the model's limit; use fewer members or milder faults"
             )
-        slots = min(max(wanted, int(state.slots * GROWTH)), SLOTS_MAX)
+        # Only user events can need more slots than there are members.
+        most = capacity + 1 if wanted <= capacity + 1 else SLOTS_MAX
+        slots = min(max(wanted, int(state.slots * GROWTH)), most, SLOTS_MAX)
         self.check_memory(capacity, slots)
-        old, used = self.cells if state.slots else None, state.slots_end
-        self._extend("subjects", slots, used)
-        self.allocate("cells", capacity * slots)
-        state.slots = slots
-        if old is not None:
-            opaque = f"V{old.itemsize}"  # Copying by field would be much slower.
-            self.cells.view(opaque)[: state.count, :used] = old.view(opaque)[: state.count, :used]
+        self._extend("subjects", slots, state.slots_end)
+        used = np.broadcast_to(state.slots_end, state.count)
+        for name in ("views", "intents", "cells"):
+            self._widen(name, None, slots, used)
+        if self._settings.accuser_numbers >= COUNTED_BITS:
+            self._widen("more_counted", None, slots, used)
+        state.slots, state.blocks = slots, math.ceil(slots / BLOCK_SLOTS)
+        self.allocate("deadlines", capacity * state.blocks)  # Zeros make each block due for review.
 
-    def _resize_ring(self, kind: int, wanted: int) -> None:
-        state, capacity = self._state, self._settings.capacity
-        old, old_size = self._arrays.get(("entries", kind)), state.ring_sizes[kind]
-        size = state.ring_sizes[kind] = max(wanted, 2 * old_size)
-        new = self.allocate("entries", capacity * size, kind)
-        if old is not None and state.longest_rings[kind]:
-            # A second copy continues each ring that has wrapped around.
-            rows = new.view(np.uint8).reshape(capacity, -1)[: state.count]
-            old_rows = old.view(np.uint8).reshape(capacity, -1)[: state.count]
-            width = old_rows.shape[1]
-            rows[:, :width] = rows[:, width : 2 * width] = old_rows
+    def _reserve_entries(self, kind: int, subjects: int) -> None:
+        state, space = self._state, self._state.entry_space[kind]
+        if kind <= ACCUSATION:  # One push/pull can queue a claim about every subject.
+            size, space.mark = int(state.slots / (1 - HOLES)), state.slots
+        elif (wanted := max(space.most_used, subjects)) > space.mark or not space.size:
+            space.mark = int(wanted * GROWTH)
+            size = int(space.mark / (1 - HOLES)) + SPARE_INTENTS
+        else:
+            return
+        if size > space.size:
+            self._widen("entries", kind, size, self["members"]["lanes"]["end"][:, kind])
+            self.allocate("sent", size, kind)
+            space.size = size
+
+    def _reserve_runs(self, kind: int, packets: int) -> None:
+        space, entries = self._state.run_space[kind], self._state.entry_space[kind].size
+        # A packet can split a run, and a message that is queued after it can start one.
+        spare = 2 * packets
+        if min(space.most_used + spare, entries) > space.size:
+            size = min(int((space.most_used + spare) * GROWTH), entries)
+            self._widen("runs", kind, size, self["members"]["lanes"]["runs"][:, kind])
+            self.allocate("sent_runs", size + 1, kind)
+            space.size = size
+        space.mark = entries if space.size == entries else space.size - spare
+
+    def _widen(self, name: str, index: int | None, width: int, used: Ints) -> None:
+        """Give each member `width` items of a table, and keep the first items that it has `used`.
+
+        The old table is freed while it is copied, so the two never take their full memory at once.
+        """
+        capacity, old = self._settings.capacity, self._arrays.get((name, index))
+        new = self.allocate(name, capacity * width, index)
+        if old is None:
+            return
+        # Copying structs by field would be much slower.
+        rows, old_rows = (table.view(np.uint8).reshape(capacity, -1) for table in (new, old))
+        step = max(COPY_BYTES // rows.shape[1], 1)
+        for first in range(0, len(used), step):
+            end = min(first + step, len(used))
+            size = int(used[first:end].max()) * old.itemsize
+            rows[first:end, :size] = old_rows[first:end, :size]
+            release(old, end * len(old) // capacity)

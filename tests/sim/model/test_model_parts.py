@@ -12,7 +12,7 @@ from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue
 from swimnomad.protocol.swim.members import ClaimDecision, NodeEntry, Rules, judge
 from swimnomad.protocol.wire.messages import Alive, Dead, NodeState, Suspect
 from swimnomad.sim.model.loops import layout, network, packets, probes, queues, schedule
-from swimnomad.sim.model.loops.claims import broadcast
+from swimnomad.sim.model.loops.claims import ALL_COUNTED, broadcast
 from swimnomad.sim.model.loops.views import track
 from swimnomad.sim.model.network import ModelFault, ModelLink, Topology
 from tests.sim.model.clusters import cluster_of
@@ -31,9 +31,9 @@ def send_packet(cluster):
     pool = cluster.tables.pool
     packets.fill_packet(pool, 0, pool.settings.packet_space)
     sent = [
-        (kind, queues.entry_at(pool, 0, kind, place).slot)
-        for kind, ring in enumerate(pool.members[0].rings)
-        for place in range(ring.taken)
+        (kind, pool.sent[kind][place].slot)
+        for kind, part in enumerate(pool.state.parts)
+        for place in range(part.count)
     ]
     packets.count_transmissions(pool, 0, 1)
     return sorted(sent)
@@ -64,17 +64,18 @@ def test_packets_are_filled_like_the_real_queues(packet_bytes) -> None:
 
 
 def test_claims_are_judged_like_the_core() -> None:
-    cell = tracking(2).tables.pool.cells[0]
+    pool = tracking(2).tables.pool
     rules = Rules("observer", is_safe=False, dead_node_reclaim_time=0.0)
     for held, incarnation in np.ndindex(4, 3):
         entry = NodeEntry("x", b"1234", 1, b"", b"", 2, NodeState(held), 0.0)
-        cell.rank, cell.missing = 2 << layout.STATE_BITS | held, 0
+        pool.views[0].rank, pool.views[0].counted = 2 << layout.STATE_BITS | held, ALL_COUNTED
         number = incarnation + 1
         alive = Alive("x", number, b"1234", 1, b"", b"")
         claims = alive, Suspect("x", number, "y"), Dead("x", number, "y")
         for state, claim in enumerate(claims):
             is_accepted = judge(entry, claim, rules, 0.0) is ClaimDecision.ACCEPT
-            assert packets.is_new_claim(cell, number << layout.STATE_BITS | state, 1) == is_accepted
+            rank = number << layout.STATE_BITS | state
+            assert packets.is_new_claim(pool, 0, 0, rank, 1) == is_accepted
 
 
 def test_probe_pass_visits_each_peer_once() -> None:
@@ -94,11 +95,16 @@ def test_probe_pass_visits_each_peer_once() -> None:
 
 def test_events_are_taken_in_order_of_time_and_then_of_scheduling() -> None:
     pool, rng = cluster_of(2, push_pull_interval=0.0).tables.pool, random.Random(1)
-    assert schedule.take_event(pool).kind == layout.SWEEP
-    events = [(rng.randrange(20), number) for number in range(200)]
+
+    def take():
+        return schedule.take_event(pool, schedule.next_heap(pool))
+
+    assert take().kind == layout.SWEEP
+    schedule.schedule(pool, 99.0, layout.SWEEP, 0)
+    events = [(rng.randrange(8), number) for number in range(200)]
     for time, number in events:
-        schedule.schedule(pool, time, layout.ACK, 0).value = number
-    assert [schedule.take_event(pool).value for _ in events] == [one for _, one in sorted(events)]
+        schedule.schedule(pool, time, rng.choice([layout.ACK, layout.ALARM]), 0).value = number
+    assert [take().value for _ in events] == [one for _, one in sorted(events)]
 
 
 def test_generator_has_the_full_period_of_its_multiplier() -> None:

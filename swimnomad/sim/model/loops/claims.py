@@ -6,6 +6,7 @@ from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ALIVE,
     ALIVE_MESSAGE,
+    BLOCK_SLOTS,
     DEAD,
     HEALTH_CHANGED,
     LEAVE_INTENT,
@@ -14,8 +15,8 @@ from swimnomad.sim.model.loops.layout import (
     LISTED_FAILED,
     LISTED_LEAVING,
     LISTED_LEFT,
+    NEVER,
     NOT_LISTED,
-    NOT_QUEUED,
     REFUTED,
     STATE,
     STATE_BITS,
@@ -25,16 +26,16 @@ from swimnomad.sim.model.loops.layout import (
     Cell,
     Pool,
 )
-from swimnomad.sim.model.loops.packets import is_new_claim
-from swimnomad.sim.model.loops.queues import enqueue, remove_claim
+from swimnomad.sim.model.loops.packets import COUNTED_BITS, is_new_claim
+from swimnomad.sim.model.loops.queues import enqueue
 from swimnomad.sim.model.loops.schedule import log, schedule_timer, set_timer
 from swimnomad.sim.model.loops.structs import loop
-from swimnomad.sim.model.loops.views import cell_of, set_status
+from swimnomad.sim.model.loops.views import cell_of, intent_of, kind_of, set_status, view_of
 
-ACCUSERS_MAX = 62
-"""The accusers of one subject that can be told apart. Further ones reuse their numbers."""
 HEARSAY = 0
 """The accuser number of a suspicion from a push/pull, which does not count as a confirmation."""
+ALL_COUNTED = -1
+"""The `View.counted` of a suspicion that needs no further confirmation."""
 
 
 @loop
@@ -52,7 +53,7 @@ def accuser_number(pool: Pool, member: int, slot: int) -> int:
     """Return the number under which a member accuses a subject."""
     cell, subject = cell_of(pool, member, slot), pool.subjects[slot]
     if cell.own_number == 0:
-        cell.own_number = subject.accusers % ACCUSERS_MAX + 1
+        cell.own_number = subject.accusers % pool.settings.accuser_numbers + 1
         subject.accusers += 1
     return cell.own_number
 
@@ -60,10 +61,7 @@ def accuser_number(pool: Pool, member: int, slot: int) -> int:
 @loop
 def broadcast(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> None:
     """Queue a claim, in place of any earlier one about its subject."""
-    cell = cell_of(pool, member, slot)
-    if cell.queued != NOT_QUEUED:
-        remove_claim(pool, member, slot, cell.queued)
-    cell.queued = kind = ALIVE_MESSAGE if rank & STATE == ALIVE else ACCUSATION
+    kind = ALIVE_MESSAGE if rank & STATE == ALIVE else ACCUSATION
     pool.subjects[slot].changed = pool.state.now
     enqueue(pool, member, kind, slot, rank, accuser)
 
@@ -71,11 +69,11 @@ def broadcast(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> No
 @loop
 def apply_claim(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> None:
     """Apply a claim from a packet, a push/pull or the member's own failed probe."""
-    cell, state = cell_of(pool, member, slot), rank & STATE
-    if not is_new_claim(cell, rank, accuser):
+    if not is_new_claim(pool, member, slot, rank, accuser):
         return
+    state = rank & STATE
     if pool.subjects[slot].number == member:
-        if cell.rank & STATE != LEFT:
+        if view_of(pool, member, slot).rank & STATE != LEFT:
             refute(pool, member, slot, rank)
     elif state == ALIVE:
         mark_alive(pool, member, slot, rank)
@@ -88,32 +86,33 @@ def apply_claim(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> 
 @loop
 def refute(pool: Pool, member: int, slot: int, rank: int) -> None:
     """Answer a false claim about the member itself with a higher incarnation."""
-    cell = cell_of(pool, member, slot)
-    cell.rank = (max(cell.rank, rank) >> STATE_BITS) + 1 << STATE_BITS
+    view = view_of(pool, member, slot)
+    view.rank = (max(view.rank, rank) >> STATE_BITS) + 1 << STATE_BITS
     change_health(pool, member, 1)
-    broadcast(pool, member, slot, cell.rank, HEARSAY)
+    broadcast(pool, member, slot, view.rank, HEARSAY)
 
 
 @loop
 def mark_alive(pool: Pool, member: int, slot: int, rank: int) -> None:
     """Accept an alive message. Serf lists a new member as leaving if its intent came first."""
-    cell = cell_of(pool, member, slot)
-    held = cell.rank
+    view, cell = view_of(pool, member, slot), cell_of(pool, member, slot)
+    held = view.rank
     if held & STATE == SUSPECT:
         log_close_call(pool, member, slot)
-    cell.rank, cell.since = rank, pool.state.now
+    view.rank, cell.since = rank, pool.state.now
     broadcast(pool, member, slot, rank, HEARSAY)
     pool.members[member].known += held == 0
     if held == 0 or held & STATE >= DEAD:
-        is_leaving = cell.status == NOT_LISTED and cell.intent == LEAVE_INTENT
+        is_new = cell.status == NOT_LISTED
+        is_leaving = is_new and kind_of(intent_of(pool, member, slot)) == LEAVE_INTENT
         set_status(pool, member, slot, LISTED_LEAVING if is_leaving else LISTED_ALIVE)
 
 
 @loop
 def mark_dead(pool: Pool, member: int, slot: int, rank: int) -> None:
     """Accept a dead message. Serf takes it for a leave only if the leave intent came first."""
-    cell = cell_of(pool, member, slot)
-    cell.rank, cell.since = rank, pool.state.now
+    view, cell = view_of(pool, member, slot), cell_of(pool, member, slot)
+    view.rank, cell.since = rank, pool.state.now
     broadcast(pool, member, slot, rank, HEARSAY)
     has_left = rank & STATE == LEFT and not pool.settings.has_serf
     if cell.status == LISTED_LEAVING or (cell.status == LISTED_ALIVE and has_left):
@@ -125,16 +124,30 @@ def mark_dead(pool: Pool, member: int, slot: int, rank: int) -> None:
 @loop
 def suspect(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> None:
     """Start a suspicion, or count a further accuser of one."""
-    cell = cell_of(pool, member, slot)
-    if cell.rank & STATE == ALIVE:
-        cell.rank, cell.since, cell.accusers = rank, pool.state.now, 0
+    view, cell = view_of(pool, member, slot), cell_of(pool, member, slot)
+    if view.rank & STATE == ALIVE:
+        view.rank, cell.since = rank, pool.state.now
         cell.rules = pool.rules_by_size[pool.members[member].known]
         cell.missing = pool.rules[cell.rules].confirmations + 1
+        set_counted(pool, member, slot, 1 << HEARSAY, 0)
     if accuser != HEARSAY:
-        cell.accusers |= 1 << accuser
         cell.missing -= 1
+        if cell.missing == 0:
+            set_counted(pool, member, slot, ALL_COUNTED, ALL_COUNTED)
+        elif accuser < COUNTED_BITS:
+            view.counted |= 1 << accuser
+        else:
+            pool.more_counted[member * pool.state.slots + slot] |= 1 << accuser - COUNTED_BITS
     broadcast(pool, member, slot, rank, accuser)
     watch_suspicion(pool, member, slot)
+
+
+@loop
+def set_counted(pool: Pool, member: int, slot: int, counted: int, more_counted: int) -> None:
+    """Set the accuser numbers that would not confirm a suspicion."""
+    view_of(pool, member, slot).counted = counted
+    if pool.settings.accuser_numbers >= COUNTED_BITS:
+        pool.more_counted[member * pool.state.slots + slot] = more_counted
 
 
 @loop
@@ -158,26 +171,35 @@ def watch_suspicion(pool: Pool, member: int, slot: int) -> None:
     if deadline < pool.state.next_sweep:
         schedule_timer(pool, max(deadline, pool.state.now), SUSPICION_TIMEOUT, member, slot)
     else:
+        block = member * pool.state.blocks + slot // BLOCK_SLOTS
+        pool.deadlines[block] = min(pool.deadlines[block], deadline)
         set_timer(pool, member, SUSPICION_TIMER, deadline)
 
 
 @loop
 def expire_if_due(pool: Pool, member: int, slot: int) -> None:
     """Declare a suspect dead if its suspicion has expired."""
-    cell = cell_of(pool, member, slot)
-    if cell.rank & STATE != SUSPECT:
+    rank, cell = view_of(pool, member, slot).rank, cell_of(pool, member, slot)
+    if rank & STATE != SUSPECT:
         return
     if deadline_with(pool, cell, confirmations_of(pool, cell)) <= pool.state.now:
-        mark_dead(pool, member, slot, cell.rank + DEAD - SUSPECT)
+        mark_dead(pool, member, slot, rank + DEAD - SUSPECT)
 
 
 @loop
 def review_suspicions(pool: Pool, member: int) -> None:
-    """Expire a member's suspicions that are due, and set the timers for the others."""
-    for slot in range(pool.state.slots_end):
-        expire_if_due(pool, member, slot)
-        if cell_of(pool, member, slot).rank & STATE == SUSPECT:
-            watch_suspicion(pool, member, slot)
+    """Schedule the end of a member's suspicions that expire before the next sweep."""
+    state, deadlines, earliest = pool.state, pool.deadlines, NEVER
+    first = member * state.blocks
+    for block in range(state.blocks):
+        if deadlines[first + block] >= state.next_sweep:
+            earliest = min(earliest, deadlines[first + block])
+            continue
+        deadlines[first + block] = NEVER
+        for slot in range(block * BLOCK_SLOTS, min((block + 1) * BLOCK_SLOTS, state.slots_end)):
+            if view_of(pool, member, slot).rank & STATE == SUSPECT:
+                watch_suspicion(pool, member, slot)
+    set_timer(pool, member, SUSPICION_TIMER, earliest)
 
 
 @loop
@@ -185,6 +207,7 @@ def log_close_call(pool: Pool, member: int, slot: int) -> None:
     """Log a suspicion that is being refuted."""
     cell, now = cell_of(pool, member, slot), pool.state.now
     confirmations = confirmations_of(pool, cell)
-    row = log(pool, REFUTED, member, pool.subjects[slot].number, cell.rank >> STATE_BITS)
+    incarnation = view_of(pool, member, slot).rank >> STATE_BITS
+    row = log(pool, REFUTED, member, pool.subjects[slot].number, incarnation)
     row.detail, row.margin = confirmations, max(deadline_with(pool, cell, confirmations) - now, 0.0)
     row.reserve = deadline_with(pool, cell, 2 * confirmations + 1) - now

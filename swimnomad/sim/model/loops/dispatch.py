@@ -47,6 +47,7 @@ from swimnomad.sim.model.loops.layout import (
 from swimnomad.sim.model.loops.packets import gossip
 from swimnomad.sim.model.loops.queues import enqueue
 from swimnomad.sim.model.loops.schedule import (
+    next_heap,
     random_below,
     schedule,
     schedule_timer,
@@ -68,7 +69,8 @@ def advance(pool: Pool, until: float) -> bool:
     if state.must_unpark and until > state.now:
         lifecycle.unpark(pool)
     while not state.must_return:
-        event_time = pool.heap[0].time  # The next sweep is always in the heap.
+        heap = next_heap(pool)
+        event_time = pool.heaps[heap][0].time
         probe_time = state.tickers[PROBE_TICKER].due
         gossip_time = state.tickers[GOSSIP_TICKER].due if state.with_news else NEVER
         now = min(event_time, probe_time, gossip_time)
@@ -77,7 +79,7 @@ def advance(pool: Pool, until: float) -> bool:
             return True
         state.now = now
         if now == event_time:
-            handle(pool, take_event(pool))
+            handle(pool, take_event(pool, heap))
         elif now == gossip_time:
             member = take_tick(pool, GOSSIP_TICKER)
             if pool.peers[member].has_news and pool.peers[member].life == RUNNING:
@@ -90,11 +92,11 @@ def advance(pool: Pool, until: float) -> bool:
 @loop
 def handle_probe_tick(pool: Pool, member: int) -> None:
     """Let a member probe. One that is paused catches up on a single tick when it resumes."""
-    life, round_ = pool.peers[member].life, pool.members[member].round
+    life, its = pool.peers[member].life, pool.members[member]
     if life == RUNNING:
         probes.on_probe_tick(pool, member)
-    elif life == PAUSED and not round_.has_missed_tick:
-        round_.has_missed_tick = True
+    elif life == PAUSED and not its.has_missed_tick:
+        its.has_missed_tick = True
         schedule_timer(pool, pool.state.now, PROBE_TICK, member, 0)
 
 
@@ -126,14 +128,14 @@ def handle_message(pool: Pool, event: Event) -> None:
     elif event.kind != USER_EVENT:
         serf.on_intent(pool, event.member, event.kind, event.slot, event.value)
     elif serf.receive_user_event(pool, event.member, event.slot):
-        enqueue(pool, event.member, USER_EVENT, event.slot, 0, 0)
+        enqueue(pool, event.member, USER_EVENT, event.slot, event.value, 0)
 
 
 @loop
 def is_open_round(pool: Pool, event: Event) -> bool:
     """Return whether an event belongs to a probe round that is still in progress."""
-    round_ = pool.members[event.member].round
-    return round_.is_open and round_.sequence == event.value
+    its = pool.members[event.member]
+    return its.is_probing and its.round.sequence == event.value
 
 
 @loop
@@ -160,7 +162,7 @@ def handle_timer(pool: Pool, event: Event) -> None:
         handle_alarm(pool, member)
     elif kind == SUSPICION_TIMEOUT:
         expire_if_due(pool, member, event.value)
-    elif kind == PROBE_TICK and pool.members[member].round.has_missed_tick:
+    elif kind == PROBE_TICK and pool.members[member].has_missed_tick:
         probes.on_probe_tick(pool, member)
     elif kind == PROBE_TIMEOUT and is_open_round(pool, event):
         probes.ask_helpers(pool, member)

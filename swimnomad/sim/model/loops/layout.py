@@ -2,8 +2,9 @@
 
 A pool of n members has n² views, and nearly all of them agree. Only the exceptions are stored. A
 member that starts, stops or is accused becomes a *subject*: it gets a *slot*, and each observer has
-a `Cell` for that slot. The slot is freed once the views have *settled*, that is, when all live
-members agree and none has a message about it. A user event has a slot too.
+a `View`, an `Intent` and a `Cell` for that slot. Stale gossip reads only one of the first two.
+The slot is freed once the views have *settled*, that is, when all live members agree and none has a
+message about it. A user event has a slot too.
 
 A view of the gossip layer is one integer, its *rank*: the incarnation, followed by the state in the
 two low bits. Rank 0 means that the observer does not know the member.
@@ -14,11 +15,11 @@ from __future__ import annotations
 import math
 from typing import Annotated
 
-from swimnomad.sim.model.loops.structs import Int8, Int16, Int32, Struct, struct
+from swimnomad.sim.model.loops.structs import Int8, Int16, Int32, Struct, UInt16, struct
 from swimnomad.sim.model_limits import CONFIRMATIONS_MAX, PEERS_MAX
 
 NEVER = math.inf
-NO_SLOT = NO_MEMBER = -1
+NO_SLOT = NO_MEMBER = NO_EVENT = -1
 
 # The process of a member.
 STOPPED, RUNNING, PAUSED = range(3)
@@ -32,13 +33,14 @@ STATE = 2**STATE_BITS - 1
 NOT_LISTED, LISTED_ALIVE, LISTED_LEAVING, LISTED_FAILED, LISTED_LEFT = range(5)
 NOT_RECEIVED, RECEIVED, DISCARDED = range(3)
 
-# The types of message. Each has its own ring, and two neighbours form one queue.
+# The types of message. Each has its own lane, and two neighbours form one queue.
 ALIVE_MESSAGE, ACCUSATION, LEAVE_INTENT, JOIN_INTENT, USER_EVENT = range(5)
 MESSAGE_TYPES = 5
 NOT_QUEUED = -1
 BROADCASTS, INTENTS, EVENTS = range(3)
 IMPLIED_JOIN = 0
-"""The `Cell.intent` of a Lamport time that has come from a push/pull."""
+"""The type of an `Intent` whose Lamport time has come from a push/pull."""
+INTENT_BITS = 2
 
 # The types of event, after those of the messages. They are inputs, timers and commands.
 PING, INDIRECT_PING, ACK, NACK, PUSH_PULL = range(5, 10)
@@ -51,6 +53,10 @@ PUSH_PULL_TIMER, RECONNECT_TIMER, REAP_TIMER, QUEUE_CHECK_TIMER, SUSPICION_TIMER
 TIMERS = 5
 
 GOSSIP_TICKER, PROBE_TICKER = range(2)
+INPUT_HEAP, TIMER_HEAP = range(2)
+"""Inputs are due soon, so their heap stays small however many timers are set."""
+BLOCK_SLOTS = 16
+"""The number of slots that share one of `Pool.deadlines`."""
 UDP, TCP = range(2)
 SENDS, RECEIVES = 1, 2
 """The bits that say on which sides of a fault a member is."""
@@ -69,16 +75,28 @@ STATUS_CHANGED, ACCUSED, REFUTED, DELIVERED, DEPTH_SEEN, HEALTH_CHANGED = range(
 
 
 @struct
+class View(Struct):
+    """What decides whether a claim about a subject is news to an observer."""
+
+    rank: Int32
+    counted: Int32
+    """A bit for each accuser number that would not confirm the observer's suspicion."""
+
+
+@struct
+class Intent(Struct):
+    """The latest intent that an observer has for a subject."""
+
+    stamp: Int32
+    """Its Lamport time, followed by its type in the `INTENT_BITS`."""
+
+
+@struct
 class Cell(Struct):
-    """What one observer knows about one subject."""
+    """The rest of what an observer knows about a subject, which only news reads or changes."""
 
     since: float
     """The time of the last change of state."""
-    accusers: int
-    """The accusers that a suspicion has counted, as a bit for each accuser number."""
-    rank: Int32
-    ltime: Int32
-    """The Lamport time of the latest intent."""
     rules: Int16
     """The `Rules` for the pool size at the start of the suspicion."""
     missing: Int8
@@ -86,10 +104,10 @@ class Cell(Struct):
     own_number: Int8
     """The observer's own accuser number, or 0 if it has not accused the subject."""
     status: Int8
-    intent: Int8
-    """The type of the latest intent."""
     queued: Int8
     """The type of the observer's queued claim about the subject, or `NOT_QUEUED`."""
+    place: UInt16
+    """The place of that claim in its lane."""
 
 
 @struct
@@ -130,24 +148,55 @@ class Settled(Struct):
 
 @struct
 class Entry(Struct):
-    """A queued message."""
+    """A queued message, or a hole if its slot is `NO_SLOT`."""
 
-    order: Int32
-    """Its transmit count, followed by a serial number that is lower for newer messages."""
     value: Int32
-    """The rank of a claim, or the Lamport time of an intent."""
+    """The rank of a claim, the Lamport time of an intent, or the size of a user event."""
     slot: Int16
     accuser: Int8
 
 
 @struct
-class Ring(Struct):
-    """A member's queued messages of one type, in the order in which they are sent."""
+class Run(Struct):
+    """The entries of a lane from `start` to before `end`, which have one transmit count."""
 
     start: Int32
+    end: Int32
+    transmits: Int32
+
+
+@struct
+class Lane(Struct):
+    """A member's queued messages of one type; see `lanes.py`."""
+
     length: Int32
-    taken: Int32
-    """The number of them that are in the packet being sent."""
+    """The number of messages."""
+    end: Int32
+    """The number of entries, including the holes."""
+    runs: Int32
+
+
+@struct
+class Space(Struct):
+    """The entries or the runs that each member has for one lane."""
+
+    size: int
+    most_used: int
+    mark: int
+    """The use above which the caller has to enlarge the table."""
+
+
+@struct
+class Part(Struct):
+    """The messages of one type in the packet that is being sent. They are in `Pool.sent`."""
+
+    count: int
+    runs: int
+    """The number of runs from which they come, which are in `Pool.sent_runs`."""
+    transmits: int
+    """The highest of their transmit counts."""
+    size: int
+    """The bytes of each one. A user event has its own size instead."""
 
 
 @struct
@@ -160,9 +209,9 @@ class Backlog(Struct):
     count: Int32
     sent: Int32
     """The transmissions of all of them so far."""
-    taken: Int32
     depth: Int32
-    serial: Int32
+    place: Int32
+    """The place from which the entries in the lane of alive messages are newer."""
 
 
 @struct
@@ -176,10 +225,8 @@ class Round(Struct):
     """The view of the target at the start of the round."""
     helpers: Int8
     nacks: Int8
-    is_open: bool
     has_contact: bool
     """Whether the TCP ping is answered in time."""
-    has_missed_tick: bool
 
 
 @struct
@@ -194,51 +241,53 @@ class Peer(Struct):
 
 @struct
 class Member(Struct):
-    """The private state of a member. The fields that each packet needs come first."""
+    """The private state of a member, in four cache lines. A packet reads only the first two."""
 
-    rings: Annotated[list[Ring], MESSAGE_TYPES]
-    backlog: Backlog
     known: Int32
     """The size of its gossip layer's table."""
     listed: Int32
     """The size of its Serf table."""
-    has_roster: bool
-    """Whether it knows the live members that have settled."""
-    is_busy: Annotated[list[bool], 3]
-    leave_phase: Int8
-    health: Int16
     probe_target: Int32
     probe_stride: Int32
     probes_left: Int32
     """The number of positions until the end of its pass over the members."""
-    round: Round
-    serial: Int32
-    statuses: Annotated[list[Int32], 5]
-    """The number of members that it lists with each status."""
+    health: Int16
+    is_probing: bool
+    """Whether its `round` is open."""
+    has_missed_tick: bool
+    has_roster: bool
+    """Whether it knows the live members that have settled."""
+    is_busy: Annotated[list[bool], 3]
+    leave_phase: Int8
+    has_joined: bool
+    has_waited: bool
+    """Whether its first push/pull tick, which is skipped, has passed."""
+    seed_count: Int8
+    clock: Int32
     boot: Int32
     """The number of its process among all starts; 0 for the initial members."""
-    clock: Int32
+    backlog: Backlog
+    spare: Annotated[list[Int32], 3]
+    lanes: Annotated[list[Lane], MESSAGE_TYPES]
+    statuses: Annotated[list[Int32], 5]
+    """The number of members that it lists with each status."""
     event_clock: Int32
     event_floor: Int32
     """The Lamport time before which it ignores user events."""
     newest_event: Int32
     seeds: Annotated[list[Int32], SEEDS_MAX]
-    seed_count: Int8
-    has_joined: bool
-    has_waited: bool
-    """Whether its first push/pull tick, which is skipped, has passed."""
+    round: Round
     started: float
     pass_started: float
     timers: Annotated[list[float], TIMERS]
-    settled: Settled
 
 
 @struct
 class Event(Struct):
-    """Something that happens to `member` at `time`. The use of the other fields depends on it."""
+    """Something that happens to `member`. The use of the other fields depends on its kind."""
 
-    time: float
-    sequence: int
+    next: Int32
+    """The event that follows it at the same time, or the next unused one; else `NO_EVENT`."""
     member: Int32
     boot: Int32
     sender: Int32
@@ -247,6 +296,15 @@ class Event(Struct):
     slot: Int16
     kind: Int8
     accuser: Int8
+
+
+@struct
+class Due(Struct):
+    """An item of a heap: the first of some events that were scheduled in a row for one time."""
+
+    time: float
+    sequence: int
+    event: int
 
 
 @struct
@@ -370,6 +428,8 @@ class Settings(Struct):
     queue_depth_max: int
     queue_depth_min: int
     event_buffer: int
+    accuser_numbers: int
+    """The accusers of one subject that can be told apart. Further ones reuse their numbers."""
     is_safe: bool
     has_serf: bool
     join_retry: float
@@ -427,10 +487,17 @@ class State(Struct):
     slots_used: int
     slots_end: int
     """The index after the highest slot that was ever used."""
-    ring_sizes: Annotated[list[int], MESSAGE_TYPES]
-    longest_rings: Annotated[list[int], MESSAGE_TYPES]
-    heap_length: int
-    heap_mark: int
+    blocks: int
+    """The number of `Pool.deadlines` of each member."""
+    entry_space: Annotated[list[Space], MESSAGE_TYPES]
+    run_space: Annotated[list[Space], MESSAGE_TYPES]
+    heap_lengths: Annotated[list[int], 2]
+    events_end: int
+    """The index after the highest event that was ever used."""
+    events_mark: int
+    unused_event: int
+    latest: Due
+    """The event that was scheduled last, or `NO_EVENT` if one has been taken since."""
     parked_length: int
     parked_mark: int
     log_length: int
@@ -440,8 +507,9 @@ class State(Struct):
     datagrams: int
     streams: int
     bytes: float
-    message_bytes: Annotated[list[int], MESSAGE_TYPES]
-    """The size of each type of message in the packet that is being filled."""
+    parts: Annotated[list[Part], MESSAGE_TYPES]
+    backlog_taken: int
+    """The number of messages from a `Backlog` in the packet that is being sent."""
     picked: Annotated[list[int], PEERS_MAX]
     """The result of the latest random selection of members."""
 
@@ -454,17 +522,27 @@ class Pool(Struct):
     settings: Settings
     peers: list[Peer]
     members: list[Member]
+    settled: list[Settled]
     alarms: list[float]
     """The earliest timer of each member."""
     subjects: list[Subject]
+    views: list[View]
+    """`State.slots` items for each member, as in the next three tables."""
+    intents: list[Intent]
     cells: list[Cell]
-    """`State.slots` cells for each member."""
+    more_counted: list[Int32]
+    """The continuation of `View.counted`. It is empty unless suspicions need many confirmations."""
+    deadlines: list[float]
+    """For each member and block of slots, a time before which no distant suspicion expires."""
     entries: Annotated[list[list[Entry]], MESSAGE_TYPES]
-    """For each type of message, `State.ring_sizes` entries for each member."""
-    sent: list[Entry]
-    """Space for the messages of one packet."""
+    runs: Annotated[list[list[Run]], MESSAGE_TYPES]
+    sent: Annotated[list[list[Entry]], MESSAGE_TYPES]
+    sent_runs: Annotated[list[list[Run]], MESSAGE_TYPES]
+    new_places: list[Int32]
+    """Where each entry of the lane that is being compacted has moved."""
     ticks: Annotated[list[list[Tick]], 2]
-    heap: list[Event]
+    events: list[Event]
+    heaps: Annotated[list[list[Due]], 2]
     parked: list[Event]
     """The events of paused members."""
     log: list[Row]

@@ -6,9 +6,9 @@ Joins follow `protocol/serf/joins.py`, and leaves follow `protocol/serf/departur
 from __future__ import annotations
 
 from swimnomad.sim.model.loops.claims import HEARSAY, broadcast, mark_dead
+from swimnomad.sim.model.loops.lanes import entry_at
 from swimnomad.sim.model.loops.layout import (
     ALARM,
-    ALIVE_MESSAGE,
     BROADCASTS,
     EVENTS,
     FULL_SNAPSHOT,
@@ -21,6 +21,7 @@ from swimnomad.sim.model.loops.layout import (
     LISTED_LEAVING,
     MESSAGE_TYPES,
     NEVER,
+    NO_SLOT,
     NO_SNAPSHOT,
     NOT_LEAVING,
     NOT_LISTED,
@@ -39,7 +40,7 @@ from swimnomad.sim.model.loops.layout import (
 )
 from swimnomad.sim.model.loops.probes import shuffle
 from swimnomad.sim.model.loops.pushpull import ANSWERED, JOINS_SEED, dial
-from swimnomad.sim.model.loops.queues import enqueue, entry_at, note_if_empty
+from swimnomad.sim.model.loops.queues import enqueue, note_if_empty, remove
 from swimnomad.sim.model.loops.schedule import (
     random_below,
     random_fraction,
@@ -49,7 +50,7 @@ from swimnomad.sim.model.loops.schedule import (
 )
 from swimnomad.sim.model.loops.serf import apply_leave, broadcast_join
 from swimnomad.sim.model.loops.structs import loop
-from swimnomad.sim.model.loops.views import cell_of, clear_cell, set_status, track
+from swimnomad.sim.model.loops.views import cell_of, clear_slot, set_status, track, view_of
 
 FIRST_RANK = 1 << STATE_BITS
 """Alive at incarnation 1, with which every process starts."""
@@ -66,9 +67,9 @@ def start(pool: Pool, member: int, snapshot: int) -> None:
     pool.peers[member].life = RUNNING
     state.live += 1
     for other in range(state.slots_end):
-        clear_cell(cell_of(pool, member, other))
+        clear_slot(pool, member, other)
         pool.subjects[other].listed[NOT_LISTED] += 1
-    cell_of(pool, member, slot).rank, pool.subjects[slot].first_gone = FIRST_RANK, NEVER
+    view_of(pool, member, slot).rank, pool.subjects[slot].first_gone = FIRST_RANK, NEVER
     set_status(pool, member, slot, LISTED_ALIVE)
     broadcast(pool, member, slot, FIRST_RANK, HEARSAY)
     shuffle(pool, member)
@@ -89,7 +90,7 @@ def reset(pool: Pool, member: int, snapshot: int) -> None:
     its.boot, its.started, its.pass_started = state.boots, state.now, state.now
     its.known, its.listed, its.health, its.leave_phase = 1, 0, 0, NOT_LEAVING
     its.has_roster, its.has_joined, its.has_waited = state.settled_live == 0, False, False
-    its.round.is_open = its.round.has_missed_tick = False
+    its.is_probing = its.has_missed_tick = False
     for status in range(5):
         its.statuses[status] = 0
     for timer in range(TIMERS):
@@ -145,7 +146,7 @@ def advance_leave(pool: Pool, member: int, phase: int) -> None:
             enqueue(pool, member, LEAVE_INTENT, slot, ltime, 0)
         wait = settings.broadcast_timeout if is_sent else 0.0
     elif its.leave_phase == SENDING_DEAD:
-        mark_dead(pool, member, slot, cell_of(pool, member, slot).rank & ~STATE | LEFT)
+        mark_dead(pool, member, slot, view_of(pool, member, slot).rank & ~STATE | LEFT)
         wait = settings.broadcast_timeout if settings.broadcast_timeout > 0 else NEVER
         wait = wait if has_live_peers(pool, member) else 0.0
     if its.leave_phase <= PROPAGATING and wait < NEVER:
@@ -173,9 +174,10 @@ def stop(pool: Pool, member: int) -> None:
         subject.listed[cell_of(pool, member, slot).status] -= 1
         subject.checked = -NEVER
     for kind in range(MESSAGE_TYPES):
-        for place in range(its.rings[kind].length):
-            pool.subjects[entry_at(pool, member, kind, place).slot].uses -= kind != ALIVE_MESSAGE
-        its.rings[kind].length = 0
+        for place in range(its.lanes[kind].end):
+            slot = entry_at(pool, member, kind, place).slot
+            if slot != NO_SLOT:
+                remove(pool, member, kind, place, slot)
     its.backlog.depth = 0
     for queue in range(BROADCASTS, EVENTS + 1):
         note_if_empty(pool, member, queue)

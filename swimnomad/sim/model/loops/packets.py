@@ -25,49 +25,62 @@ from swimnomad.sim.model.loops.layout import (
     STOPPED,
     SUSPECT,
     USER_EVENT,
-    Cell,
+    Entry,
     Pool,
 )
 from swimnomad.sim.model.loops.network import packet_arrival
 from swimnomad.sim.model.loops.queues import (
-    count_backlog_transmission,
-    entry_at,
     note_if_empty,
     requeue,
+    requeue_backlog,
     take_messages,
     take_user_events,
-    transmits_of_last,
 )
 from swimnomad.sim.model.loops.schedule import random_fraction, schedule
-from swimnomad.sim.model.loops.structs import loop
-from swimnomad.sim.model.loops.views import cell_of, rules_for, select_random
+from swimnomad.sim.model.loops.structs import loop, prefetch
+from swimnomad.sim.model.loops.views import (
+    cell_of,
+    intent_of,
+    ltime_of,
+    rules_for,
+    select_random,
+    stamp_of,
+    view_of,
+)
 
 CHECKSUM_BYTES = 5
 HANDLING_ORDER = ALIVE_MESSAGE, USER_EVENT, JOIN_INTENT, LEAVE_INTENT, ACCUSATION
 """The order in which a receiver handles the messages of a packet; see `protocol/swim/inbox.py`."""
+COUNTED_BITS = 31
+"""The accuser numbers that fit into `View.counted`, including 0."""
 
 
 @loop
-def is_new_claim(cell: Cell, rank: int, accuser: int) -> bool:
+def is_new_claim(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> bool:
     """Return whether a claim changes a view, by the rules of `judge` in `protocol/swim`."""
-    held, state = cell.rank, rank & STATE
+    view, state = view_of(pool, member, slot), rank & STATE
+    held = view.rank
     if state == ALIVE:
         return rank > held
-    if held == 0 or held & STATE >= DEAD or rank < held & ~STATE:
-        return False
-    if state == SUSPECT and held & STATE == SUSPECT:
-        return cell.missing > 0 and accuser != 0 and cell.accusers >> accuser & 1 == 0
-    return True
+    counted = view.counted
+    if accuser >= COUNTED_BITS:
+        counted = pool.more_counted[member * pool.state.slots + slot]
+        accuser -= COUNTED_BITS
+    # `&` instead of `and`, because the CPU could not predict a branch on any of these.
+    is_accusable = (held != 0) & (held & STATE < DEAD) & (rank >= held & ~STATE)
+    is_repeat = (state == SUSPECT) & (held & STATE == SUSPECT) & (counted >> accuser & 1 != 0)
+    return is_accusable & (not is_repeat)
 
 
 @loop
-def may_be_news(cell: Cell, kind: int, value: int, accuser: int) -> bool:
-    """Return whether a message may change a view."""
+def may_be_news(pool: Pool, member: int, kind: int, entry: Entry) -> bool:
+    """Return whether a message may change a member's view."""
     if kind <= ACCUSATION:
-        return is_new_claim(cell, value, accuser)
+        return is_new_claim(pool, member, entry.slot, entry.value, entry.accuser)
     if kind == USER_EVENT:
-        return cell.status == NOT_RECEIVED
-    return value > cell.ltime or (value == cell.ltime and kind != cell.intent)
+        return cell_of(pool, member, entry.slot).status == NOT_RECEIVED
+    intent = intent_of(pool, member, entry.slot)
+    return (entry.value >= ltime_of(intent)) & (stamp_of(entry.value, kind) != intent.stamp)
 
 
 @loop
@@ -78,6 +91,7 @@ def deliver(
     event = schedule(pool, arrival, kind, receiver)
     event.slot, event.value, event.accuser = slot, value, accuser
     pool.subjects[slot].uses += 1
+    prefetch(cell_of(pool, receiver, slot))
 
 
 @loop
@@ -100,7 +114,7 @@ def send_message(
 
 @loop
 def fill_packet(pool: Pool, sender: int, space: int) -> int:
-    """Mark the queued messages that fit into `space` bytes, and return the bytes that they take.
+    """Put the queued messages that fit into `space` bytes into the packet; return their bytes.
 
     Serf's intents get only the space that the broadcasts leave, and user events only the rest.
     """
@@ -109,7 +123,7 @@ def fill_packet(pool: Pool, sender: int, space: int) -> int:
     # whether another message fits, so each packet rounds the mean sizes up or down at random.
     rounding = random_fraction(pool)
     for kind in range(USER_EVENT):
-        pool.state.message_bytes[kind] = int(pool.settings.message_bytes[kind] + rounding)
+        pool.state.parts[kind].size = int(pool.settings.message_bytes[kind] + rounding)
     for queue in range(INTENTS + 1):
         if is_busy[queue]:
             left = take_messages(pool, sender, queue, left)
@@ -119,24 +133,23 @@ def fill_packet(pool: Pool, sender: int, space: int) -> int:
 
 
 @loop
-def compressed_size(pool: Pool, sender: int, size: int) -> float:
-    """Estimate the size of a packet with the marked messages, which is `size` if uncompressed."""
-    its, settings, saved = pool.members[sender], pool.settings, 0.0
+def compressed_size(pool: Pool, size: int) -> float:
+    """Estimate the size of the packet, which is `size` if uncompressed."""
+    state, settings, saved = pool.state, pool.settings, 0.0
     for kind in range(USER_EVENT):
-        count = its.rings[kind].taken + (its.backlog.taken if kind == ALIVE_MESSAGE else 0)
+        count = state.parts[kind].count + (state.backlog_taken if kind == ALIVE_MESSAGE else 0)
         if count > 1:
             saved += (count - 1) * (settings.message_bytes[kind] - settings.packed_bytes[kind])
     return size - max(saved - settings.compression_overhead, 0.0)
 
 
 @loop
-def transmit(pool: Pool, sender: int, receiver: int, arrival: float) -> None:
-    """Send the marked messages to a member, where they arrive at `arrival`."""
+def transmit(pool: Pool, receiver: int, arrival: float) -> None:
+    """Send the packet to a member, where it arrives at `arrival`."""
     if arrival < NEVER and pool.peers[receiver].life != STOPPED:
-        rings = pool.members[sender].rings
         for turn in range(MESSAGE_TYPES):
-            if rings[HANDLING_ORDER[turn]].taken:
-                deliver_news(pool, sender, receiver, HANDLING_ORDER[turn], arrival)
+            if pool.state.parts[HANDLING_ORDER[turn]].count:
+                deliver_news(pool, receiver, HANDLING_ORDER[turn], arrival)
 
 
 @loop
@@ -148,21 +161,20 @@ def retransmit_limit(pool: Pool, sender: int, kind: int) -> int:
 
 @loop
 def count_transmissions(pool: Pool, sender: int, packets: int) -> None:
-    """Count the marked messages as sent in this many packets."""
-    its = pool.members[sender]
-    if its.backlog.taken:
-        count_backlog_transmission(its, retransmit_limit(pool, sender, ALIVE_MESSAGE))
+    """Count the messages of the packet as sent this many times, and empty the packet."""
+    if pool.state.backlog_taken:
+        requeue_backlog(pool, sender, retransmit_limit(pool, sender, ALIVE_MESSAGE))
         note_if_empty(pool, sender, BROADCASTS)
     for kind in range(MESSAGE_TYPES):
-        if its.rings[kind].taken:
+        if pool.state.parts[kind].runs:
             requeue(pool, sender, kind, packets, retransmit_limit(pool, sender, kind))
-            if its.rings[kind].length == 0:
+            if pool.members[sender].lanes[kind].length == 0:
                 note_if_empty(pool, sender, kind >> 1)
 
 
 @loop
 def identical_packets(pool: Pool, sender: int, wanted: int) -> int:
-    """Return how many of the next `wanted` packets would consist of the marked messages.
+    """Return how many of the next `wanted` packets would have the messages of this one.
 
     If all queued messages fit, the packets are the same until one message reaches its limit.
     """
@@ -170,31 +182,43 @@ def identical_packets(pool: Pool, sender: int, wanted: int) -> int:
     if its.backlog.depth:
         return 1
     for kind in range(MESSAGE_TYPES):
-        if its.rings[kind].taken < its.rings[kind].length:
+        part = pool.state.parts[kind]
+        if part.count < its.lanes[kind].length:
             return 1
-        if its.rings[kind].taken:
-            left = retransmit_limit(pool, sender, kind) - transmits_of_last(pool, sender, kind)
-            wanted = min(wanted, left)
+        if part.count:
+            wanted = min(wanted, retransmit_limit(pool, sender, kind) - part.transmits)
     return max(wanted, 1)
 
 
 @loop
-def deliver_news(pool: Pool, sender: int, receiver: int, kind: int, arrival: float) -> None:
-    """Schedule the arrival of those marked messages of one type that may be news.
+def deliver_news(pool: Pool, receiver: int, kind: int, arrival: float) -> None:
+    """Schedule the arrival of those of the packet's messages of one type that may be news.
 
     With the safe rules, the receiver answers one outdated alive message with a reminder to its
     subject, which can then refute how it is listed.
     """
+    sent, count = pool.sent[kind], pool.state.parts[kind].count
+    for place in range(count):
+        if kind <= ACCUSATION:
+            prefetch(view_of(pool, receiver, sent[place].slot))
+        else:
+            prefetch(intent_of(pool, receiver, sent[place].slot))
     may_remind = kind == ALIVE_MESSAGE and pool.settings.is_safe
-    for place in range(pool.members[sender].rings[kind].taken - 1, -1, -1):
-        entry = entry_at(pool, sender, kind, place)
-        cell = cell_of(pool, receiver, entry.slot)
-        if may_be_news(cell, kind, entry.value, entry.accuser):
+    for place in range(count - 1, -1, -1):
+        entry = sent[place]
+        if may_be_news(pool, receiver, kind, entry):
             deliver(pool, arrival, receiver, kind, entry.slot, entry.value, entry.accuser)
-        elif may_remind and cell.rank & STATE != ALIVE:
-            subject, may_remind = pool.subjects[entry.slot].number, False
-            if subject != receiver and pool.peers[receiver].life == RUNNING:
-                send_message(pool, arrival, receiver, subject, ACCUSATION, entry.slot, cell.rank)
+        elif may_remind and view_of(pool, receiver, entry.slot).rank & STATE != ALIVE:
+            may_remind = False
+            remind(pool, arrival, receiver, entry.slot)
+
+
+@loop
+def remind(pool: Pool, sent: float, member: int, slot: int) -> None:
+    """Send a subject the accusation that a member holds against it."""
+    subject, rank = pool.subjects[slot].number, view_of(pool, member, slot).rank
+    if subject != member and pool.peers[member].life == RUNNING:
+        send_message(pool, sent, member, subject, ACCUSATION, slot, rank)
 
 
 @loop
@@ -205,8 +229,8 @@ def send_piggybacked(pool: Pool, sent: float, sender: int, receiver: int, size: 
         count_packet(pool, size)
         return arrival
     size += fill_packet(pool, sender, pool.settings.packet_space - size)
-    count_packet(pool, compressed_size(pool, sender, size))
-    transmit(pool, sender, receiver, arrival)
+    count_packet(pool, compressed_size(pool, size))
+    transmit(pool, receiver, arrival)
     count_transmissions(pool, sender, 1)
     return arrival
 
@@ -219,12 +243,13 @@ def gossip(pool: Pool, sender: int) -> None:
     while turn < found:
         size = fill_packet(pool, sender, settings.packet_space)
         if size == 0:
+            count_transmissions(pool, sender, 0)  # It may have taken holes.
             return
         packets = identical_packets(pool, sender, found - turn)
-        sent = compressed_size(pool, sender, size) + CHECKSUM_BYTES
+        sent = compressed_size(pool, size) + CHECKSUM_BYTES
         for _ in range(packets):
             receiver = state.picked[turn]
             count_packet(pool, sent)
-            transmit(pool, sender, receiver, packet_arrival(pool, state.now, sender, receiver))
+            transmit(pool, receiver, packet_arrival(pool, state.now, sender, receiver))
             turn += 1
         count_transmissions(pool, sender, packets)

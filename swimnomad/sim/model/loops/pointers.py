@@ -33,6 +33,7 @@ _NUMBERS = {
     ctypes.c_bool: types.boolean,
     ctypes.c_int8: types.int8,
     ctypes.c_int16: types.int16,
+    ctypes.c_uint16: types.uint16,
     ctypes.c_int32: types.int32,
     ctypes.c_int64: types.int64,
     ctypes.c_double: types.float64,

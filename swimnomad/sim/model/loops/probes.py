@@ -35,7 +35,14 @@ from swimnomad.sim.model.loops.network import packet_arrival, request_arrival, r
 from swimnomad.sim.model.loops.packets import count_packet, deliver, send_piggybacked
 from swimnomad.sim.model.loops.schedule import log, random_below, schedule, schedule_timer
 from swimnomad.sim.model.loops.structs import loop
-from swimnomad.sim.model.loops.views import cell_of, rank_of, select_random, state_of, track
+from swimnomad.sim.model.loops.views import (
+    cell_of,
+    rank_of,
+    select_random,
+    state_of,
+    track,
+    view_of,
+)
 
 NO_ROUND = -1
 
@@ -57,11 +64,12 @@ def shuffle(pool: Pool, member: int) -> None:
 def forget_dead_members(pool: Pool, member: int) -> None:
     """Remove the members that have long been dead from a member's table, at the end of a pass."""
     its, now = pool.members[member], pool.state.now
-    its.pass_started, its.known = now, 0
+    its.pass_started, its.known, kept = now, 0, pool.settings.gossip_to_the_dead_time
     for slot in range(pool.state.slots_end):
-        cell = cell_of(pool, member, slot)
-        if cell.rank & STATE >= DEAD and now - cell.since > pool.settings.gossip_to_the_dead_time:
-            cell.rank = cell.rank if slot == pool.peers[member].slot else 0
+        view = view_of(pool, member, slot)
+        is_gone = view.rank & STATE >= DEAD and slot != pool.peers[member].slot
+        if is_gone and now - cell_of(pool, member, slot).since > kept:
+            view.rank = 0
     for other in range(pool.state.count):
         if state_of(pool, member, other) <= SUSPECT or rank_of(pool, member, other) != 0:
             its.known += 1
@@ -99,9 +107,9 @@ def is_idle_round(pool: Pool, member: int, target: int) -> bool:
 @loop
 def on_probe_tick(pool: Pool, member: int) -> None:
     """Start a probe round, or defer it if one is still in progress."""
-    round_ = pool.members[member].round
-    round_.has_missed_tick = round_.is_open
-    target = NO_MEMBER if round_.is_open else next_target(pool, member)
+    its = pool.members[member]
+    its.has_missed_tick = its.is_probing
+    target = NO_MEMBER if its.is_probing else next_target(pool, member)
     if target == NO_MEMBER:
         return
     if is_idle_round(pool, member, target):
@@ -127,7 +135,7 @@ def start_round(pool: Pool, member: int, target: int) -> None:
         return
     round_.sequence += 1
     round_.target, round_.rank, round_.deadline = target, rank_of(pool, member, target), deadline
-    round_.is_open, round_.has_contact, round_.helpers, round_.nacks = True, False, 0, 0
+    its.is_probing, round_.has_contact, round_.helpers, round_.nacks = True, False, 0, 0
     if ack < NEVER:
         schedule(pool, ack, ACK, member).value = round_.sequence
     if ack < limit:
@@ -144,7 +152,7 @@ def ping_suspect(pool: Pool, member: int, target: int) -> float:
     count_packet(pool, settings.ping_bytes + settings.message_bytes[ACCUSATION])
     arrival = packet_arrival(pool, pool.state.now, member, target)
     if arrival < NEVER:
-        deliver(pool, arrival, target, ACCUSATION, slot, cell_of(pool, member, slot).rank, 0)
+        deliver(pool, arrival, target, ACCUSATION, slot, view_of(pool, member, slot).rank, 0)
     return arrival
 
 
@@ -211,7 +219,7 @@ def end_round(pool: Pool, member: int, has_succeeded: bool) -> None:
     """End a member's open round. If it has failed, the member suspects the target."""
     its = pool.members[member]
     round_ = its.round
-    round_.is_open = False
+    its.is_probing = False
     if has_succeeded:
         change_health(pool, member, -1)
     else:
@@ -220,5 +228,5 @@ def end_round(pool: Pool, member: int, has_succeeded: bool) -> None:
         slot, rank = track(pool, round_.target), round_.rank & ~STATE | SUSPECT
         log(pool, ACCUSED, member, round_.target, rank >> STATE_BITS).detail = its.health
         apply_claim(pool, member, slot, rank, accuser_number(pool, member, slot))
-    if round_.has_missed_tick:
+    if its.has_missed_tick:
         on_probe_tick(pool, member)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from swimnomad.sim.model.loops.claims import HEARSAY, accuser_number, apply_claim
 from swimnomad.sim.model.loops.layout import (
     ALIVE,
+    ALIVE_MESSAGE,
     BROADCASTS,
     DEAD,
     LEFT,
@@ -31,7 +32,7 @@ from swimnomad.sim.model.loops.layout import (
     Pool,
 )
 from swimnomad.sim.model.loops.network import request_arrival, response_arrival
-from swimnomad.sim.model.loops.queues import next_serial, note_growth
+from swimnomad.sim.model.loops.queues import note_growth
 from swimnomad.sim.model.loops.schedule import (
     random_below,
     random_fraction,
@@ -44,9 +45,12 @@ from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.views import (
     cell_of,
     count_status,
+    intent_of,
+    ltime_of,
     rules_for,
     select_random,
     settled_status,
+    view_of,
 )
 
 UNANSWERED, ANSWERED, JOINS_SEED = range(3)
@@ -90,7 +94,7 @@ def reconnect(pool: Pool, member: int) -> None:
         return
     present = its.statuses[LISTED_ALIVE] + its.statuses[LISTED_LEAVING]
     if random_fraction(pool) * present <= failed:
-        done = dial(pool, member, failed_member(pool, member, random_below(pool, failed)), ANSWERED)
+        done = dial(pool, member, random_failed_member(pool, member), ANSWERED)
         if pool.settings.has_serf and not pool.settings.is_safe:  # The interval starts after it.
             set_timer(pool, member, RECONNECT_TIMER, done + pool.settings.reconnect_interval)
             return
@@ -98,17 +102,20 @@ def reconnect(pool: Pool, member: int) -> None:
 
 
 @loop
-def failed_member(pool: Pool, observer: int, place: int) -> int:
-    """Return the member at a place among those that an observer lists as failed."""
-    for member in range(pool.state.count):
-        peer = pool.peers[member]
-        if peer.slot != NO_SLOT:
-            place -= cell_of(pool, observer, peer.slot).status == LISTED_FAILED
-        elif peer.life == STOPPED:
-            place -= settled_status(pool, observer, member) == LISTED_FAILED
-        if place < 0:
+def random_failed_member(pool: Pool, observer: int) -> int:
+    """Return a random member that an observer lists as failed. There must be one.
+
+    This needs many attempts if few have failed, but a reconnect is then rare.
+    """
+    while True:
+        member = random_below(pool, pool.state.count)
+        slot = pool.peers[member].slot
+        if slot == NO_SLOT:
+            status = settled_status(pool, observer, member)
+        else:
+            status = cell_of(pool, observer, slot).status
+        if status == LISTED_FAILED:
             return member
-    return observer
 
 
 @loop
@@ -160,12 +167,14 @@ def witness_clocks(pool: Pool, member: int, sender: int) -> None:
 @loop
 def exchange_views(pool: Pool, caller: int, peer: int, slot: int, is_mutual: bool) -> None:
     """Merge two views of a member. Each side sends the view that it had before the exchange."""
-    sent, held = cell_of(pool, caller, slot), cell_of(pool, peer, slot)
-    rank, status, ltime = held.rank, held.status, held.ltime
-    is_same = sent.rank == rank and sent.ltime == ltime and sent.status == status
+    sent_rank, rank = view_of(pool, caller, slot).rank, view_of(pool, peer, slot).rank
+    sent_status, status = cell_of(pool, caller, slot).status, cell_of(pool, peer, slot).status
+    sent_ltime = ltime_of(intent_of(pool, caller, slot))
+    ltime = ltime_of(intent_of(pool, peer, slot))
+    is_same = sent_rank == rank and sent_ltime == ltime and sent_status == status
     if is_same and status == LISTED_ALIVE and rank & STATE == ALIVE:
         return
-    merge_view(pool, peer, slot, sent.rank, sent.status, sent.ltime)
+    merge_view(pool, peer, slot, sent_rank, sent_status, sent_ltime)
     if is_mutual:
         merge_view(pool, caller, slot, rank, status, ltime)
 
@@ -175,7 +184,7 @@ def merge_view(pool: Pool, member: int, slot: int, rank: int, status: int, ltime
     """Merge a peer's view. A member that the peer has as dead only becomes suspect."""
     if rank & STATE == ALIVE or rank & STATE == LEFT:
         apply_claim(pool, member, slot, rank, HEARSAY)
-    elif cell_of(pool, member, slot).rank & STATE < DEAD:
+    elif view_of(pool, member, slot).rank & STATE < DEAD:
         accuser = HEARSAY if pool.settings.is_safe else accuser_number(pool, member, slot)
         apply_claim(pool, member, slot, rank & ~STATE | SUSPECT, accuser)
     if status != NOT_LISTED and pool.settings.has_serf:
@@ -203,6 +212,7 @@ def share_roster(pool: Pool, sender: int, member: int) -> None:
             count_status(pool, member, other, NOT_LISTED, LISTED_ALIVE, 0)
     count = pool.state.settled_live
     its.known += count
-    backlog.count, backlog.depth, backlog.sent, backlog.serial = count, count, 0, next_serial(its)
+    backlog.count, backlog.depth, backlog.sent = count, count, 0
+    backlog.place = its.lanes[ALIVE_MESSAGE].end
     if count:
         note_growth(pool, member, BROADCASTS)

@@ -1,12 +1,13 @@
 """The transmit-limited queues, with the rules of `protocol/swim/broadcasts.py`.
 
 A queue sends the least transmitted messages first, then the longer ones, then the newer ones. All
-messages of one type have the same length, so each type has its own sorted ring, and a queue merges
-two of them. A message that was sent moves back in its ring, usually to one of the two ends.
+messages of one type have the same length, so each type has its own lane, and a queue merges two of
+them.
 """
 
 from __future__ import annotations
 
+from swimnomad.sim.model.loops.lanes import append, entry_at, insert_run, last_run, run_at, take_run
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ALIVE_MESSAGE,
@@ -16,6 +17,7 @@ from swimnomad.sim.model.loops.layout import (
     GOSSIP_TICKER,
     LEAVE_INTENT,
     LEAVE_STEP,
+    NO_SLOT,
     NOT_LEAVING,
     NOT_QUEUED,
     QUEUE_CHECK_TIMER,
@@ -23,7 +25,6 @@ from swimnomad.sim.model.loops.layout import (
     SENDING_INTENT,
     USER_EVENT,
     Backlog,
-    Entry,
     Member,
     Pool,
 )
@@ -31,102 +32,39 @@ from swimnomad.sim.model.loops.schedule import log, schedule_timer, set_tick, wa
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.views import cell_of
 
-SERIAL_BITS = 17
-TRANSMISSION = 1 << SERIAL_BITS
-"""What one transmission adds to the `order` of a message."""
 LAST = 1 << 40
-"""An order after that of any message."""
-SPARE_ENTRIES = 4
-"""The intents or user events that one event may add to a ring."""
-
-
-@loop
-def index_of(pool: Pool, member: int, kind: int, place: int) -> int:
-    """Return the index in `Pool.entries` of a place in a member's ring."""
-    size = pool.state.ring_sizes[kind]
-    index = pool.members[member].rings[kind].start + place
-    return member * size + (index - size if index >= size else index)
-
-
-@loop
-def entry_at(pool: Pool, member: int, kind: int, place: int) -> Entry:
-    """Return the message at a place in a member's ring; the first is sent next."""
-    return pool.entries[kind][index_of(pool, member, kind, place)]
-
-
-@loop
-def move_entry(pool: Pool, member: int, kind: int, source: int, target: int) -> None:
-    """Copy a message to another place in its ring."""
-    pool.entries[kind][index_of(pool, member, kind, target)] = entry_at(pool, member, kind, source)
-
-
-@loop
-def shift_start(pool: Pool, member: int, kind: int, count: int) -> None:
-    """Remove the first places of a ring or, if `count` is negative, add places before them."""
-    ring, size = pool.members[member].rings[kind], pool.state.ring_sizes[kind]
-    start = ring.start + count
-    ring.start = start + size if start < 0 else start - size if start >= size else start
-    ring.length -= count
-
-
-@loop
-def next_serial(its: Member) -> int:
-    """Return the serial number for a new message. Its wrapping only reorders a few messages."""
-    its.serial = (its.serial - 1) & TRANSMISSION - 1
-    return its.serial
+"""A transmit count above that of any message."""
 
 
 @loop
 def enqueue(pool: Pool, member: int, kind: int, slot: int, value: int, accuser: int) -> None:
-    """Queue a message with a transmit count of zero."""
-    state, its = pool.state, pool.members[member]
-    shift_start(pool, member, kind, -1)
-    entry = entry_at(pool, member, kind, 0)
-    entry.order, entry.slot, entry.value, entry.accuser = next_serial(its), slot, value, accuser
+    """Queue a message with a transmit count of zero. A claim replaces any about its subject."""
+    cell = cell_of(pool, member, slot)
+    if kind <= ACCUSATION and cell.queued != NOT_QUEUED:
+        remove(pool, member, cell.queued, cell.place, slot)
+    place = append(pool, member, kind)
+    entry = entry_at(pool, member, kind, place)
+    entry.slot, entry.value, entry.accuser = slot, value, accuser
+    if kind <= ACCUSATION:
+        cell.queued, cell.place = kind, place
     pool.subjects[slot].uses += kind != ALIVE_MESSAGE
-    length = its.rings[kind].length
-    if length > state.longest_rings[kind]:
-        state.longest_rings[kind] = length
-        if kind > ACCUSATION and length + SPARE_ENTRIES > state.ring_sizes[kind]:
-            state.must_return = True
     note_growth(pool, member, kind >> 1)
 
 
 @loop
-def remove_claim(pool: Pool, member: int, slot: int, kind: int) -> None:
-    """Remove a member's queued claim of this type about a subject."""
-    ring, size = pool.members[member].rings[kind], pool.state.ring_sizes[kind]
-    first, end = member * size, ring.start + ring.length
-    # A ring that has wrapped around consists of two runs of entries.
-    place = find_slot(pool, kind, slot, first + ring.start, first + min(end, size))
-    if place == size - ring.start:
-        place += find_slot(pool, kind, slot, first, first + end - size)
+def remove(pool: Pool, member: int, kind: int, place: int, slot: int) -> None:
+    """Replace the message about a slot at a place in a lane with a hole."""
+    entry_at(pool, member, kind, place).slot = NO_SLOT
+    pool.members[member].lanes[kind].length -= 1
     pool.subjects[slot].uses -= kind != ALIVE_MESSAGE
-    if 2 * place < ring.length:
-        for later in range(place, 0, -1):
-            move_entry(pool, member, kind, later - 1, later)
-        shift_start(pool, member, kind, 1)
-    else:
-        ring.length -= 1
-        for earlier in range(place, ring.length):
-            move_entry(pool, member, kind, earlier + 1, earlier)
-
-
-@loop
-def find_slot(pool: Pool, kind: int, slot: int, start: int, end: int) -> int:
-    """Return the number of entries from `start` that come before `end` and before this slot."""
-    entries, index = pool.entries[kind], start
-    while index < end and entries[index].slot != slot:
-        index += 1
-    return index - start
 
 
 @loop
 def depth_of(its: Member, queue: int) -> int:
     """Return the number of messages in one of a member's queues."""
     if queue == EVENTS:
-        return its.rings[USER_EVENT].length
-    depth = its.rings[2 * queue].length + its.rings[2 * queue + 1].length
+        return its.lanes[USER_EVENT].length
+    depth = its.lanes[2 * queue].length + its.lanes[2 * queue + 1].length
     return depth + its.backlog.depth if queue == BROADCASTS else depth
 
 
@@ -176,13 +114,14 @@ def note_if_empty(pool: Pool, member: int, queue: int) -> None:
 
 
 @loop
-def finish(pool: Pool, member: int, kind: int, entry: Entry) -> None:
-    """Release a message that leaves its queue. A member's graceful leave waits for its own."""
-    pool.subjects[entry.slot].uses -= kind != ALIVE_MESSAGE
+def finish(pool: Pool, member: int, kind: int, place: int) -> None:
+    """Remove a message that is not sent again. A member's graceful leave waits for its own."""
+    slot = entry_at(pool, member, kind, place).slot
+    remove(pool, member, kind, place, slot)
     if kind <= ACCUSATION:
-        cell_of(pool, member, entry.slot).queued = NOT_QUEUED
+        cell_of(pool, member, slot).queued = NOT_QUEUED
     phase = pool.members[member].leave_phase
-    if phase == NOT_LEAVING or entry.slot != pool.peers[member].slot:
+    if phase == NOT_LEAVING or slot != pool.peers[member].slot:
         return
     if (phase == SENDING_INTENT and kind == LEAVE_INTENT) or (
         phase == SENDING_DEAD and kind == ACCUSATION
@@ -192,9 +131,8 @@ def finish(pool: Pool, member: int, kind: int, entry: Entry) -> None:
 
 @loop
 def transmits_of_last(pool: Pool, member: int, kind: int) -> int:
-    """Return the transmit count of the last message in a ring, or -1 if it is empty."""
-    length = pool.members[member].rings[kind].length
-    return entry_at(pool, member, kind, length - 1).order >> SERIAL_BITS if length else -1
+    """Return the highest transmit count in a lane, or -1 if it is empty."""
+    return last_run(pool, member, kind).transmits if pool.members[member].lanes[kind].length else -1
 
 
 @loop
@@ -212,154 +150,106 @@ def trim(pool: Pool, member: int, queue: int, keep: int) -> None:
             pool, member, shorter
         )
         kind = longer if is_longer else shorter
-        its.rings[kind].length -= 1
-        finish(pool, member, kind, entry_at(pool, member, kind, its.rings[kind].length))
+        finish(pool, member, kind, last_run(pool, member, kind).start)
     note_if_empty(pool, member, queue)
 
 
 @loop
-def next_order(pool: Pool, member: int, kind: int, space: int) -> int:
-    """Return the order of the next message of a type, or `LAST` if there is none that fits."""
-    ring = pool.members[member].rings[kind]
-    if ring.taken == ring.length or pool.state.message_bytes[kind] > space:
+def next_transmits(pool: Pool, member: int, kind: int, space: int) -> int:
+    """Return the transmit count of the next run in a lane, or `LAST` if no message fits."""
+    lane, part = pool.members[member].lanes[kind], pool.state.parts[kind]
+    if part.count == lane.length or part.size > space:
         return LAST
-    return entry_at(pool, member, kind, ring.taken).order
+    return run_at(pool, member, kind, lane.runs - 1).transmits
 
 
 @loop
-def next_backlog_order(pool: Pool, member: int, space: int) -> int:
-    """Like `next_order`, for the alive messages in a member's `Backlog`."""
-    backlog = pool.members[member].backlog
-    if backlog.taken == backlog.depth or pool.state.message_bytes[ALIVE_MESSAGE] > space:
+def next_backlog_transmits(pool: Pool, member: int, space: int) -> int:
+    """Like `next_transmits`, for the alive messages in a member's `Backlog`."""
+    state, backlog = pool.state, pool.members[member].backlog
+    if state.backlog_taken == backlog.depth or state.parts[ALIVE_MESSAGE].size > space:
         return LAST
-    return (backlog.sent + backlog.taken) // backlog.count * TRANSMISSION + backlog.serial
+    return (backlog.sent + state.backlog_taken) // backlog.count
 
 
 @loop
 def take_messages(pool: Pool, member: int, queue: int, space: int) -> int:
-    """Mark the broadcasts or the intents that fit into a packet. Return the space that is left."""
-    its, sizes, longer = pool.members[member], pool.state.message_bytes, 2 * queue
-    long_ring, short_ring = its.rings[longer], its.rings[longer + 1]
-    size = long_ring.length * sizes[longer] + short_ring.length * sizes[longer + 1]
-    if size <= space and its.backlog.depth == 0:
-        long_ring.taken, short_ring.taken = long_ring.length, short_ring.length
-        return space - size
+    """Put the broadcasts or the intents that fit into the packet. Return the space that is left."""
+    longer, shorter = 2 * queue, 2 * queue + 1
     while True:
-        long_order = next_order(pool, member, longer, space)
-        stale_order = next_backlog_order(pool, member, space) if queue == BROADCASTS else LAST
-        short_order = next_order(pool, member, longer + 1, space)
-        if short_order >> SERIAL_BITS < min(long_order, stale_order) >> SERIAL_BITS:
-            short_ring.taken += 1
-            space -= sizes[longer + 1]
-            continue
-        if stale_order < long_order:
-            its.backlog.taken += 1
-        elif long_order < LAST:
-            long_ring.taken += 1
-        else:
+        of_longer = next_transmits(pool, member, longer, space)
+        of_backlog = next_backlog_transmits(pool, member, space) if queue == BROADCASTS else LAST
+        of_shorter = next_transmits(pool, member, shorter, space)
+        if of_shorter < min(of_longer, of_backlog):
+            space = take_run(pool, member, shorter, 0, space)
+        elif of_longer < of_backlog:
+            space = take_run(pool, member, longer, 0, space)
+        elif of_backlog == LAST:
             return space
-        space -= sizes[longer]
+        elif of_longer == of_backlog and is_newer_than_backlog(pool, member):
+            space = take_run(pool, member, longer, pool.members[member].backlog.place, space)
+        else:
+            pool.state.backlog_taken += 1
+            space -= pool.state.parts[ALIVE_MESSAGE].size
+
+
+@loop
+def is_newer_than_backlog(pool: Pool, member: int) -> bool:
+    """Return whether the next alive message in a member's lane is newer than its `Backlog`."""
+    its = pool.members[member]
+    run = run_at(pool, member, ALIVE_MESSAGE, its.lanes[ALIVE_MESSAGE].runs - 1)
+    return run.end > its.backlog.place
 
 
 @loop
 def take_user_events(pool: Pool, member: int, space: int) -> int:
-    """Like `take_messages`, for user events, each of which has its own size."""
-    ring = pool.members[member].rings[USER_EVENT]
-    while ring.taken < ring.length:
-        size = pool.subjects[entry_at(pool, member, USER_EVENT, ring.taken).slot].size
-        if size > space:
+    """Like `take_messages`, for user events. The first one that does not fit ends the packet."""
+    lane = pool.members[member].lanes[USER_EVENT]
+    while lane.runs > 0:
+        runs = lane.runs
+        space = take_run(pool, member, USER_EVENT, 0, space)
+        if lane.runs == runs:
             break
-        ring.taken += 1
-        space -= size
     return space
 
 
 @loop
 def requeue(pool: Pool, member: int, kind: int, transmissions: int, limit: int) -> None:
-    """Count transmissions of the marked messages, and remove those that have reached `limit`."""
-    ring, kept = pool.members[member].rings[kind], 0
-    for place in range(ring.taken):
-        entry = entry_at(pool, member, kind, place)
-        entry.order += transmissions * TRANSMISSION
-        if entry.order >> SERIAL_BITS < limit:
-            kept += 1
-        else:
-            finish(pool, member, kind, entry)
-    if ring.taken == ring.length:
-        ring.length = kept
-    else:
-        reorder(pool, member, kind, kept)
-    ring.taken = 0
+    """Put the packet's messages of one type back, except for those that have reached `limit`."""
+    part = pool.state.parts[kind]
+    while part.runs > 0:
+        part.runs -= 1
+        run = pool.sent_runs[kind][part.runs]
+        if run.transmits + transmissions < limit:
+            insert_run(pool, member, kind, run.start, run.end, run.transmits + transmissions)
+            continue
+        for place in range(run.start, run.end):
+            if entry_at(pool, member, kind, place).slot != NO_SLOT:
+                finish(pool, member, kind, place)
+    part.count = 0
 
 
 @loop
-def reorder(pool: Pool, member: int, kind: int, kept: int) -> None:
-    """Replace the marked messages with the first `kept` of them, each at its new place."""
-    ring, sent = pool.members[member].rings[kind], pool.sent
-    for place in range(kept):
-        sent[place] = entry_at(pool, member, kind, place)
-    shift_start(pool, member, kind, ring.taken)
-    middle, early = entry_at(pool, member, kind, ring.length >> 1).order, 0
-    while early < kept and sent[early].order < middle:
-        early += 1
-    merge_from_front(pool, member, kind, early)
-    merge_from_back(pool, member, kind, early, kept)
-
-
-@loop
-def merge_from_front(pool: Pool, member: int, kind: int, end: int) -> None:
-    """Insert `Pool.sent` up to `end`, and move the messages before them forward."""
-    ring, source, target = pool.members[member].rings[kind], end, 0
-    shift_start(pool, member, kind, -end)
-    for place in range(end):
-        entry = pool.sent[place]
-        while source < ring.length and entry_at(pool, member, kind, source).order < entry.order:
-            move_entry(pool, member, kind, source, target)
-            source, target = source + 1, target + 1
-        pool.entries[kind][index_of(pool, member, kind, target)] = entry
-        target += 1
-
-
-@loop
-def merge_from_back(pool: Pool, member: int, kind: int, start: int, end: int) -> None:
-    """Insert `Pool.sent` from `start` to `end`, and move the messages after them back."""
-    ring = pool.members[member].rings[kind]
-    source = ring.length - 1
-    ring.length += end - start
-    target = ring.length - 1
-    for place in range(end - 1, start - 1, -1):
-        entry = pool.sent[place]
-        while source >= 0 and entry_at(pool, member, kind, source).order > entry.order:
-            move_entry(pool, member, kind, source, target)
-            source, target = source - 1, target - 1
-        pool.entries[kind][index_of(pool, member, kind, target)] = entry
-        target -= 1
-
-
-@loop
-def count_backlog_transmission(its: Member, limit: int) -> None:
-    """Like `requeue`, for one transmission of the marked messages of a `Backlog`."""
-    backlog = its.backlog
-    backlog.sent += backlog.taken
-    backlog.taken = 0
+def requeue_backlog(pool: Pool, member: int, limit: int) -> None:
+    """Like `requeue`, for one transmission of the packet's messages from a `Backlog`."""
+    backlog = pool.members[member].backlog
+    backlog.sent += pool.state.backlog_taken
     backlog.depth = max(min(backlog.count, backlog.count * limit - backlog.sent), 0)
+    pool.state.backlog_taken = 0
 
 
 @loop
-def move_to_backlog(pool: Pool, member: int) -> None:
-    """Move a member's alive messages about the subjects that have just settled to its `Backlog`."""
-    its, kept = pool.members[member], 0
-    ring, backlog = its.rings[ALIVE_MESSAGE], its.backlog
-    for place in range(ring.length):
-        entry = entry_at(pool, member, ALIVE_MESSAGE, place)
-        if pool.subjects[entry.slot].is_used:
-            move_entry(pool, member, ALIVE_MESSAGE, place, kept)
-            kept += 1
-        else:
-            forget_finished(backlog)
-            backlog.count = backlog.depth = backlog.depth + 1
-            backlog.sent += entry.order >> SERIAL_BITS
-    ring.length = kept
+def move_to_backlog(pool: Pool, member: int, slot: int) -> None:
+    """Move a member's alive message about a subject that has just settled to its `Backlog`."""
+    its, place, level = pool.members[member], cell_of(pool, member, slot).place, 0
+    run, backlog = run_at(pool, member, ALIVE_MESSAGE, 0), its.backlog
+    while not run.start <= place < run.end:
+        level += 1
+        run = run_at(pool, member, ALIVE_MESSAGE, level)
+    remove(pool, member, ALIVE_MESSAGE, place, slot)
+    forget_finished(backlog)
+    backlog.count = backlog.depth = backlog.depth + 1
+    backlog.sent += run.transmits
 
 
 @loop

@@ -1,10 +1,20 @@
-"""Time and randomness: the event heap, the tickers, the timers and the log."""
+"""Time and randomness: the event heaps, the tickers, the timers and the log."""
 
 from __future__ import annotations
 
 import math
 
-from swimnomad.sim.model.loops.layout import ALARM, NEVER, Event, Pool, Row
+from swimnomad.sim.model.loops.layout import (
+    ALARM,
+    INPUT_HEAP,
+    NEVER,
+    NO_EVENT,
+    TIMER_HEAP,
+    Due,
+    Event,
+    Pool,
+    Row,
+)
 from swimnomad.sim.model.loops.structs import loop
 
 MULTIPLIER = 2_083_801_278
@@ -36,19 +46,43 @@ def random_fraction(pool: Pool) -> float:
 
 @loop
 def schedule(pool: Pool, time: float, kind: int, member: int) -> Event:
-    """Add an event to the heap. Return it, so that the caller can set its other fields at once."""
-    state, heap = pool.state, pool.heap
-    place = state.heap_length
-    state.heap_length += 1
-    if state.heap_length > state.heap_mark:
+    """Add an event. Return it, so that the caller can set its other fields at once."""
+    state, index = pool.state, allocate_event(pool)
+    event, latest = pool.events[index], state.latest
+    event.next, event.kind, event.member = NO_EVENT, kind, member
+    if latest.event != NO_EVENT and latest.time == time:  # A packet needs only one item in a heap.
+        pool.events[latest.event].next = index
+    else:
+        push(pool, INPUT_HEAP if kind < ALARM else TIMER_HEAP, time, index)
+    latest.time, latest.event = time, index
+    return event
+
+
+@loop
+def allocate_event(pool: Pool) -> int:
+    """Return the index of an unused event."""
+    state = pool.state
+    index = state.unused_event
+    if index != NO_EVENT:
+        state.unused_event = pool.events[index].next
+        return index
+    state.events_end += 1
+    if state.events_end > state.events_mark:
         state.must_return = True
+    return state.events_end - 1
+
+
+@loop
+def push(pool: Pool, which: int, time: float, event: int) -> None:
+    """Add an item to a heap."""
+    state, heap = pool.state, pool.heaps[which]
+    place = state.heap_lengths[which]
+    state.heap_lengths[which] += 1
     while place > 0 and heap[(place - 1) >> 1].time > time:
         heap[place] = heap[(place - 1) >> 1]
         place = (place - 1) >> 1
     state.sequence += 1
-    event = heap[place]
-    event.time, event.sequence, event.kind, event.member = time, state.sequence, kind, member
-    return event
+    heap[place].time, heap[place].sequence, heap[place].event = time, state.sequence, event
 
 
 @loop
@@ -60,29 +94,49 @@ def schedule_timer(pool: Pool, time: float, kind: int, member: int, value: int) 
 
 
 @loop
-def is_earlier(one: Event, other: Event) -> bool:
-    """Return whether an event comes before another."""
-    return one.time < other.time or (one.time == other.time and one.sequence < other.sequence)
+def is_earlier(one: Due, other: Due) -> bool:
+    """Return whether an item of a heap comes before another."""
+    if one.time == other.time:
+        return one.sequence < other.sequence
+    return one.time < other.time
 
 
 @loop
-def take_event(pool: Pool) -> Event:
-    """Remove the earliest event from the heap, and return it."""
-    state, heap = pool.state, pool.heap
-    state.event = heap[0]
-    state.heap_length -= 1
-    length = state.heap_length
+def next_heap(pool: Pool) -> int:
+    """Return the heap with the earliest event. That of the timers always has the next sweep."""
+    has_input = pool.state.heap_lengths[INPUT_HEAP] > 0
+    if has_input and is_earlier(pool.heaps[INPUT_HEAP][0], pool.heaps[TIMER_HEAP][0]):
+        return INPUT_HEAP
+    return TIMER_HEAP
+
+
+@loop
+def take_event(pool: Pool, which: int) -> Event:
+    """Remove the earliest event from a heap, and return it."""
+    state, first = pool.state, pool.heaps[which][0]
+    index = first.event
+    state.event = pool.events[index]
+    pool.events[index].next, state.unused_event = state.unused_event, index
+    state.latest.event, first.event = NO_EVENT, state.event.next
+    if first.event == NO_EVENT:
+        pop(pool, which)
+    return state.event
+
+
+@loop
+def pop(pool: Pool, which: int) -> None:
+    """Remove the first item of a heap."""
+    heap, lengths = pool.heaps[which], pool.state.heap_lengths
+    length = lengths[which] = lengths[which] - 1
     last, place = heap[length], 0
     while 2 * place + 1 < length:
         child = 2 * place + 1
-        if child + 1 < length and is_earlier(heap[child + 1], heap[child]):
-            child += 1
+        child += is_earlier(heap[child + 1], heap[child])  # At worst, the second child is `last`.
         if not is_earlier(heap[child], last):
             break
         heap[place] = heap[child]
         place = child
     heap[place] = last
-    return state.event
 
 
 @loop
@@ -122,7 +176,7 @@ def wake_ticker(pool: Pool, kind: int) -> None:
 def set_timer(pool: Pool, member: int, timer: int, time: float) -> None:
     """Make a timer fire at `time` at the latest.
 
-    The heap holds only the timers that are due before the next sweep, which adds the others.
+    The heaps hold only the timers that are due before the next sweep, which adds the others.
     """
     timers = pool.members[member].timers
     timers[timer] = min(timers[timer], time)

@@ -30,10 +30,14 @@ from swimnomad.sim.model.loops.schedule import log
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.views import (
     cell_of,
-    clear_cell,
+    clear_slot,
+    intent_of,
+    kind_of,
+    ltime_of,
     note_gone,
     reap_timeout,
     set_status,
+    stamp_of,
     take_slot,
 )
 
@@ -49,14 +53,14 @@ def witness(pool: Pool, member: int, ltime: int) -> None:
 def apply_join(pool: Pool, member: int, slot: int, ltime: int, kind: int) -> bool:
     """Apply a `JOIN_INTENT` or an `IMPLIED_JOIN`, and return whether it was new."""
     witness(pool, member, ltime)
-    cell = cell_of(pool, member, slot)
-    is_explicit_tie = ltime == cell.ltime and kind == JOIN_INTENT
+    intent, cell = intent_of(pool, member, slot), cell_of(pool, member, slot)
+    is_explicit_tie = ltime == ltime_of(intent) and kind == JOIN_INTENT
     wins_tie = is_explicit_tie and cell.status == LISTED_LEAVING and pool.settings.is_safe
-    if ltime <= cell.ltime and not wins_tie:
-        if is_explicit_tie and cell.intent == IMPLIED_JOIN:
-            cell.intent = JOIN_INTENT
+    if ltime <= ltime_of(intent) and not wins_tie:
+        if is_explicit_tie and kind_of(intent) == IMPLIED_JOIN:
+            intent.stamp = stamp_of(ltime, JOIN_INTENT)
         return False
-    cell.ltime, cell.intent = ltime, kind
+    intent.stamp = stamp_of(ltime, kind)
     if cell.status == LISTED_LEAVING:
         set_status(pool, member, slot, LISTED_ALIVE)
     return True
@@ -66,16 +70,17 @@ def apply_join(pool: Pool, member: int, slot: int, ltime: int, kind: int) -> boo
 def apply_leave(pool: Pool, member: int, slot: int, ltime: int, is_implied: bool) -> bool:
     """Apply a leave intent, and return whether it was new. A member refutes one about itself."""
     witness(pool, member, ltime)
-    cell, its = cell_of(pool, member, slot), pool.members[member]
-    is_safe_tie = ltime == cell.ltime and pool.settings.is_safe and cell.status != NOT_LISTED
+    intent, cell = intent_of(pool, member, slot), cell_of(pool, member, slot)
+    its = pool.members[member]
+    is_safe_tie = ltime == ltime_of(intent) and pool.settings.is_safe and cell.status != NOT_LISTED
     if pool.subjects[slot].number == member and its.leave_phase == NOT_LEAVING:
-        if ltime > cell.ltime or is_safe_tie:
+        if ltime > ltime_of(intent) or is_safe_tie:
             contradict(pool, member, slot)
         return False
-    was_overtaken = is_safe_tie and cell.intent == IMPLIED_JOIN and not is_implied
-    if ltime <= cell.ltime and not was_overtaken:
+    was_overtaken = is_safe_tie and kind_of(intent) == IMPLIED_JOIN and not is_implied
+    if ltime <= ltime_of(intent) and not was_overtaken:
         return False
-    cell.ltime, cell.intent = ltime, LEAVE_INTENT
+    intent.stamp = stamp_of(ltime, LEAVE_INTENT)
     if cell.status == LISTED_FAILED:
         set_status(pool, member, slot, LISTED_LEFT)
     elif cell.status == LISTED_ALIVE:
@@ -106,17 +111,19 @@ def merge_status(pool: Pool, member: int, slot: int, status: int, ltime: int) ->
     which it refutes.
     """
     cell, subject = cell_of(pool, member, slot), pool.subjects[slot].number
+    intent = intent_of(pool, member, slot)
     if status == LISTED_LEFT:
         was_alive = cell.status == LISTED_ALIVE
         is_doubtful = apply_leave(pool, member, slot, ltime + 1, True) and was_alive
     else:
         is_new = apply_join(pool, member, slot, ltime, IMPLIED_JOIN)
-        is_doubtful = cell.status == LISTED_LEAVING and cell.ltime == ltime
+        is_doubtful = cell.status == LISTED_LEAVING and ltime_of(intent) == ltime
         is_alive = pool.members[member].leave_phase == NOT_LEAVING
         if is_new and subject == member and is_alive and pool.settings.is_safe:
             contradict(pool, member, slot)
     if is_doubtful and subject != member and pool.settings.is_safe:
-        send_message(pool, pool.state.now, member, subject, LEAVE_INTENT, slot, cell.ltime + 1)
+        newer = ltime_of(intent) + 1
+        send_message(pool, pool.state.now, member, subject, LEAVE_INTENT, slot, newer)
 
 
 @loop
@@ -143,7 +150,7 @@ def reap(pool: Pool, member: int) -> None:
             continue
         if pool.state.now - cell.since > reap_timeout(pool, cell.status):
             set_status(pool, member, slot, NOT_LISTED)
-            cell.ltime, cell.intent = 0, JOIN_INTENT
+            intent_of(pool, member, slot).stamp = stamp_of(0, JOIN_INTENT)
         else:
             note_gone(pool, member, slot)
 
@@ -182,9 +189,9 @@ def send_user_event(pool: Pool, member: int, number: int, size: int) -> None:
     else:
         slot = take_slot(pool, number)
         for observer in range(state.count):
-            clear_cell(cell_of(pool, observer, slot))
+            clear_slot(pool, observer, slot)
     subject = pool.subjects[slot]
     subject.size, subject.ltime = size, pool.members[member].event_clock
     state.newest_event = max(state.newest_event, subject.ltime)
     receive_user_event(pool, member, slot)
-    enqueue(pool, member, USER_EVENT, slot, 0, 0)
+    enqueue(pool, member, USER_EVENT, slot, size, 0)

@@ -19,14 +19,22 @@ from swimnomad.sim.model.loops.layout import (
 from swimnomad.sim.model.loops.queues import move_to_backlog
 from swimnomad.sim.model.loops.schedule import schedule
 from swimnomad.sim.model.loops.structs import loop
-from swimnomad.sim.model.loops.views import cell_of, rank_of, reap_timeout, set_status
+from swimnomad.sim.model.loops.views import (
+    cell_of,
+    intent_of,
+    ltime_of,
+    rank_of,
+    reap_timeout,
+    set_status,
+    view_of,
+)
 
 
 @loop
 def free_settled_slots(pool: Pool) -> None:
     """Free each slot that is no longer needed. Stop early if the caller has to read the log."""
     state = pool.state
-    logged, settled_live = state.log_length, state.settled_live
+    logged = state.log_length
     for slot in range(state.slots_end):
         subject = pool.subjects[slot]
         if not subject.is_used or subject.uses > 0 or state.log_length - logged > state.count:
@@ -40,9 +48,6 @@ def free_settled_slots(pool: Pool) -> None:
         if is_over:
             subject.is_used = False
             state.slots_used -= 1
-    for member in range(state.count if state.settled_live > settled_live else 0):
-        if pool.peers[member].has_news:
-            move_to_backlog(pool, member)
 
 
 @loop
@@ -57,24 +62,27 @@ def settle_as_alive(pool: Pool, slot: int) -> bool:
     if subject.listed[LISTED_ALIVE] < state.live or subject.changed < subject.checked:
         return False
     subject.checked = state.now
-    rank, ltime = cell_of(pool, member, slot).rank, 0
+    rank, ltime = view_of(pool, member, slot).rank, 0
     for observer in range(state.count):
         if pool.peers[observer].life != STOPPED:
             its, cell = pool.members[observer], cell_of(pool, observer, slot)
             its.has_roster = its.has_roster or state.settled_live == 0
-            if cell.rank != rank or not its.has_roster:
+            if view_of(pool, observer, slot).rank != rank or not its.has_roster:
                 return False
             is_new = its.backlog.depth > 0 or its.boot > pool.members[member].boot
             if cell.queued == ALIVE_MESSAGE and not is_new:
                 subject.checked = -NEVER
                 return False
-            ltime = max(ltime, cell.ltime)
+            ltime = max(ltime, ltime_of(intent_of(pool, observer, slot)))
     if pool.members[member].leave_phase != NOT_LEAVING:
         return False
-    settled = pool.members[member].settled
+    settled = pool.settled[member]
     settled.rank, settled.ltime, settled.status = rank, ltime, LISTED_ALIVE
     pool.peers[member].slot = NO_SLOT
     state.settled_live += 1
+    for observer in range(state.count):
+        if pool.peers[observer].has_news and cell_of(pool, observer, slot).queued == ALIVE_MESSAGE:
+            move_to_backlog(pool, observer, slot)
     return True
 
 
@@ -93,7 +101,7 @@ def settle_as_gone(pool: Pool, slot: int) -> bool:
         return False
     store_gone_view(pool, slot, status)
     if is_reaped:  # It gets a slot again, because each member reaps it at its own time.
-        expiry = pool.members[subject.number].settled.since + reap_timeout(pool, status)
+        expiry = pool.settled[subject.number].since + reap_timeout(pool, status)
         schedule(pool, max(expiry, now), REVISIT, subject.number)
     return True
 
@@ -107,22 +115,21 @@ def store_gone_view(pool: Pool, slot: int, status: int) -> None:
     of a few that started while it was going.
     """
     member = pool.subjects[slot].number
-    settled = pool.members[member].settled
+    settled = pool.settled[member]
     settled.status, settled.last_boot, settled.rank, settled.ltime = status, -1, 0, 0
     settled.since = 0.0
     for observer in range(pool.state.count):
-        cell = cell_of(pool, observer, slot)
-        if pool.peers[observer].life != STOPPED and (cell.rank or cell.status != NOT_LISTED):
+        rank, cell = view_of(pool, observer, slot).rank, cell_of(pool, observer, slot)
+        if pool.peers[observer].life != STOPPED and (rank or cell.status != NOT_LISTED):
             settled.last_boot = max(settled.last_boot, pool.members[observer].boot)
-            settled.rank, settled.ltime = (
-                max(settled.rank, cell.rank),
-                max(settled.ltime, cell.ltime),
-            )
+            settled.rank = max(settled.rank, rank)
+            settled.ltime = max(settled.ltime, ltime_of(intent_of(pool, observer, slot)))
             settled.since = max(settled.since, cell.since)
     pool.peers[member].slot = NO_SLOT
     for observer in range(pool.state.count):
         its, cell = pool.members[observer], cell_of(pool, observer, slot)
         if pool.peers[observer].life != STOPPED and its.boot <= settled.last_boot:
-            its.known += int(rank_of(pool, observer, member) != 0) - int(cell.rank != 0)
+            was_known = view_of(pool, observer, slot).rank != 0
+            its.known += int(rank_of(pool, observer, member) != 0) - int(was_known)
             cell.since = settled.since
             set_status(pool, observer, slot, status)

@@ -8,6 +8,7 @@ from typing import Annotated, Any, TypeVar, get_args, get_origin, get_type_hints
 
 Int8 = Annotated[int, ctypes.c_int8]
 Int16 = Annotated[int, ctypes.c_int16]
+UInt16 = Annotated[int, ctypes.c_uint16]
 Int32 = Annotated[int, ctypes.c_int32]
 Struct = ctypes.Structure
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from swimnomad.sim.model.loops.layout import (
     ALIVE,
     DEAD,
+    INTENT_BITS,
     JOIN_INTENT,
     LISTED_FAILED,
     NEVER,
@@ -21,8 +22,10 @@ from swimnomad.sim.model.loops.layout import (
     SUSPECT,
     UNKNOWN,
     Cell,
+    Intent,
     Pool,
     Rules,
+    View,
 )
 from swimnomad.sim.model.loops.schedule import log, random_word, set_tick
 from swimnomad.sim.model.loops.structs import loop, prefetch
@@ -32,9 +35,39 @@ DRAWS_MIN = 64
 
 
 @loop
+def view_of(pool: Pool, observer: int, slot: int) -> View:
+    """Return an observer's view for a slot."""
+    return pool.views[observer * pool.state.slots + slot]
+
+
+@loop
+def intent_of(pool: Pool, observer: int, slot: int) -> Intent:
+    """Return an observer's latest intent for a slot."""
+    return pool.intents[observer * pool.state.slots + slot]
+
+
+@loop
 def cell_of(pool: Pool, observer: int, slot: int) -> Cell:
     """Return an observer's cell for a slot."""
     return pool.cells[observer * pool.state.slots + slot]
+
+
+@loop
+def stamp_of(ltime: int, kind: int) -> int:
+    """Return the `Intent.stamp` for a Lamport time and a type of intent."""
+    return ltime << INTENT_BITS | kind
+
+
+@loop
+def ltime_of(intent: Intent) -> int:
+    """Return the Lamport time of an intent."""
+    return intent.stamp >> INTENT_BITS
+
+
+@loop
+def kind_of(intent: Intent) -> int:
+    """Return the type of an intent."""
+    return intent.stamp & (1 << INTENT_BITS) - 1
 
 
 @loop
@@ -51,7 +84,7 @@ def state_of(pool: Pool, observer: int, member: int) -> int:
     """
     peer = pool.peers[member]
     if peer.slot != NO_SLOT:
-        rank = cell_of(pool, observer, peer.slot).rank
+        rank = view_of(pool, observer, peer.slot).rank
         return rank & STATE if rank else UNKNOWN
     return ALIVE if peer.life != STOPPED and pool.members[observer].has_roster else UNKNOWN
 
@@ -59,7 +92,7 @@ def state_of(pool: Pool, observer: int, member: int) -> int:
 @loop
 def settled_status(pool: Pool, observer: int, member: int) -> int:
     """Return the status with which an observer lists a member that has no slot."""
-    settled, its = pool.members[member].settled, pool.members[observer]
+    settled, its = pool.settled[member], pool.members[observer]
     is_live = pool.peers[member].life != STOPPED
     is_listed = its.has_roster if is_live else its.boot <= settled.last_boot
     return settled.status if is_listed else NOT_LISTED
@@ -68,9 +101,9 @@ def settled_status(pool: Pool, observer: int, member: int) -> int:
 @loop
 def rank_of(pool: Pool, observer: int, member: int) -> int:
     """Return an observer's view of a member in the gossip layer."""
-    peer, settled, its = pool.peers[member], pool.members[member].settled, pool.members[observer]
+    peer, settled, its = pool.peers[member], pool.settled[member], pool.members[observer]
     if peer.slot != NO_SLOT:
-        return cell_of(pool, observer, peer.slot).rank
+        return view_of(pool, observer, peer.slot).rank
     if peer.life != STOPPED:
         return settled.rank if its.has_roster else 0
     is_forgotten = its.pass_started - settled.since > pool.settings.gossip_to_the_dead_time
@@ -78,10 +111,12 @@ def rank_of(pool: Pool, observer: int, member: int) -> int:
 
 
 @loop
-def clear_cell(cell: Cell) -> None:
-    """Make a cell that of an observer that has never heard of the subject."""
-    cell.rank = cell.ltime = cell.own_number = 0
-    cell.status, cell.intent, cell.queued = NOT_LISTED, JOIN_INTENT, NOT_QUEUED
+def clear_slot(pool: Pool, observer: int, slot: int) -> None:
+    """Make an observer one that has never heard of the subject in a slot."""
+    view_of(pool, observer, slot).rank = 0
+    intent_of(pool, observer, slot).stamp = stamp_of(0, JOIN_INTENT)
+    cell = cell_of(pool, observer, slot)
+    cell.status, cell.queued, cell.own_number = NOT_LISTED, NOT_QUEUED, 0
 
 
 @loop
@@ -107,14 +142,16 @@ def track(pool: Pool, member: int) -> int:
     """Return a member's slot. If it has none, take one and fill its cells with the settled view."""
     if pool.peers[member].slot != NO_SLOT:
         return pool.peers[member].slot
-    slot, settled = take_slot(pool, member), pool.members[member].settled
+    slot, settled = take_slot(pool, member), pool.settled[member]
     for observer in range(pool.state.count):
         cell = cell_of(pool, observer, slot)
-        clear_cell(cell)
+        clear_slot(pool, observer, slot)
         cell.status = settled_status(pool, observer, member)
         if pool.peers[observer].life != STOPPED:
-            cell.rank, cell.since = rank_of(pool, observer, member), settled.since
-            cell.ltime = settled.ltime if cell.status != NOT_LISTED else 0
+            view_of(pool, observer, slot).rank = rank_of(pool, observer, member)
+            cell.since = settled.since
+            if cell.status != NOT_LISTED:
+                intent_of(pool, observer, slot).stamp = stamp_of(settled.ltime, JOIN_INTENT)
             pool.subjects[slot].listed[cell.status] += 1
             if cell.status >= LISTED_FAILED:
                 note_gone(pool, observer, slot)
@@ -142,7 +179,8 @@ def set_status(pool: Pool, observer: int, slot: int, status: int) -> None:
     cell, subject = cell_of(pool, observer, slot), pool.subjects[slot]
     if cell.status == status:
         return
-    count_status(pool, observer, subject.number, cell.status, status, cell.rank)
+    rank = view_of(pool, observer, slot).rank
+    count_status(pool, observer, subject.number, cell.status, status, rank)
     subject.listed[cell.status] -= 1
     subject.listed[status] += 1
     cell.status, subject.changed = status, pool.state.now
@@ -185,7 +223,7 @@ def random_member(pool: Pool) -> int:
     word, state.samples[place] = state.samples[place], random_word(pool)
     later = state.samples[place] * state.count >> 32
     prefetch(pool.peers[later])
-    prefetch(cell_of(pool, later, 0))
+    prefetch(view_of(pool, later, 0))
     return word * state.count >> 32
 
 

@@ -1,0 +1,39 @@
+"""Arrays whose memory comes directly from the operating system, and can be returned in parts."""
+
+from __future__ import annotations
+
+import mmap
+import sys
+from contextlib import suppress
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+MAPPED_BYTES_MIN = 1 << 16
+"""The size below which numpy allocates an array."""
+
+
+def zeros(length: int, dtype: np.dtype[Any], *, is_sparse: bool = False) -> NDArray[Any]:
+    """Return an array of zeros. A large one starts at a page, and costs no memory until it is used.
+
+    Huge pages make random reads faster. They are not requested if the array `is_sparse`, because
+    its unused parts would then take memory too.
+    """
+    size = length * dtype.itemsize
+    if size < MAPPED_BYTES_MIN or sys.platform != "linux":
+        return np.zeros(length, dtype)
+    try:
+        pages = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE)
+    except OSError as error:
+        raise MemoryError(f"cannot allocate {size:,} bytes: {error.strerror}") from None
+    with suppress(OSError):  # The kernel may have no huge pages.
+        pages.madvise(mmap.MADV_NOHUGEPAGE if is_sparse else mmap.MADV_HUGEPAGE)
+    return np.ndarray(length, dtype, pages)
+
+
+def release(array: NDArray[Any], length: int) -> None:
+    """Free the memory of the first items of an array from `zeros`, whose values are then lost."""
+    if sys.platform == "linux" and isinstance(array.base, mmap.mmap):
+        size = length * array.itemsize
+        array.base.madvise(mmap.MADV_DONTNEED, 0, size - size % mmap.PAGESIZE)

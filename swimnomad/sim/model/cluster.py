@@ -187,6 +187,7 @@ class ModelCluster:
         state.random = int(rng.integers(1, MULTIPLIER * WORD - 1))
         state.samples[:] = rng.integers(WORD, size=layout.SAMPLES_AHEAD).tolist()
         state.unused_event = state.latest.event = layout.NO_EVENT
+        state.flights_due = layout.NEVER
         self.peers["slot"] = layout.NO_SLOT
         tables.allocate("alarms", self.capacity)[:] = layout.NEVER
         for kind, ticker in enumerate(state.tickers):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import mmap
 import sys
 from contextlib import suppress
@@ -32,8 +33,9 @@ def zeros(length: int, dtype: np.dtype[Any], *, is_sparse: bool = False) -> NDAr
     return np.ndarray(length, dtype, pages)
 
 
-def release(array: NDArray[Any], length: int) -> None:
-    """Free the memory of the first items of an array from `zeros`, whose values are then lost."""
+def release(array: NDArray[Any], start: int) -> None:
+    """Free the memory of an array from `zeros` from an index on. Those values are then lost."""
     if sys.platform == "linux" and isinstance(array.base, mmap.mmap):
-        size = length * array.itemsize
-        array.base.madvise(mmap.MADV_DONTNEED, 0, size - size % mmap.PAGESIZE)
+        offset = math.ceil(start * array.itemsize / mmap.PAGESIZE) * mmap.PAGESIZE
+        if offset < array.nbytes:
+            array.base.madvise(mmap.MADV_DONTNEED, offset)

@@ -16,7 +16,8 @@ from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.suspicion import Suspicion, confirmations_needed
 from swimnomad.protocol.wire.compound import HEADER_BYTES, PART_OVERHEAD_BYTES
 from swimnomad.sim.model.loops.layout import GOSSIP_TICKER, PROBE_TICKER, Settings
-from swimnomad.sim.model.loops.packets import COUNTED_BITS
+from swimnomad.sim.model.loops.news import COUNTED_BITS
+from swimnomad.sim.model.loops.prefetching import PREFETCH_MEMBERS_MIN
 from swimnomad.sim.model.tables import Tables
 
 SWEEPS_PER_PROBE = 4
@@ -70,6 +71,7 @@ def store_settings(
     settings.is_safe, settings.has_serf = swim.compat == "safe", has_serf
     words = 1 if confirmations_needed(swim, settings.capacity) <= FEW_CONFIRMATIONS else 2
     settings.accuser_numbers = words * COUNTED_BITS - 1
+    settings.is_large = settings.capacity >= PREFETCH_MEMBERS_MIN
     settings.join_retry = joins.retry
     settings.ignores_old_events = joins.ignores_old_events == "always"
     settings.ignores_old_events_if_alone = joins.ignores_old_events == "while-alone"

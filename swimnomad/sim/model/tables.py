@@ -12,23 +12,30 @@ from typing import Any, cast
 import numpy as np
 
 from swimnomad.sim.model.arrays import Ints, Records
-from swimnomad.sim.model.loops.layout import ACCUSATION, BLOCK_SLOTS, MESSAGE_TYPES, Pool
-from swimnomad.sim.model.loops.packets import COUNTED_BITS
+from swimnomad.sim.model.loops.layout import ACCUSATION, BLOCK_SLOTS, FLIGHTS, MESSAGE_TYPES, Pool
+from swimnomad.sim.model.loops.news import COUNTED_BITS
 from swimnomad.sim.model.loops.schedule import LOG_ROWS
 from swimnomad.sim.model.memory import release, zeros
 from swimnomad.sim.model_limits import SLOTS_MAX, TooManySubjects
 
-GROWTH = 1.25
+GROWTH = 1.15
+LARGE_ITEMS = 1 << 20
+"""The items from which a table with a row for each member grows by `GROWTH` and does not double."""
 EVENTS_MIN = 1024
-HOLES = 0.2
+HOLES = 0.125
 """The fraction of a full lane that is holes. With fewer, it would be compacted too often."""
 SPARE_INTENTS = 4
 """The intents or user events that one event may add to a lane."""
 COPY_BYTES = 1 << 22
 """The bytes that are copied to a larger table before their old memory is freed."""
 _POINTERS: dict[str, Any] = dict(cast("Any", Pool._fields_))
-_SPARSE = "entries", "log", "events", "heaps"
+_SPARSE = "log", "events", "heaps"
 _dtype: Callable[[Any], np.dtype[Any]] = cache(np.dtype)
+
+
+def _pointer(name: str, index: int | None) -> Any:  # noqa: ANN401 - a type
+    """Return the C type of a table, or of the one at `index` in a list of tables."""
+    return _POINTERS[name] if index is None else _POINTERS[name]._type_
 
 
 class Tables:
@@ -54,6 +61,8 @@ class Tables:
         self.pool = cast("Pool", plain)
         self.check_memory: Callable[[int, int], None] = lambda _members, _slots: None
         self._arrays: dict[tuple[str, int | None], Records] = {}
+        self._storage: dict[tuple[str, int | None], Records] = {}
+        """The arrays within which the tables with a row for each member grow."""
         self._state, self._settings = pool.state, pool.settings
 
     @property
@@ -77,18 +86,20 @@ class Tables:
 
     def allocate(self, name: str, length: int, index: int | None = None) -> Any:  # noqa: ANN401
         """Replace a table, or the one at `index` in a list of tables, with zeros, and return it."""
-        pointer = _POINTERS[name] if index is None else _POINTERS[name]._type_
-        array = zeros(length, _dtype(pointer._type_), is_sparse=name in _SPARSE)
+        array = zeros(length, _dtype(_pointer(name, index)._type_), is_sparse=name in _SPARSE)
+        self._install(name, index, array)
+        return array
+
+    def _install(self, name: str, index: int | None, array: Records) -> None:
         self._arrays[name, index] = array
-        address = array.ctypes.data
-        checked = (pointer._type_ * length).from_buffer(array.view(np.uint8))
+        pointer, address = _pointer(name, index), array.ctypes.data
+        checked = (pointer._type_ * len(array)).from_buffer(array.view(np.uint8))
         if index is None:
             setattr(self._pool, name, ctypes.cast(address, pointer))
             setattr(self.pool, name, checked)
         else:
             getattr(self._pool, name)[index] = ctypes.cast(address, pointer)
             getattr(self.pool, name)[index] = checked
-        return array
 
     def reserve(self, subjects: int = 0) -> None:
         """Make room for any single event, and for this many further subjects.
@@ -105,13 +116,15 @@ class Tables:
             self._reserve_runs(kind, packets)
         longest_packet = sum(space.size for space in state.entry_space)
         self._extend("new_places", longest_packet + 1, 0)
+        self._reserve_flights(longest_packet)
         per_event = 2 * settings.capacity + 8 * state.slots + 16
         self._extend("log", LOG_ROWS + per_event, state.log_length)
         state.parked_mark = max(state.parked_mark, 2 * state.parked_length + 1)
         self._extend("parked", state.parked_mark + 1, state.parked_length)
         if state.events_end >= state.events_mark:
             state.events_mark = max(2 * state.events_end, EVENTS_MIN)
-        events = state.events_mark + per_event + state.parked_mark + packets * (longest_packet + 4)
+        news = (packets + FLIGHTS) * (longest_packet + 4)
+        events = state.events_mark + per_event + state.parked_mark + news
         self._extend("events", events, state.events_end)
         for heap, length in enumerate(state.heap_lengths):
             self._extend("heaps", events, length, heap)
@@ -119,9 +132,14 @@ class Tables:
     def _extend(self, name: str, length: int, used: int, index: int | None = None) -> None:
         old = self._arrays.get((name, index))
         if old is None or len(old) < length:
-            new = self.allocate(name, int(length * GROWTH), index)
+            new = self.allocate(name, 2 * length, index)
             if old is not None:
                 new[:used] = old[:used]
+
+    def _grown(self, width: int) -> int:
+        """Return the next number of items for each member in a table."""
+        is_large = width * self._settings.capacity >= LARGE_ITEMS
+        return math.ceil(width * GROWTH) if is_large else 2 * width
 
     def _resize_slots(self, wanted: int) -> None:
         state, capacity = self._state, self._settings.capacity
@@ -132,7 +150,7 @@ class Tables:
             )
         # Only user events can need more slots than there are members.
         most = capacity + 1 if wanted <= capacity + 1 else SLOTS_MAX
-        slots = min(max(wanted, int(state.slots * GROWTH)), most, SLOTS_MAX)
+        slots = min(max(wanted, self._grown(state.slots)), most, SLOTS_MAX)
         self.check_memory(capacity, slots)
         self._extend("subjects", slots, state.slots_end)
         used = np.broadcast_to(state.slots_end, state.count)
@@ -141,14 +159,14 @@ class Tables:
         if self._settings.accuser_numbers >= COUNTED_BITS:
             self._widen("more_counted", None, slots, used)
         state.slots, state.blocks = slots, math.ceil(slots / BLOCK_SLOTS)
-        self.allocate("deadlines", capacity * state.blocks)  # Zeros make each block due for review.
+        self.allocate("blocks", capacity * state.blocks)  # Zeros make each block due for review.
 
     def _reserve_entries(self, kind: int, subjects: int) -> None:
         state, space = self._state, self._state.entry_space[kind]
         if kind <= ACCUSATION:  # One push/pull can queue a claim about every subject.
             size, space.mark = int(state.slots / (1 - HOLES)), state.slots
         elif (wanted := max(space.most_used, subjects)) > space.mark or not space.size:
-            space.mark = int(wanted * GROWTH)
+            space.mark = max(wanted, self._grown(space.mark))
             size = int(space.mark / (1 - HOLES)) + SPARE_INTENTS
         else:
             return
@@ -162,26 +180,40 @@ class Tables:
         # A packet can split a run, and a message that is queued after it can start one.
         spare = 2 * packets
         if min(space.most_used + spare, entries) > space.size:
-            size = min(int((space.most_used + spare) * GROWTH), entries)
+            size = min(self._grown(space.most_used + spare), entries)
             self._widen("runs", kind, size, self["members"]["lanes"]["runs"][:, kind])
             self.allocate("sent_runs", size + 1, kind)
             space.size = size
         space.mark = entries if space.size == entries else space.size - spare
 
+    def _reserve_flights(self, size: int) -> None:
+        if size > (old_size := self._state.flight_size):
+            old = self._arrays.get(("in_flight", None))
+            new = self.allocate("in_flight", FLIGHTS * size)
+            if old is not None:
+                new.reshape(FLIGHTS, size)[:, :old_size] = old.reshape(FLIGHTS, old_size)
+            self._state.flight_size = size
+
     def _widen(self, name: str, index: int | None, width: int, used: Ints) -> None:
         """Give each member `width` items of a table, and keep the first items that it has `used`.
 
-        The old table is freed while it is copied, so the two never take their full memory at once.
+        The rows are moved apart in place, which is cheaper than new pages. If that space has run
+        out, the old table is freed while it is copied. Either way, there is only one copy.
         """
         capacity, old = self._settings.capacity, self._arrays.get((name, index))
-        new = self.allocate(name, capacity * width, index)
-        if old is None:
+        storage = old_storage = self._storage.get((name, index))
+        if storage is None or len(storage) < capacity * width:
+            storage = self._storage[name, index] = self.allocate(name, 2 * capacity * width, index)
+        new = storage[: capacity * width]
+        self._install(name, index, new)
+        if old is None or old_storage is None:
             return
         # Copying structs by field would be much slower.
         rows, old_rows = (table.view(np.uint8).reshape(capacity, -1) for table in (new, old))
         step = max(COPY_BYTES // rows.shape[1], 1)
-        for first in range(0, len(used), step):
+        for first in reversed(range(0, len(used), step)):
             end = min(first + step, len(used))
             size = int(used[first:end].max()) * old.itemsize
             rows[first:end, :size] = old_rows[first:end, :size]
-            release(old, end * len(old) // capacity)
+            if storage is not old_storage:
+                release(old_storage, first * len(old) // capacity)

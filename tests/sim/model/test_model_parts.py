@@ -11,7 +11,7 @@ from swimnomad.base.faults import Latency
 from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue
 from swimnomad.protocol.swim.members import ClaimDecision, NodeEntry, Rules, judge
 from swimnomad.protocol.wire.messages import Alive, Dead, NodeState, Suspect
-from swimnomad.sim.model.loops import layout, network, packets, probes, queues, schedule
+from swimnomad.sim.model.loops import layout, network, news, packets, probes, queues, schedule
 from swimnomad.sim.model.loops.claims import ALL_COUNTED, broadcast
 from swimnomad.sim.model.loops.views import track
 from swimnomad.sim.model.network import ModelFault, ModelLink, Topology
@@ -75,7 +75,7 @@ def test_claims_are_judged_like_the_core() -> None:
         for state, claim in enumerate(claims):
             is_accepted = judge(entry, claim, rules, 0.0) is ClaimDecision.ACCEPT
             rank = number << layout.STATE_BITS | state
-            assert packets.is_new_claim(pool, 0, 0, rank, 1) == is_accepted
+            assert news.is_new_claim(pool, 0, 0, rank, 1) == is_accepted
 
 
 def test_probe_pass_visits_each_peer_once() -> None:

@@ -26,11 +26,19 @@ from swimnomad.sim.model.loops.layout import (
     Cell,
     Pool,
 )
-from swimnomad.sim.model.loops.packets import COUNTED_BITS, is_new_claim
+from swimnomad.sim.model.loops.news import COUNTED_BITS, is_new_claim
+from swimnomad.sim.model.loops.prefetching import prefetch_due_blocks
 from swimnomad.sim.model.loops.queues import enqueue
 from swimnomad.sim.model.loops.schedule import log, schedule_timer, set_timer
 from swimnomad.sim.model.loops.structs import loop
-from swimnomad.sim.model.loops.views import cell_of, intent_of, kind_of, set_status, view_of
+from swimnomad.sim.model.loops.views import (
+    block_of,
+    cell_of,
+    intent_of,
+    kind_of,
+    set_status,
+    view_of,
+)
 
 HEARSAY = 0
 """The accuser number of a suspicion from a push/pull, which does not count as a confirmation."""
@@ -171,8 +179,8 @@ def watch_suspicion(pool: Pool, member: int, slot: int) -> None:
     if deadline < pool.state.next_sweep:
         schedule_timer(pool, max(deadline, pool.state.now), SUSPICION_TIMEOUT, member, slot)
     else:
-        block = member * pool.state.blocks + slot // BLOCK_SLOTS
-        pool.deadlines[block] = min(pool.deadlines[block], deadline)
+        block = block_of(pool, member, slot)
+        block.deadline = min(block.deadline, deadline)
         set_timer(pool, member, SUSPICION_TIMER, deadline)
 
 
@@ -189,14 +197,16 @@ def expire_if_due(pool: Pool, member: int, slot: int) -> None:
 @loop
 def review_suspicions(pool: Pool, member: int) -> None:
     """Schedule the end of a member's suspicions that expire before the next sweep."""
-    state, deadlines, earliest = pool.state, pool.deadlines, NEVER
-    first = member * state.blocks
-    for block in range(state.blocks):
-        if deadlines[first + block] >= state.next_sweep:
-            earliest = min(earliest, deadlines[first + block])
+    state, earliest = pool.state, NEVER
+    if pool.settings.is_large:
+        prefetch_due_blocks(pool, member)
+    for first in range(0, state.slots_end, BLOCK_SLOTS):
+        block = block_of(pool, member, first)
+        if block.deadline >= state.next_sweep:
+            earliest = min(earliest, block.deadline)
             continue
-        deadlines[first + block] = NEVER
-        for slot in range(block * BLOCK_SLOTS, min((block + 1) * BLOCK_SLOTS, state.slots_end)):
+        block.deadline = NEVER
+        for slot in range(first, min(first + BLOCK_SLOTS, state.slots_end)):
             if view_of(pool, member, slot).rank & STATE == SUSPECT:
                 watch_suspicion(pool, member, slot)
     set_timer(pool, member, SUSPICION_TIMER, earliest)

@@ -15,6 +15,7 @@ from swimnomad.sim.model.loops.layout import (
     LEAVE_STEP,
     NACK,
     NEVER,
+    NO_EVENT,
     NOT_LEAVING,
     PAUSE,
     PAUSED,
@@ -44,7 +45,9 @@ from swimnomad.sim.model.loops.layout import (
     Event,
     Pool,
 )
+from swimnomad.sim.model.loops.news import check_flights
 from swimnomad.sim.model.loops.packets import gossip
+from swimnomad.sim.model.loops.prefetching import prefetch_events, prefetch_gossip, prefetch_probes
 from swimnomad.sim.model.loops.queues import enqueue
 from swimnomad.sim.model.loops.schedule import (
     next_heap,
@@ -73,18 +76,27 @@ def advance(pool: Pool, until: float) -> bool:
         event_time = pool.heaps[heap][0].time
         probe_time = state.tickers[PROBE_TICKER].due
         gossip_time = state.tickers[GOSSIP_TICKER].due if state.with_news else NEVER
-        now = min(event_time, probe_time, gossip_time)
+        now = min(state.flights_due, event_time, probe_time, gossip_time)
         if now > until:
             state.now = until
             return True
         state.now = now
-        if now == event_time:
-            handle(pool, take_event(pool, heap))
+        if now == state.flights_due:
+            check_flights(pool, now)
+        elif now == event_time:
+            event = take_event(pool, heap)
+            if event.next == NO_EVENT and pool.settings.is_large:
+                prefetch_events(pool, heap)
+            handle(pool, event)
         elif now == gossip_time:
+            if pool.settings.is_large:
+                prefetch_gossip(pool)
             member = take_tick(pool, GOSSIP_TICKER)
             if pool.peers[member].has_news and pool.peers[member].life == RUNNING:
                 gossip(pool, member)
         else:
+            if pool.settings.is_large:
+                prefetch_probes(pool)
             handle_probe_tick(pool, take_tick(pool, PROBE_TICKER))
     return False
 
@@ -207,6 +219,7 @@ def handle_alarm(pool: Pool, member: int) -> None:
 def handle_command(pool: Pool, event: Event) -> None:
     """Handle a command of the caller, or an event of the model itself."""
     kind, member = event.kind, event.member
+    check_flights(pool, NEVER)  # `Subject.uses` does not count their messages.
     if pool.peers[member].life == PAUSED and kind in (STOP, RESUME):
         pool.state.must_unpark = True
     if kind == START:

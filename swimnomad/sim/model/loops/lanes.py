@@ -69,7 +69,7 @@ def clear(pool: Pool, member: int, kind: int) -> None:
     """Remove all entries from a lane."""
     its = pool.members[member]
     its.lanes[kind].length = its.lanes[kind].end = its.lanes[kind].runs = 0
-    if kind == ALIVE_MESSAGE:
+    if kind == ALIVE_MESSAGE and its.backlog.depth:
         its.backlog.place = 0
 
 
@@ -88,7 +88,7 @@ def compact(pool: Pool, member: int, kind: int) -> None:
             kept += 1
     new_places[lane.end] = kept
     lane.end = kept
-    if kind == ALIVE_MESSAGE:
+    if kind == ALIVE_MESSAGE and its.backlog.depth:
         its.backlog.place = new_places[its.backlog.place]
     runs, lane.runs = lane.runs, 0
     for level in range(runs):
@@ -100,16 +100,19 @@ def compact(pool: Pool, member: int, kind: int) -> None:
 
 @loop
 def insert_run(pool: Pool, member: int, kind: int, start: int, end: int, transmits: int) -> None:
-    """Put a run at its level in the stack, or join it to a neighbour with the same count."""
+    """Put a run at its level in the stack, or join it to its neighbours with the same count."""
     lane, runs = pool.members[member].lanes[kind], pool.runs[kind]
     bottom = member * pool.state.run_space[kind].size
     index = top = bottom + lane.runs
     while index > bottom and is_sent_before(runs[index - 1], start, transmits):
         index -= 1
-    if index < top and runs[index].transmits == transmits and runs[index].start == end:
+    joins_newer = index < top and runs[index].transmits == transmits and runs[index].start == end
+    if index > bottom and runs[index - 1].transmits == transmits and runs[index - 1].end == start:
+        runs[index - 1].end = runs[index].end if joins_newer else end
+        if joins_newer:
+            remove_run(pool, member, kind, index - bottom)
+    elif joins_newer:
         runs[index].start = start
-    elif index > bottom and runs[index - 1].transmits == transmits and runs[index - 1].end == start:
-        runs[index - 1].end = end
     else:
         while top > index:
             runs[top] = runs[top - 1]
@@ -117,6 +120,16 @@ def insert_run(pool: Pool, member: int, kind: int, start: int, end: int, transmi
         runs[index].start, runs[index].end, runs[index].transmits = start, end, transmits
         lane.runs += 1
         note_use(pool, pool.state.run_space[kind], lane.runs)
+
+
+@loop
+def remove_run(pool: Pool, member: int, kind: int, level: int) -> None:
+    """Remove a run from the stack of a lane."""
+    lane, runs = pool.members[member].lanes[kind], pool.runs[kind]
+    bottom = member * pool.state.run_space[kind].size
+    lane.runs -= 1
+    for index in range(bottom + level, bottom + lane.runs):
+        runs[index] = runs[index + 1]
 
 
 @loop
@@ -157,12 +170,9 @@ def take_run(pool: Pool, member: int, kind: int, oldest: int, space: int) -> int
 @loop
 def last_run(pool: Pool, member: int, kind: int) -> Run:
     """Return the run that starts with the last message to be sent. The lane must not be empty."""
-    lane, run = pool.members[member].lanes[kind], run_at(pool, member, kind, 0)
-    bottom = member * pool.state.run_space[kind].size
+    run = run_at(pool, member, kind, 0)
     while entry_at(pool, member, kind, run.start).slot == NO_SLOT:
         run.start += 1
         if run.start == run.end:
-            lane.runs -= 1
-            for index in range(bottom, bottom + lane.runs):
-                pool.runs[kind][index] = pool.runs[kind][index + 1]
+            remove_run(pool, member, kind, 0)
     return run

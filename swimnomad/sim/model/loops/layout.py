@@ -56,7 +56,7 @@ GOSSIP_TICKER, PROBE_TICKER = range(2)
 INPUT_HEAP, TIMER_HEAP = range(2)
 """Inputs are due soon, so their heap stays small however many timers are set."""
 BLOCK_SLOTS = 16
-"""The number of slots that share one of `Pool.deadlines`."""
+"""The number of slots that share a `Block`."""
 UDP, TCP = range(2)
 SENDS, RECEIVES = 1, 2
 """The bits that say on which sides of a fault a member is."""
@@ -68,7 +68,8 @@ NOT_LEAVING, SENDING_INTENT, SENDING_DEAD, PROPAGATING, HAS_LEFT = range(5)
 # What a restarted member finds in its snapshot.
 NO_SNAPSHOT, CLOCK_ONLY, FULL_SNAPSHOT = range(3)
 SEEDS_MAX = 3
-SAMPLES_AHEAD = 8
+SAMPLES_AHEAD = 32
+FLIGHTS = 8
 
 # The types of row in the log.
 STATUS_CHANGED, ACCUSED, REFUTED, DELIVERED, DEPTH_SEEN, HEALTH_CHANGED = range(6)
@@ -108,6 +109,14 @@ class Cell(Struct):
     """The type of the observer's queued claim about the subject, or `NOT_QUEUED`."""
     place: UInt16
     """The place of that claim in its lane."""
+
+
+@struct
+class Block(Struct):
+    """A summary of an observer's suspicions in `BLOCK_SLOTS` slots, so that few are read again."""
+
+    deadline: float
+    """A time before which none expires, except for those that have an event already."""
 
 
 @struct
@@ -200,16 +209,27 @@ class Part(Struct):
 
 
 @struct
+class Flight(Struct):
+    """A `Part` that has been sent, but not compared with its receiver's views; see `news.py`."""
+
+    arrival: float
+    receiver: int
+    kind: int
+    count: int
+
+
+@struct
 class Backlog(Struct):
     """The alive messages about settled members, which a new member has queued when it joined.
 
     They are stale to every receiver, so only their number matters.
     """
 
+    depth: Int32
+    """The number that are still queued. While it is 0, the other fields mean nothing."""
     count: Int32
     sent: Int32
     """The transmissions of all of them so far."""
-    depth: Int32
     place: Int32
     """The place from which the entries in the lane of alive messages are newer."""
 
@@ -241,7 +261,10 @@ class Peer(Struct):
 
 @struct
 class Member(Struct):
-    """The private state of a member, in four cache lines. A packet reads only the first two."""
+    """The private state of a member, in four cache lines.
+
+    Most packets need only the first two, which end with the depth of the `backlog`.
+    """
 
     known: Int32
     """The size of its gossip layer's table."""
@@ -266,12 +289,12 @@ class Member(Struct):
     clock: Int32
     boot: Int32
     """The number of its process among all starts; 0 for the initial members."""
-    backlog: Backlog
-    spare: Annotated[list[Int32], 3]
-    lanes: Annotated[list[Lane], MESSAGE_TYPES]
+    event_clock: Int32
     statuses: Annotated[list[Int32], 5]
     """The number of members that it lists with each status."""
-    event_clock: Int32
+    lanes: Annotated[list[Lane], MESSAGE_TYPES]
+    backlog: Backlog
+    spare: Annotated[list[Int32], 3]
     event_floor: Int32
     """The Lamport time before which it ignores user events."""
     newest_event: Int32
@@ -440,6 +463,8 @@ class Settings(Struct):
     """The time limit for a connection if packets are sent over TCP; 0 if they use UDP."""
     is_reliable: bool
     """Whether every round trip finishes within the probe timeout while there is no fault."""
+    is_large: bool
+    """Whether the pool is large enough for prefetching to be worth its cost."""
     regions: int
     capacity: int
     """The number of members that the run can ever have."""
@@ -488,7 +513,7 @@ class State(Struct):
     slots_end: int
     """The index after the highest slot that was ever used."""
     blocks: int
-    """The number of `Pool.deadlines` of each member."""
+    """The number of `Pool.blocks` of each member."""
     entry_space: Annotated[list[Space], MESSAGE_TYPES]
     run_space: Annotated[list[Space], MESSAGE_TYPES]
     heap_lengths: Annotated[list[int], 2]
@@ -510,6 +535,13 @@ class State(Struct):
     parts: Annotated[list[Part], MESSAGE_TYPES]
     backlog_taken: int
     """The number of messages from a `Backlog` in the packet that is being sent."""
+    flights: Annotated[list[Flight], FLIGHTS]
+    """A ring buffer, from `flights_start` to before `flights_end`."""
+    flights_start: int
+    flights_end: int
+    flights_due: float
+    """A time before which none of them arrives."""
+    flight_size: int
     picked: Annotated[list[int], PEERS_MAX]
     """The result of the latest random selection of members."""
 
@@ -532,12 +564,13 @@ class Pool(Struct):
     cells: list[Cell]
     more_counted: list[Int32]
     """The continuation of `View.counted`. It is empty unless suspicions need many confirmations."""
-    deadlines: list[float]
-    """For each member and block of slots, a time before which no distant suspicion expires."""
+    blocks: list[Block]
     entries: Annotated[list[list[Entry]], MESSAGE_TYPES]
     runs: Annotated[list[list[Run]], MESSAGE_TYPES]
     sent: Annotated[list[list[Entry]], MESSAGE_TYPES]
     sent_runs: Annotated[list[list[Run]], MESSAGE_TYPES]
+    in_flight: list[Entry]
+    """`State.flight_size` entries for each `Flight`."""
     new_places: list[Int32]
     """Where each entry of the lane that is being compacted has moved."""
     ticks: Annotated[list[list[Tick]], 2]

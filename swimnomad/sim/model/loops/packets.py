@@ -1,17 +1,14 @@
 """Sends packets with queued messages, following `datagrams.py` and `gossip.py` in `protocol/swim`.
 
-Nearly all gossip is stale when it arrives. A message is therefore compared with the receiver's view
-when it is sent, and only one that may be news becomes an event.
+`State.parts` describes the packet that is being sent. `news.py` follows it to its receiver.
 """
 
 from __future__ import annotations
 
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
-    ALIVE,
     ALIVE_MESSAGE,
     BROADCASTS,
-    DEAD,
     EVENTS,
     INTENTS,
     JOIN_INTENT,
@@ -19,16 +16,13 @@ from swimnomad.sim.model.loops.layout import (
     MESSAGE_TYPES,
     NEVER,
     NO_MEMBER,
-    NOT_RECEIVED,
-    RUNNING,
-    STATE,
     STOPPED,
-    SUSPECT,
     USER_EVENT,
-    Entry,
     Pool,
 )
 from swimnomad.sim.model.loops.network import packet_arrival
+from swimnomad.sim.model.loops.news import count_packet, send_part
+from swimnomad.sim.model.loops.prefetching import prefetch_selection
 from swimnomad.sim.model.loops.queues import (
     note_if_empty,
     requeue,
@@ -36,80 +30,13 @@ from swimnomad.sim.model.loops.queues import (
     take_messages,
     take_user_events,
 )
-from swimnomad.sim.model.loops.schedule import random_fraction, schedule
-from swimnomad.sim.model.loops.structs import loop, prefetch
-from swimnomad.sim.model.loops.views import (
-    cell_of,
-    intent_of,
-    ltime_of,
-    rules_for,
-    select_random,
-    stamp_of,
-    view_of,
-)
+from swimnomad.sim.model.loops.schedule import random_fraction
+from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.views import rules_for, select_random
 
 CHECKSUM_BYTES = 5
 HANDLING_ORDER = ALIVE_MESSAGE, USER_EVENT, JOIN_INTENT, LEAVE_INTENT, ACCUSATION
 """The order in which a receiver handles the messages of a packet; see `protocol/swim/inbox.py`."""
-COUNTED_BITS = 31
-"""The accuser numbers that fit into `View.counted`, including 0."""
-
-
-@loop
-def is_new_claim(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> bool:
-    """Return whether a claim changes a view, by the rules of `judge` in `protocol/swim`."""
-    view, state = view_of(pool, member, slot), rank & STATE
-    held = view.rank
-    if state == ALIVE:
-        return rank > held
-    counted = view.counted
-    if accuser >= COUNTED_BITS:
-        counted = pool.more_counted[member * pool.state.slots + slot]
-        accuser -= COUNTED_BITS
-    # `&` instead of `and`, because the CPU could not predict a branch on any of these.
-    is_accusable = (held != 0) & (held & STATE < DEAD) & (rank >= held & ~STATE)
-    is_repeat = (state == SUSPECT) & (held & STATE == SUSPECT) & (counted >> accuser & 1 != 0)
-    return is_accusable & (not is_repeat)
-
-
-@loop
-def may_be_news(pool: Pool, member: int, kind: int, entry: Entry) -> bool:
-    """Return whether a message may change a member's view."""
-    if kind <= ACCUSATION:
-        return is_new_claim(pool, member, entry.slot, entry.value, entry.accuser)
-    if kind == USER_EVENT:
-        return cell_of(pool, member, entry.slot).status == NOT_RECEIVED
-    intent = intent_of(pool, member, entry.slot)
-    return (entry.value >= ltime_of(intent)) & (stamp_of(entry.value, kind) != intent.stamp)
-
-
-@loop
-def deliver(
-    pool: Pool, arrival: float, receiver: int, kind: int, slot: int, value: int, accuser: int
-) -> None:
-    """Schedule the arrival of a message."""
-    event = schedule(pool, arrival, kind, receiver)
-    event.slot, event.value, event.accuser = slot, value, accuser
-    pool.subjects[slot].uses += 1
-    prefetch(cell_of(pool, receiver, slot))
-
-
-@loop
-def count_packet(pool: Pool, size: float) -> None:
-    """Add a packet to the traffic of the pool."""
-    pool.state.datagrams += 1
-    pool.state.bytes += size + pool.settings.packet_overhead
-
-
-@loop
-def send_message(
-    pool: Pool, sent: float, sender: int, receiver: int, kind: int, slot: int, value: int
-) -> None:
-    """Send one message in a packet of its own, without queueing it."""
-    count_packet(pool, pool.settings.message_bytes[kind])
-    arrival = packet_arrival(pool, sent, sender, receiver)
-    if arrival < NEVER:
-        deliver(pool, arrival, receiver, kind, slot, value, 0)
 
 
 @loop
@@ -149,7 +76,7 @@ def transmit(pool: Pool, receiver: int, arrival: float) -> None:
     if arrival < NEVER and pool.peers[receiver].life != STOPPED:
         for turn in range(MESSAGE_TYPES):
             if pool.state.parts[HANDLING_ORDER[turn]].count:
-                deliver_news(pool, receiver, HANDLING_ORDER[turn], arrival)
+                send_part(pool, receiver, HANDLING_ORDER[turn], arrival)
 
 
 @loop
@@ -191,37 +118,6 @@ def identical_packets(pool: Pool, sender: int, wanted: int) -> int:
 
 
 @loop
-def deliver_news(pool: Pool, receiver: int, kind: int, arrival: float) -> None:
-    """Schedule the arrival of those of the packet's messages of one type that may be news.
-
-    With the safe rules, the receiver answers one outdated alive message with a reminder to its
-    subject, which can then refute how it is listed.
-    """
-    sent, count = pool.sent[kind], pool.state.parts[kind].count
-    for place in range(count):
-        if kind <= ACCUSATION:
-            prefetch(view_of(pool, receiver, sent[place].slot))
-        else:
-            prefetch(intent_of(pool, receiver, sent[place].slot))
-    may_remind = kind == ALIVE_MESSAGE and pool.settings.is_safe
-    for place in range(count - 1, -1, -1):
-        entry = sent[place]
-        if may_be_news(pool, receiver, kind, entry):
-            deliver(pool, arrival, receiver, kind, entry.slot, entry.value, entry.accuser)
-        elif may_remind and view_of(pool, receiver, entry.slot).rank & STATE != ALIVE:
-            may_remind = False
-            remind(pool, arrival, receiver, entry.slot)
-
-
-@loop
-def remind(pool: Pool, sent: float, member: int, slot: int) -> None:
-    """Send a subject the accusation that a member holds against it."""
-    subject, rank = pool.subjects[slot].number, view_of(pool, member, slot).rank
-    if subject != member and pool.peers[member].life == RUNNING:
-        send_message(pool, sent, member, subject, ACCUSATION, slot, rank)
-
-
-@loop
 def send_piggybacked(pool: Pool, sent: float, sender: int, receiver: int, size: int) -> float:
     """Send a ping or an ack of `size` bytes with queued messages, and return its arrival time."""
     arrival = packet_arrival(pool, sent, sender, receiver)
@@ -240,6 +136,8 @@ def gossip(pool: Pool, sender: int) -> None:
     """Send a packet of queued messages to each of a few random members."""
     state, settings = pool.state, pool.settings
     turn, found = 0, select_random(pool, sender, settings.gossip_nodes, NO_MEMBER, True)
+    if settings.is_large:
+        prefetch_selection(pool)
     while turn < found:
         size = fill_packet(pool, sender, settings.packet_space)
         if size == 0:

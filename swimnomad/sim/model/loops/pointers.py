@@ -66,22 +66,38 @@ def _numba_type(c_type: Any) -> Any:
     return Pointer(c_type if issubclass(c_type, ctypes.Structure) else c_type._type_)
 
 
-def _read(context: Any, builder: Any, address: Any, c_type: Any) -> Any:
+def _set_alias_class(builder: Any, access: Any, name: str) -> None:
+    """Tell LLVM that a load or a store never overlaps one with another name.
+
+    It would otherwise read the address and the size of each table again after every store.
+    """
+    add, offset = builder.module.add_metadata, ir.IntType(64)(0)
+    alias_class = add([name, add(["pool"]), offset])
+    access.set_metadata("tbaa", add([alias_class, alias_class, offset]))
+
+
+def _read(context: Any, builder: Any, address: Any, c_type: Any, name: str) -> Any:
     if c_type in _NUMBERS:
         stored = _NUMBERS[c_type]
-        address = builder.bitcast(address, context.get_data_type(stored).as_pointer())
-        value = context.unpack_value(builder, stored, address)
+        data = builder.load(builder.bitcast(address, context.get_data_type(stored).as_pointer()))
+        _set_alias_class(builder, data, name)
+        value = context.data_model_manager[stored].from_data(builder, data)
         return context.cast(builder, value, stored, _numba_type(c_type))
     if issubclass(c_type, ctypes._Pointer):
-        return builder.load(builder.bitcast(address, _ADDRESS.as_pointer()))
+        address = builder.load(builder.bitcast(address, _ADDRESS.as_pointer()))
+        _set_alias_class(builder, address, name)
     return address
 
 
-def _write(context: Any, builder: Any, address: Any, c_type: Any, value: Any, kind: Any) -> None:
+def _write(
+    context: Any, builder: Any, address: Any, c_type: Any, name: str, value: Any, kind: Any
+) -> None:
     if c_type in _NUMBERS:
         stored = _NUMBERS[c_type]
-        address = builder.bitcast(address, context.get_data_type(stored).as_pointer())
-        context.pack_value(builder, stored, context.cast(builder, value, kind, stored), address)
+        value = context.cast(builder, value, kind, stored)
+        data = context.data_model_manager[stored].as_data(builder, value)
+        store = builder.store(data, builder.bitcast(address, data.type.as_pointer()))
+        _set_alias_class(builder, store, name)
     else:
         words = ir.VectorType(ir.IntType(32), ctypes.sizeof(c_type) // 4).as_pointer()
         copy = builder.load(builder.bitcast(value, words), align=4)
@@ -104,14 +120,16 @@ class _Fields(AttributeTemplate):
 @lower_getattr_generic(Pointer)
 def _get_field(context: Any, builder: Any, kind: Pointer, address: Any, name: str) -> Any:
     c_type, offset = kind.field(name)
-    return _read(context, builder, _offset(builder, address, ir.IntType(64)(offset)), c_type)
+    address = _offset(builder, address, ir.IntType(64)(offset))
+    return _read(context, builder, address, c_type, f"{kind}.{name}")
 
 
 @lower_setattr_generic(Pointer)
 def _set_field(context: Any, builder: Any, signature: Any, arguments: Any, name: str) -> None:
-    c_type, offset = signature.args[0].field(name)
+    kind, value_kind = signature.args
+    c_type, offset = kind.field(name)
     address = _offset(builder, arguments[0], ir.IntType(64)(offset))
-    _write(context, builder, address, c_type, arguments[1], signature.args[1])
+    _write(context, builder, address, c_type, f"{kind}.{name}", arguments[1], value_kind)
 
 
 @infer_global(operator.getitem)
@@ -132,14 +150,16 @@ class _SetItem(AbstractTemplate):
 def _get_item(context: Any, builder: Any, signature: Any, arguments: Any) -> Any:
     c_type = signature.args[0].target
     address = _offset(builder, arguments[0], arguments[1], ctypes.sizeof(c_type))
-    return _read(context, builder, address, c_type)
+    return _read(context, builder, address, c_type, signature.args[0].name)
 
 
 @lower_builtin(operator.setitem, Pointer, types.int64, types.Any)
 def _set_item(context: Any, builder: Any, signature: Any, arguments: Any) -> None:
     c_type = signature.args[0].target
     address = _offset(builder, arguments[0], arguments[1], ctypes.sizeof(c_type))
-    _write(context, builder, address, c_type, arguments[2], signature.args[2])
+    _write(
+        context, builder, address, c_type, signature.args[0].name, arguments[2], signature.args[2]
+    )
 
 
 @infer_global(prefetch)

@@ -32,7 +32,8 @@ from swimnomad.sim.model.loops.layout import (
     Pool,
 )
 from swimnomad.sim.model.loops.network import packet_arrival, request_arrival, response_arrival
-from swimnomad.sim.model.loops.packets import count_packet, deliver, send_piggybacked
+from swimnomad.sim.model.loops.news import count_packet, deliver
+from swimnomad.sim.model.loops.packets import send_piggybacked
 from swimnomad.sim.model.loops.schedule import log, random_below, schedule, schedule_timer
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.views import (

@@ -247,6 +247,8 @@ def move_to_backlog(pool: Pool, member: int, slot: int) -> None:
         level += 1
         run = run_at(pool, member, ALIVE_MESSAGE, level)
     remove(pool, member, ALIVE_MESSAGE, place, slot)
+    if backlog.depth == 0:
+        backlog.count = backlog.sent = backlog.place = 0
     forget_finished(backlog)
     backlog.count = backlog.depth = backlog.depth + 1
     backlog.sent += run.transmits

@@ -179,7 +179,9 @@ def set_timer(pool: Pool, member: int, timer: int, time: float) -> None:
     The heaps hold only the timers that are due before the next sweep, which adds the others.
     """
     timers = pool.members[member].timers
-    timers[timer] = min(timers[timer], time)
+    if time >= timers[timer]:
+        return
+    timers[timer] = time
     if time < pool.alarms[member]:
         pool.alarms[member] = time
         if time < pool.state.next_sweep:

@@ -24,7 +24,7 @@ from swimnomad.sim.model.loops.layout import (
     USER_EVENT,
     Pool,
 )
-from swimnomad.sim.model.loops.packets import send_message
+from swimnomad.sim.model.loops.news import send_message
 from swimnomad.sim.model.loops.queues import depth_limit, enqueue, trim
 from swimnomad.sim.model.loops.schedule import log
 from swimnomad.sim.model.loops.structs import loop

@@ -26,7 +26,7 @@ def loop(function: _F) -> _F:
     return function
 
 
-def prefetch(_item: Struct) -> None:
+def prefetch(_item: Struct | list[float]) -> None:
     """Ask the CPU to load a struct into its cache. This has an effect only in compiled code."""
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from swimnomad.sim.model.loops.layout import (
     ALIVE,
+    BLOCK_SLOTS,
     DEAD,
     INTENT_BITS,
     JOIN_INTENT,
@@ -21,6 +22,7 @@ from swimnomad.sim.model.loops.layout import (
     STOPPED,
     SUSPECT,
     UNKNOWN,
+    Block,
     Cell,
     Intent,
     Pool,
@@ -50,6 +52,12 @@ def intent_of(pool: Pool, observer: int, slot: int) -> Intent:
 def cell_of(pool: Pool, observer: int, slot: int) -> Cell:
     """Return an observer's cell for a slot."""
     return pool.cells[observer * pool.state.slots + slot]
+
+
+@loop
+def block_of(pool: Pool, observer: int, slot: int) -> Block:
+    """Return an observer's block that includes a slot."""
+    return pool.blocks[observer * pool.state.blocks + slot // BLOCK_SLOTS]
 
 
 @loop
@@ -221,9 +229,7 @@ def random_member(pool: Pool) -> int:
     state = pool.state
     place = state.next_sample = (state.next_sample + 1) & SAMPLES_AHEAD - 1
     word, state.samples[place] = state.samples[place], random_word(pool)
-    later = state.samples[place] * state.count >> 32
-    prefetch(pool.peers[later])
-    prefetch(view_of(pool, later, 0))
+    prefetch(pool.peers[state.samples[place] * state.count >> 32])
     return word * state.count >> 32
 
 

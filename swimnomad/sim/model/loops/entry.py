@@ -27,6 +27,13 @@ def advance_at(address: int, until: float) -> bool:
     return advance(pool_at(address), until)
 
 
+def _hide_functions(library: Any, besides: str) -> None:
+    """Tell LLVM that it sees all calls, so that it can inline more and return in registers."""
+    for function in library.get_defined_functions():
+        if function.name != besides:
+            function.linkage = "internal"
+
+
 def _register(function: Callable[..., object]) -> None:
     """Let compiled code call a function."""
     *arguments, result = (
@@ -54,6 +61,8 @@ def _register(function: Callable[..., object]) -> None:
                 {},
                 library,
             )
+            if function is advance:
+                _hide_functions(library, besides=compiled[library].fndesc.llvm_func_name)
         description = compiled[library].fndesc
         return context.call_internal_no_propagate(builder, description, signature, values)[1]
 

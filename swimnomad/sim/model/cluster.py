@@ -189,7 +189,7 @@ class ModelCluster:
         state.unused_event = state.latest.event = layout.NO_EVENT
         state.flights_due = layout.NEVER
         self.peers["slot"] = layout.NO_SLOT
-        tables.allocate("alarms", self.capacity)[:] = layout.NEVER
+        tables.allocate("alarms", self.capacity)["time"] = layout.NEVER
         for kind, ticker in enumerate(state.tickers):
             ticks = tables.allocate("ticks", self.capacity, kind)
             blocks = np.array_split(np.arange(self.capacity), min(self.capacity, BLOCKS))
@@ -218,5 +218,5 @@ class ModelCluster:
         rows[1:] = rows[0]
         members["started"] = -UPTIME * rng.random(count)
         if wait := rules_for(self.tables.pool, count).push_pull_interval:
-            self.tables["alarms"][:count] = wait * rng.random(count)
-            members["timers"][:, layout.PUSH_PULL_TIMER] = self.tables["alarms"][:count]
+            alarms = self.tables["alarms"]["time"][:count] = wait * rng.random(count)
+            members["timers"][:, layout.PUSH_PULL_TIMER] = alarms

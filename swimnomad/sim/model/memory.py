@@ -15,11 +15,10 @@ MAPPED_BYTES_MIN = 1 << 16
 """The size below which numpy allocates an array."""
 
 
-def zeros(length: int, dtype: np.dtype[Any], *, is_sparse: bool = False) -> NDArray[Any]:
+def zeros(length: int, dtype: np.dtype[Any]) -> NDArray[Any]:
     """Return an array of zeros. A large one starts at a page, and costs no memory until it is used.
 
-    Huge pages make random reads faster. They are not requested if the array `is_sparse`, because
-    its unused parts would then take memory too.
+    It gets huge pages if possible, because they make random reads faster.
     """
     size = length * dtype.itemsize
     if size < MAPPED_BYTES_MIN or sys.platform != "linux":
@@ -29,7 +28,7 @@ def zeros(length: int, dtype: np.dtype[Any], *, is_sparse: bool = False) -> NDAr
     except OSError as error:
         raise MemoryError(f"cannot allocate {size:,} bytes: {error.strerror}") from None
     with suppress(OSError):  # The kernel may have no huge pages.
-        pages.madvise(mmap.MADV_NOHUGEPAGE if is_sparse else mmap.MADV_HUGEPAGE)
+        pages.madvise(mmap.MADV_HUGEPAGE)
     return np.ndarray(length, dtype, pages)
 
 

@@ -29,7 +29,6 @@ SPARE_INTENTS = 4
 COPY_BYTES = 1 << 22
 """The bytes that are copied to a larger table before their old memory is freed."""
 _POINTERS: dict[str, Any] = dict(cast("Any", Pool._fields_))
-_SPARSE = "log", "events", "heaps"
 _dtype: Callable[[Any], np.dtype[Any]] = cache(np.dtype)
 
 
@@ -86,7 +85,7 @@ class Tables:
 
     def allocate(self, name: str, length: int, index: int | None = None) -> Any:  # noqa: ANN401
         """Replace a table, or the one at `index` in a list of tables, with zeros, and return it."""
-        array = zeros(length, _dtype(_pointer(name, index)._type_), is_sparse=name in _SPARSE)
+        array = zeros(length, _dtype(_pointer(name, index)._type_))
         self._install(name, index, array)
         return array
 

@@ -176,8 +176,10 @@ def watch_suspicion(pool: Pool, member: int, slot: int) -> None:
     """Set a timer for the deadline of a suspicion. Distant deadlines share the member's timer."""
     cell = cell_of(pool, member, slot)
     deadline = deadline_with(pool, cell, confirmations_of(pool, cell))
-    if deadline < pool.state.next_sweep:
-        schedule_timer(pool, max(deadline, pool.state.now), SUSPICION_TIMEOUT, member, slot)
+    if deadline <= pool.state.now:
+        expire_if_due(pool, member, slot)
+    elif deadline < pool.state.next_sweep:
+        schedule_timer(pool, deadline, SUSPICION_TIMEOUT, member, slot)
     else:
         block = block_of(pool, member, slot)
         block.deadline = min(block.deadline, deadline)

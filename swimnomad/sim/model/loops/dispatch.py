@@ -192,7 +192,7 @@ def handle_timer(pool: Pool, event: Event) -> None:
 def handle_alarm(pool: Pool, member: int) -> None:
     """Handle those of a member's `timers` that are due, and schedule the next alarm."""
     timers, now = pool.members[member].timers, pool.state.now
-    if pool.alarms[member] > now:
+    if pool.alarms[member].time > now:
         return
     for timer in range(TIMERS):
         if timers[timer] <= now:
@@ -210,7 +210,7 @@ def handle_alarm(pool: Pool, member: int) -> None:
     alarm = NEVER
     for timer in range(TIMERS):
         alarm = min(alarm, timers[timer])
-    pool.alarms[member] = alarm
+    pool.alarms[member].time = alarm
     if alarm < pool.state.next_sweep:
         schedule_timer(pool, alarm, ALARM, member, 0)
 
@@ -247,8 +247,8 @@ def sweep(pool: Pool) -> None:
     state = pool.state
     earliest, state.next_sweep = state.next_sweep, state.next_sweep + pool.settings.sweep_interval
     for member in range(state.count):
-        if earliest <= pool.alarms[member] < state.next_sweep:
-            schedule_timer(pool, pool.alarms[member], ALARM, member, 0)
+        if earliest <= pool.alarms[member].time < state.next_sweep:
+            schedule_timer(pool, pool.alarms[member].time, ALARM, member, 0)
     schedule(pool, state.next_sweep, SWEEP, 0)
     free_settled_slots(pool)
 

@@ -306,6 +306,13 @@ class Member(Struct):
 
 
 @struct
+class Alarm(Struct):
+    """The earliest of a member's `timers`. It has a table of its own, which each sweep reads."""
+
+    time: float
+
+
+@struct
 class Event(Struct):
     """Something that happens to `member`. The use of the other fields depends on its kind."""
 
@@ -555,8 +562,7 @@ class Pool(Struct):
     peers: list[Peer]
     members: list[Member]
     settled: list[Settled]
-    alarms: list[float]
-    """The earliest timer of each member."""
+    alarms: list[Alarm]
     subjects: list[Subject]
     views: list[View]
     """`State.slots` items for each member, as in the next three tables."""

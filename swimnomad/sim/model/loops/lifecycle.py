@@ -167,7 +167,7 @@ def stop(pool: Pool, member: int) -> None:
     """End a member's process. Its views no longer count, and its queues are lost."""
     state, its = pool.state, pool.members[member]
     track(pool, member)
-    pool.peers[member].life, pool.alarms[member] = STOPPED, NEVER
+    pool.peers[member].life, pool.alarms[member].time = STOPPED, NEVER
     state.live -= 1
     for slot in range(state.slots_end):
         subject = pool.subjects[slot]

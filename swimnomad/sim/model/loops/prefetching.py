@@ -11,6 +11,7 @@ import ctypes
 from swimnomad.sim.model.loops.lanes import entry_at, run_at
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
+    ALARM,
     BLOCK_SLOTS,
     GOSSIP_TICKER,
     MESSAGE_TYPES,
@@ -165,6 +166,12 @@ def prefetch_handling(pool: Pool, index: int) -> None:
     if event.kind == SUSPICION_TIMEOUT:
         prefetch(view_of(pool, member, event.value))
         prefetch(cell_of(pool, member, event.value))
+    elif event.kind == ALARM:
+        prefetch(pool.alarms[member])
+        prefetch(pool.members[member].timers)
+        prefetch(block_of(pool, member, 0))
+        prefetch(view_of(pool, member, 0))
+        prefetch(cell_of(pool, member, 0))
     elif event.kind > USER_EVENT:
         prefetch(pool.members[member].round)
     while event.kind <= USER_EVENT:
@@ -174,6 +181,7 @@ def prefetch_handling(pool: Pool, index: int) -> None:
             prefetch(intent_of(pool, member, event.slot))
         elif event.kind == ACCUSATION:
             prefetch(pool.members[member].timers)
+            prefetch(pool.alarms[member])
             prefetch(block_of(pool, member, event.slot))
         if event.next == NO_EVENT:
             break

@@ -15,7 +15,7 @@ from swimnomad.sim.model.loops.layout import (
     Pool,
     Row,
 )
-from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.structs import loop, prefetch
 
 MULTIPLIER = 2_083_801_278
 """The multiplier of Marsaglia's multiply-with-carry generator, for a period of about 2**62."""
@@ -131,6 +131,9 @@ def pop(pool: Pool, which: int) -> None:
     last, place = heap[length], 0
     while 2 * place + 1 < length:
         child = 2 * place + 1
+        if 4 * child + 6 < length:  # The levels of a large heap would each miss the cache in turn.
+            for ahead in (3, 6, 9):
+                prefetch(heap[min(4 * child + ahead, length)])
         child += is_earlier(heap[child + 1], heap[child])  # At worst, the second child is `last`.
         if not is_earlier(heap[child], last):
             break
@@ -182,8 +185,8 @@ def set_timer(pool: Pool, member: int, timer: int, time: float) -> None:
     if time >= timers[timer]:
         return
     timers[timer] = time
-    if time < pool.alarms[member]:
-        pool.alarms[member] = time
+    if time < pool.alarms[member].time:
+        pool.alarms[member].time = time
         if time < pool.state.next_sweep:
             schedule_timer(pool, max(time, pool.state.now), ALARM, member, 0)
 

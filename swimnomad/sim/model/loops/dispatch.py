@@ -158,7 +158,7 @@ def handle_input(pool: Pool, event: Event) -> None:
     elif event.kind == INDIRECT_PING:
         probes.relay(pool, event)
     elif event.kind == PUSH_PULL:
-        pushpull.exchange(pool, event.sender, event.member, event.value)
+        pushpull.exchange(pool, event.sender, event.member, event.value, event.target != 0)
     elif is_open_round(pool, event):
         if event.kind == ACK:
             probes.end_round(pool, event.member, True)

@@ -294,7 +294,9 @@ class Member(Struct):
     """The number of members that it lists with each status."""
     lanes: Annotated[list[Lane], MESSAGE_TYPES]
     backlog: Backlog
-    spare: Annotated[list[Int32], 3]
+    ignores_old_events: bool
+    """Whether it is joining its seeds, and discards the user events that were sent before."""
+    spare: Annotated[list[Int32], 2]
     event_floor: Int32
     """The Lamport time before which it ignores user events."""
     newest_event: Int32

@@ -39,7 +39,7 @@ from swimnomad.sim.model.loops.layout import (
     Pool,
 )
 from swimnomad.sim.model.loops.probes import shuffle
-from swimnomad.sim.model.loops.pushpull import ANSWERED, JOINS_SEED, dial
+from swimnomad.sim.model.loops.pushpull import JOINS_SEED, REJOINS, dial
 from swimnomad.sim.model.loops.queues import enqueue, note_if_empty, remove
 from swimnomad.sim.model.loops.schedule import (
     random_below,
@@ -90,7 +90,7 @@ def reset(pool: Pool, member: int, snapshot: int) -> None:
     its.boot, its.started, its.pass_started = state.boots, state.now, state.now
     its.known, its.listed, its.health, its.leave_phase = 1, 0, 0, NOT_LEAVING
     its.has_roster, its.has_joined, its.has_waited = state.settled_live == 0, False, False
-    its.is_probing = its.has_missed_tick = False
+    its.is_probing = its.has_missed_tick = its.ignores_old_events = False
     for status in range(5):
         its.statuses[status] = 0
     for timer in range(TIMERS):
@@ -108,7 +108,7 @@ def rejoin(pool: Pool, member: int) -> None:
     for _ in range(REJOIN_DRAWS):
         other = random_below(pool, pool.state.count)
         if other != member and pool.peers[other].life == RUNNING:
-            dial(pool, member, other, ANSWERED)
+            dial(pool, member, other, REJOINS)
             return
 
 
@@ -117,6 +117,11 @@ def continue_join(pool: Pool, member: int, tried: int) -> None:
     """Join the next seed. After the last, send the join intent or, if none answered, try again."""
     its, settings = pool.members[member], pool.settings
     is_alive = its.leave_phase == NOT_LEAVING
+    if tried == 0:
+        if_alone = settings.ignores_old_events_if_alone and its.listed == 1
+        its.ignores_old_events = settings.ignores_old_events or if_alone
+    elif tried == its.seed_count:
+        its.ignores_old_events = False
     if tried < its.seed_count:
         done = dial(pool, member, its.seeds[tried], JOINS_SEED)
         schedule_timer(pool, done, JOIN_STEP, member, tried + 1)

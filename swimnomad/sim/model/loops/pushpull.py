@@ -53,8 +53,8 @@ from swimnomad.sim.model.loops.views import (
     view_of,
 )
 
-UNANSWERED, ANSWERED, JOINS_SEED = range(3)
-"""What the caller gets from an exchange: nothing, the peer's state, or that of one of its seeds."""
+PERIODIC, REJOINS, JOINS_SEED = range(3)
+"""The purpose of an exchange. A rejoin is with a member from a snapshot, or one that has failed."""
 
 
 @loop
@@ -70,7 +70,7 @@ def dial(pool: Pool, caller: int, peer: int, purpose: int) -> float:
     if life != STOPPED and request < deadline:
         state.bytes += records * settings.record_bytes
         event = schedule(pool, request, PUSH_PULL, peer)
-        event.sender, event.value = caller, purpose if is_answered else UNANSWERED
+        event.sender, event.value, event.target = caller, purpose, is_answered
     return deadline if life == PAUSED else min(response, deadline)
 
 
@@ -81,7 +81,7 @@ def on_push_pull_tick(pool: Pool, member: int) -> None:
     wait = rules_for(pool, its.known).push_pull_interval
     set_timer(pool, member, PUSH_PULL_TIMER, pool.state.now + wait)
     if its.has_waited and select_random(pool, member, 1, NO_MEMBER, False):
-        dial(pool, member, pool.state.picked[0], ANSWERED)
+        dial(pool, member, pool.state.picked[0], PERIODIC)
     its.has_waited = True
 
 
@@ -94,7 +94,7 @@ def reconnect(pool: Pool, member: int) -> None:
         return
     present = its.statuses[LISTED_ALIVE] + its.statuses[LISTED_LEAVING]
     if random_fraction(pool) * present <= failed:
-        done = dial(pool, member, random_failed_member(pool, member), ANSWERED)
+        done = dial(pool, member, random_failed_member(pool, member), REJOINS)
         if pool.settings.has_serf and not pool.settings.is_safe:  # The interval starts after it.
             set_timer(pool, member, RECONNECT_TIMER, done + pool.settings.reconnect_interval)
             return
@@ -119,16 +119,15 @@ def random_failed_member(pool: Pool, observer: int) -> int:
 
 
 @loop
-def exchange(pool: Pool, caller: int, peer: int, purpose: int) -> None:
-    """Merge the caller's state into the peer's and, unless it is `UNANSWERED`, the other way."""
+def exchange(pool: Pool, caller: int, peer: int, purpose: int, is_answered: bool) -> None:
+    """Merge the caller's state into the peer's and, if it `is_answered`, the other way."""
     if pool.peers[caller].life == STOPPED:
         return
-    is_mutual = purpose != UNANSWERED and pool.peers[caller].life == RUNNING
+    is_mutual = is_answered and pool.peers[caller].life == RUNNING
     if is_mutual:
-        if purpose == JOINS_SEED:
-            note_join(pool, caller, peer)
-        witness_clocks(pool, caller, peer)
-    witness_clocks(pool, peer, caller)
+        pool.members[caller].has_joined |= purpose == JOINS_SEED
+        witness_clocks(pool, caller, peer, purpose)
+    witness_clocks(pool, peer, caller, purpose)
     # New members would otherwise all start to gossip the same alive messages.
     end = pool.state.slots_end
     first = random_below(pool, end)
@@ -146,18 +145,14 @@ def exchange(pool: Pool, caller: int, peer: int, purpose: int) -> None:
 
 
 @loop
-def note_join(pool: Pool, member: int, seed: int) -> None:
-    """Note that a seed has answered. Some products then ignore the user events sent so far."""
-    its, settings = pool.members[member], pool.settings
-    if settings.ignores_old_events or (settings.ignores_old_events_if_alone and not its.has_joined):
-        its.event_floor = max(its.event_floor, pool.members[seed].event_clock)
-    its.has_joined = True
+def witness_clocks(pool: Pool, member: int, sender: int, purpose: int) -> None:
+    """Advance a member's Lamport clocks to those of the sender of a state.
 
-
-@loop
-def witness_clocks(pool: Pool, member: int, sender: int) -> None:
-    """Advance a member's Lamport clocks to those of the sender of a state."""
+    While a member ignores old events, Serf applies that to every join, and so also to a rejoin.
+    """
     its, other = pool.members[member], pool.members[sender]
+    if its.ignores_old_events and purpose != PERIODIC:
+        its.event_floor = max(its.event_floor, other.event_clock)
     its.clock, its.event_clock = (
         max(its.clock, other.clock),
         max(its.event_clock, other.event_clock),

@@ -593,7 +593,8 @@ def _limits_of(serf: SerfNode) -> Iterator[tuple[str, Callable[[], int], int]]:
     config, swim_config = context.config, context.config.swim
     swim, queues = serf.swim, context.queues
     yield "entries in the node table", swim.table.__len__, swim_config.nodes_max
-    yield "membership broadcasts", swim._context.queue.__len__, swim_config.broadcasts_max
+    broadcasts = swim._context.queue
+    yield "membership broadcasts", broadcasts.__len__, swim_config.membership_broadcasts_max
     for name in ("intents", "queries", "events"):
         queue = getattr(queues, name)
         yield f"{name} in the broadcast queue", queue.__len__, swim_config.broadcasts_max

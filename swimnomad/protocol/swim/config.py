@@ -109,11 +109,20 @@ class SwimConfig(Value, frozen=True):
     user_state_bytes_max: int = 20 * 1024 * 1024
     decompressed_bytes_max: int = 40 * 1024 * 1024
     broadcasts_max: int = 65_536
-    """Capacity of the membership broadcast queue. The most-sent messages are dropped first."""
+    """Capacity of a broadcast queue. The most-sent messages are dropped first."""
     relays_max: int = 4096
     """Maximum number of pending indirect pings for peers. Excess requests are dropped."""
     name_bytes_max: int = NAME_BYTES_MAX
     """Maximum length of a peer's name in bytes. A longer name would not fit in a packet."""
+
+    @property
+    def membership_broadcasts_max(self) -> int:
+        """Capacity of the queue of alive, suspect and dead messages.
+
+        memberlist never prunes that queue, and a new node queues a message about each member. The
+        upstream rules therefore allow as many as the member table can hold, and a refutation.
+        """
+        return self.broadcasts_max if self.compat == "safe" else self.nodes_max + 1
 
     def validate(self) -> None:
         """Check every field.

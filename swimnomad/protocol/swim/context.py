@@ -99,7 +99,7 @@ class SwimContext:
             dead_node_reclaim_time=config.dead_node_reclaim_time,
         )
         self.table = MemberTable(rng)
-        self.queue = TransmitLimitedQueue(config.retransmit_mult, config.broadcasts_max)
+        self.queue = TransmitLimitedQueue(config.retransmit_mult, config.membership_broadcasts_max)
         self.awareness = Awareness(config.awareness_max_multiplier)
         self.allowed = AllowedNetworks(config.cidrs_allowed)
         self.protocol = config.versions[2]

@@ -309,7 +309,7 @@ class SwimNode:
         context = self._context
         if dropped := context.queue.take_dropped():
             context.count("queue.dropped", dropped)
-            context.remark(BroadcastsDropped(dropped, context.config.broadcasts_max))
+            context.remark(BroadcastsDropped(dropped, context.config.membership_broadcasts_max))
 
     # --- inputs -----------------------------------------------------------------------------------
 

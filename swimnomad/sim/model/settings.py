@@ -15,7 +15,7 @@ from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.suspicion import Suspicion, confirmations_needed
 from swimnomad.protocol.wire.compound import HEADER_BYTES, PART_OVERHEAD_BYTES
-from swimnomad.sim.model.loops.layout import GOSSIP_TICKER, PROBE_TICKER, Settings
+from swimnomad.sim.model.loops.layout import BROADCASTS, GOSSIP_TICKER, PROBE_TICKER, Settings
 from swimnomad.sim.model.loops.news import COUNTED_BITS
 from swimnomad.sim.model.loops.prefetching import PREFETCH_MEMBERS_MIN
 from swimnomad.sim.model.tables import Tables
@@ -72,6 +72,8 @@ def store_settings(
     words = 1 if confirmations_needed(swim, settings.capacity) <= FEW_CONFIRMATIONS else 2
     settings.accuser_numbers = words * COUNTED_BITS - 1
     settings.is_large = settings.capacity >= PREFETCH_MEMBERS_MIN
+    settings.capacities[:] = [swim.broadcasts_max] * len(settings.capacities)
+    settings.capacities[BROADCASTS] = swim.membership_broadcasts_max
     settings.join_retry = joins.retry
     settings.ignores_old_events = joins.ignores_old_events == "always"
     settings.ignores_old_events_if_alone = joins.ignores_old_events == "while-alone"

@@ -16,6 +16,12 @@ duration: 5s
 """
 
 
+def run_start(on, cluster, expect=""):
+    """Start one more node in a converged pool."""
+    cluster = f"cluster: {{start: converged, {cluster}}}"
+    return run_on(on, f"{cluster}\nsteps: [start: new]\nduration: 3s\nexpect: [{expect}]", 1)
+
+
 @BOTH
 @pytest.mark.parametrize("product", ["swimnomad", "consul"])
 def test_restarted_node_ignores_an_event_that_was_sent_while_it_was_down(on, product) -> None:
@@ -23,3 +29,17 @@ def test_restarted_node_ignores_an_event_that_was_sent_while_it_was_down(on, pro
     # Either the seed or a member from the snapshot answers first.
     outcomes = {run_on(on, text, seed).checks[0].outcome for seed in range(1, 7)}
     assert outcomes == {"failed"}
+
+
+@BOTH
+@pytest.mark.parametrize(("compat", "peak"), [("upstream", 13), ("safe", 8)])
+def test_only_the_safe_rules_limit_the_queue_of_a_new_node(on, compat, peak) -> None:
+    result = run_start(on, f"nodes: 12, compat: {compat}, overrides: {{broadcasts_max: 8}}")
+    queue = result.queues.broadcasts
+    assert (queue.peak, queue.dropped > 0) == (peak, compat == "safe")
+
+
+@pytest.mark.slow
+def test_new_node_among_66000_consul_agents_drops_no_broadcast() -> None:
+    queue = run_start("model", "nodes: 66000, product: consul").queues.broadcasts
+    assert (queue.peak, queue.dropped) == (66_001, 0)

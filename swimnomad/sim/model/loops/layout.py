@@ -449,7 +449,8 @@ class Settings(Struct):
     gossip_to_the_dead_time: float
     push_pull_interval: float
     tcp_timeout: float
-    broadcasts_max: int
+    capacities: Annotated[list[int], 3]
+    """The number of messages that each queue can hold."""
     broadcast_timeout: float
     leave_propagate_delay: float
     reap_interval: float

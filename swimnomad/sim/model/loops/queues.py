@@ -87,8 +87,8 @@ def note_growth(pool: Pool, member: int, queue: int) -> None:
         state.with_news += 1
         if state.with_news == 1:
             wake_ticker(pool, GOSSIP_TICKER)
-    if depth_of(its, queue) > settings.broadcasts_max:
-        trim(pool, member, queue, settings.broadcasts_max)
+    if depth_of(its, queue) > settings.capacities[queue]:
+        trim(pool, member, queue, settings.capacities[queue])
     depth = depth_of(its, queue)
     if depth > state.queues[queue].reported:
         state.queues[queue].reported = depth

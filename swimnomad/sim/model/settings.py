@@ -15,6 +15,7 @@ from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.suspicion import Suspicion, confirmations_needed
 from swimnomad.protocol.wire.compound import HEADER_BYTES, PART_OVERHEAD_BYTES
+from swimnomad.protocol.wire.frames import StreamSettings
 from swimnomad.sim.model.loops.layout import BROADCASTS, GOSSIP_TICKER, PROBE_TICKER, Settings
 from swimnomad.sim.model.loops.news import COUNTED_BITS
 from swimnomad.sim.model.loops.prefetching import PREFETCH_MEMBERS_MIN
@@ -42,6 +43,8 @@ class MessageSizes(NamedTuple):
     encryption_overhead: int = 0
     record: float = 137.0
     """Size of one member's entry in a push/pull."""
+    plain_record: float = 137.0
+    """The same before compression."""
     ack_payload: int = 0
     """Bytes to add for each ping that is answered over UDP."""
 
@@ -91,11 +94,23 @@ def _store_sizes(settings: Settings, swim: SwimConfig, sizes: MessageSizes) -> N
     settings.ping_bytes, settings.indirect_ping_bytes = sizes.ping, sizes.indirect_ping
     settings.ack_bytes, settings.direct_ack_bytes = sizes.ack, sizes.ack + sizes.ack_payload
     settings.record_bytes = sizes.record
+    settings.records_max = _records_max(swim, sizes)
     settings.compression_overhead = sizes.compression_overhead
     for kind, size in enumerate(sizes.gossip):
         settings.message_bytes[kind] = size + PART_OVERHEAD_BYTES
         packed = size + PART_OVERHEAD_BYTES if sizes.packed is None else sizes.packed[kind]
         settings.packed_bytes[kind] = packed
+
+
+def _records_max(swim: SwimConfig, sizes: MessageSizes) -> int:
+    """Return the number of members above which a `StreamReader` refuses a state."""
+    limits = StreamSettings()
+    records = [swim.nodes_max, limits.total_bytes_max / sizes.plain_record]
+    if swim.compression:
+        records.append(swim.decompressed_bytes_max / sizes.plain_record)
+    if sizes.encryption_overhead:
+        records.append(limits.encrypted_bytes_max / sizes.record)
+    return int(min(records))
 
 
 def _store_rules(tables: Tables, swim: SwimConfig) -> None:

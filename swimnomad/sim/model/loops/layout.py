@@ -486,6 +486,8 @@ class Settings(Struct):
     ack_bytes: int
     direct_ack_bytes: int
     record_bytes: float
+    records_max: int
+    """The size of the largest table that a member accepts in a push/pull."""
     message_bytes: Annotated[list[float], MESSAGE_TYPES]
     """The mean size of each type of message in a compound."""
     packed_bytes: Annotated[list[float], MESSAGE_TYPES]

@@ -59,18 +59,25 @@ PERIODIC, REJOINS, JOINS_SEED = range(3)
 
 @loop
 def dial(pool: Pool, caller: int, peer: int, purpose: int) -> float:
-    """Start a push/pull, and return the time at which it succeeds or fails."""
+    """Start a push/pull, and return the time at which it succeeds or fails.
+
+    A request that is too large gets no reply. A reply that is too large is discarded, although its
+    sender has merged the request.
+    """
     state, settings, life = pool.state, pool.settings, pool.peers[peer].life
     request = request_arrival(pool, state.now, caller, peer)
     response = response_arrival(pool, request, peer, caller)
     deadline = state.now + settings.tcp_timeout
-    is_answered = life == RUNNING and response < deadline
-    records = pool.members[caller].known + pool.members[peer].known * is_answered
+    pushed, pulled = pool.members[caller].known, pool.members[peer].known
+    is_accepted = pushed <= settings.records_max
+    has_reply = is_accepted and life == RUNNING and response < deadline
     state.streams += 1
     if life != STOPPED and request < deadline:
-        state.bytes += records * settings.record_bytes
-        event = schedule(pool, request, PUSH_PULL, peer)
-        event.sender, event.value, event.target = caller, purpose, is_answered
+        state.bytes += (pushed + pulled * has_reply) * settings.record_bytes
+        if is_accepted:
+            event = schedule(pool, request, PUSH_PULL, peer)
+            is_answered = has_reply and pulled <= settings.records_max
+            event.sender, event.value, event.target = caller, purpose, is_answered
     return deadline if life == PAUSED else min(response, deadline)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from swimnomad.scenario.files import model_vocabulary
 from tests.sim.model.differences import run_on
 
 BOTH = pytest.mark.parametrize("on", ["sim", "model"])
@@ -14,6 +15,10 @@ steps:
   - {{at: 1s, event: {{name: deploy, target: node-1}}}}
 duration: 5s
 """
+WHO_LISTS_WHOM = (
+    "{status: {of: new, as: alive}, at: 3s},"
+    " {status: {of: node-1, as: alive, seen-by: new}, at: 3s}"
+)
 
 
 def run_start(on, cluster, expect=""):
@@ -43,3 +48,21 @@ def test_only_the_safe_rules_limit_the_queue_of_a_new_node(on, compat, peak) -> 
 def test_new_node_among_66000_consul_agents_drops_no_broadcast() -> None:
     queue = run_start("model", "nodes: 66000, product: consul").queues.broadcasts
     assert (queue.peak, queue.dropped) == (66_001, 0)
+
+
+@BOTH
+@pytest.mark.parametrize(("nodes", "outcome"), [(12, "passed"), (16, "failed")])
+def test_new_node_discards_a_state_above_the_limit(on, nodes, outcome, monkeypatch) -> None:
+    settings = (*model_vocabulary.SETTINGS, "decompressed_bytes_max")
+    monkeypatch.setattr(model_vocabulary, "SETTINGS", settings)
+    # No push/pull can repair what gossip misses, so it is repeated more often.
+    cluster = f"nodes: {nodes}, overrides: {{decompressed_bytes_max: 4000, retransmit_mult: 12}}"
+    result = run_start(on, cluster, WHO_LISTS_WHOM)
+    assert [check.outcome for check in result.checks] == ["passed", outcome]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("nodes", "outcome"), [(180_000, "passed"), (200_000, "failed")])
+def test_join_fails_above_40_mib_of_consul_agents(nodes, outcome) -> None:
+    result = run_start("model", f"nodes: {nodes}, product: consul", WHO_LISTS_WHOM)
+    assert [check.outcome for check in result.checks] == ["passed", outcome]

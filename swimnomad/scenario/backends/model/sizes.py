@@ -16,6 +16,7 @@ from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.compound import PART_OVERHEAD_BYTES, make_compound
 from swimnomad.protocol.wire.compression import wrap_if_shorter
 from swimnomad.protocol.wire.encryption import OVERHEAD_BYTES
+from swimnomad.protocol.wire.frames import encode_stream
 from swimnomad.protocol.wire.messages import Ack, Alive, IndirectPing, Ping, Suspect
 from swimnomad.protocol.wire.serf_bodies import JoinIntent, LeaveIntent
 from swimnomad.protocol.wire.serf_messages import encode_serf
@@ -58,7 +59,7 @@ def message_sizes(scenario: Scenario, *, is_compressed: bool) -> MessageSizes:
 
 @lru_cache(maxsize=32)
 def _measure(pool: _Pool, samples: NameSamples) -> MessageSizes:
-    entries, state_bytes = _run_sample(pool, samples.members)
+    entries, state_bytes, plain_bytes = _run_sample(pool, samples.members)
     by_region: dict[str, list[NodeEntry]] = {}
     for node, entry in zip(samples.members, entries, strict=True):
         by_region.setdefault(node.region, []).append(entry)
@@ -90,11 +91,15 @@ def _measure(pool: _Pool, samples: NameSamples) -> MessageSizes:
         packed=tuple(map(_packed_size, messages)) if pool.is_compressed else None,
         compression_overhead=COMPRESSION_OVERHEAD,
         record=state_bytes / len(entries),
+        plain_record=plain_bytes / len(entries),
     )
 
 
-def _run_sample(pool: _Pool, nodes: Sequence[Node]) -> tuple[list[NodeEntry], int]:
-    """Return the nodes' own entries in a converged pool, and the bytes of its first push/pull."""
+def _run_sample(pool: _Pool, nodes: Sequence[Node]) -> tuple[list[NodeEntry], int, int]:
+    """Return the nodes' own entries in a converged pool, and the bytes of its first push/pull.
+
+    The first size is that on the wire, and the second is that before compression.
+    """
     sample = ScenarioCluster(
         regions={
             region: tuple(node.name for node in nodes if node.region == region)
@@ -112,8 +117,9 @@ def _run_sample(pool: _Pool, nodes: Sequence[Node]) -> tuple[list[NodeEntry], in
     while not (state_bytes := max(host.traffic.stream_bytes_sent for host in hosts)):
         backend.world.schedule.step()
     entries = [gossip_node(host.core).own for host in hosts]
+    state = gossip_node(hosts[0].core).exchanger.local_state(is_join=False)
     run_to_end(backend.close())
-    return entries, state_bytes
+    return entries, state_bytes, len(encode_stream(state))
 
 
 def _alive(name: str, like: NodeEntry) -> bytes:

@@ -5,8 +5,11 @@ Every limit and timeout is computed by the protocol core's own functions.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import math
+from collections.abc import Iterator, Sequence
 from functools import cache, lru_cache, partial
+from itertools import groupby
+from statistics import fmean
 from typing import Literal, NamedTuple
 
 from swimnomad.protocol.serf.config import SerfConfig
@@ -16,7 +19,14 @@ from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.suspicion import Suspicion, confirmations_needed
 from swimnomad.protocol.wire.compound import HEADER_BYTES, PART_OVERHEAD_BYTES
 from swimnomad.protocol.wire.frames import StreamSettings
-from swimnomad.sim.model.loops.layout import BROADCASTS, GOSSIP_TICKER, PROBE_TICKER, Settings
+from swimnomad.sim.model.loops.layout import (
+    ALIVE_MESSAGE,
+    BROADCASTS,
+    GOSSIP_TICKER,
+    PROBE_TICKER,
+    SIZE_CLASSES_MAX,
+    Settings,
+)
 from swimnomad.sim.model.loops.news import COUNTED_BITS
 from swimnomad.sim.model.loops.prefetching import PREFETCH_MEMBERS_MIN
 from swimnomad.sim.model.tables import Tables
@@ -37,8 +47,10 @@ class MessageSizes(NamedTuple):
     indirect_ping: int = 104
     gossip: tuple[float, ...] = (131, 47, 36, 29)
     """The mean sizes of an alive message, a suspect or dead message, a leave and a join intent."""
+    roster: tuple[int, ...] = ()
+    """The sizes of the alive messages of a sample of all members; empty if they have the mean."""
     packed: tuple[float, ...] | None = None
-    """What each further one of those adds to a compressed packet; None without compression."""
+    """What each further message of a type adds to a compressed packet; None without compression."""
     compression_overhead: int = 0
     encryption_overhead: int = 0
     record: float = 137.0
@@ -46,7 +58,7 @@ class MessageSizes(NamedTuple):
     plain_record: float = 137.0
     """The same before compression."""
     ack_payload: int = 0
-    """Bytes to add for each ping that is answered over UDP."""
+    """Bytes to add for each ping that is answered over UDP. As on `sim`, they take no space."""
 
 
 class JoinRules(NamedTuple):
@@ -85,6 +97,7 @@ def store_settings(
     tickers[GOSSIP_TICKER].interval = swim.gossip_interval if swim.gossip_nodes else 0.0
     tickers[PROBE_TICKER].interval = swim.probe_interval
     _store_sizes(settings, swim, sizes)
+    _store_size_classes(tables, sizes.roster or [round(sizes.gossip[ALIVE_MESSAGE])])
     _store_rules(tables, swim)
 
 
@@ -92,14 +105,30 @@ def _store_sizes(settings: Settings, swim: SwimConfig, sizes: MessageSizes) -> N
     settings.packet_overhead = sizes.encryption_overhead
     settings.packet_space = swim.packet_bytes_max - HEADER_BYTES - sizes.encryption_overhead
     settings.ping_bytes, settings.indirect_ping_bytes = sizes.ping, sizes.indirect_ping
-    settings.ack_bytes, settings.direct_ack_bytes = sizes.ack, sizes.ack + sizes.ack_payload
+    settings.ack_bytes, settings.ack_payload = sizes.ack, sizes.ack_payload
     settings.record_bytes = sizes.record
     settings.records_max = _records_max(swim, sizes)
     settings.compression_overhead = sizes.compression_overhead
     for kind, size in enumerate(sizes.gossip):
         settings.message_bytes[kind] = size + PART_OVERHEAD_BYTES
-        packed = size + PART_OVERHEAD_BYTES if sizes.packed is None else sizes.packed[kind]
-        settings.packed_bytes[kind] = packed
+        if sizes.packed is not None:
+            settings.savings[kind] = 1 - sizes.packed[kind] / settings.message_bytes[kind]
+
+
+def _store_size_classes(tables: Tables, sizes: Sequence[int]) -> None:
+    """Sort alive messages by size. If there are too many sizes, each class has a range of them."""
+    settings, longest = tables.pool.settings, max(sizes)
+    width = math.ceil((longest - min(sizes) + 1) / SIZE_CLASSES_MAX)
+    if len(set(sizes)) <= SIZE_CLASSES_MAX:
+        width = 1
+    groups = groupby(sorted(sizes, reverse=True), lambda size: (longest - size) // width)
+    classes, counted = [list(group) for _, group in groups], 0
+    for stored, its_sizes in zip(settings.size_classes, classes, strict=False):
+        counted += len(its_sizes)
+        stored.size = round(fmean(its_sizes)) + PART_OVERHEAD_BYTES
+        stored.cumulative = counted / len(sizes)
+    settings.size_class_count = len(classes)
+    tables.allocate("cohorts", settings.capacity * len(classes))
 
 
 def _records_max(swim: SwimConfig, sizes: MessageSizes) -> int:

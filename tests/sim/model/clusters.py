@@ -11,9 +11,9 @@ from swimnomad.sim.model.loops.views import rank_of
 from swimnomad.sim.model.network import LOCAL_LINK, ModelFault
 
 
-def cluster_of(count=50, seed=1, *, paths=LOCAL_LINK, capacity=0, tcp=None, **settings):
+def cluster_of(count=50, seed=1, *, paths=LOCAL_LINK, capacity=0, tcp=None, sizes=None, **settings):
     config = serf_settings({"reconnect_interval": 0.0, **settings}, SerfConfig(SwimConfig("any")))
-    return ModelCluster(count, config, seed, paths=paths, capacity=capacity, tcp=tcp)
+    return ModelCluster(count, config, seed, paths=paths, capacity=capacity, tcp=tcp, sizes=sizes)
 
 
 def block(cluster, count, **more):

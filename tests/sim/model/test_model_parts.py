@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from itertools import cycle
 
 import numpy as np
 import pytest
@@ -11,10 +12,20 @@ from swimnomad.base.faults import Latency
 from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue
 from swimnomad.protocol.swim.members import ClaimDecision, NodeEntry, Rules, judge
 from swimnomad.protocol.wire.messages import Alive, Dead, NodeState, Suspect
-from swimnomad.sim.model.loops import layout, network, news, packets, probes, queues, schedule
+from swimnomad.sim.model.loops import (
+    backlogs,
+    layout,
+    network,
+    news,
+    packets,
+    probes,
+    queues,
+    schedule,
+)
 from swimnomad.sim.model.loops.claims import ALL_COUNTED, broadcast
 from swimnomad.sim.model.loops.views import track
 from swimnomad.sim.model.network import ModelFault, ModelLink, Topology
+from swimnomad.sim.model.settings import MessageSizes
 from tests.sim.model.clusters import cluster_of
 
 
@@ -151,3 +162,26 @@ def test_delay_distributions_match_exact_simulator(latency) -> None:
     wanted = np.quantile([latency.sample(rng) for _ in range(8000)], shares)
     found = np.quantile([network.packet_arrival(pool, 0.0, 0, 1) for _ in range(8000)], shares)
     assert found == pytest.approx(wanted, rel=0.06)
+
+
+@pytest.mark.parametrize("sizes", [(198,), (198,) * 12 + (197,) * 9 + (196,), (400, 90, 90, 250)])
+def test_backlog_leaves_as_much_space_in_each_packet_as_the_real_queue(sizes) -> None:
+    roster, real = sizes * 3, TransmitLimitedQueue(4, 999)
+    pool = cluster_of(30, sizes=MessageSizes(roster=roster)).tables.pool
+    backlogs.fill_backlog(pool, 0, len(roster), 0)
+    queues.note_growth(pool, 0, layout.BROADCASTS)
+    for size in roster:
+        real.queue(bytes(size))
+    for space in cycle([1398, 1398, 1311]):
+        if not real:
+            break
+        expected = sum(len(message) + 2 for message in real.fetch(2, space, 30))
+        assert packets.fill_packet(pool, 0, space) == expected
+        packets.count_transmissions(pool, 0, 1)
+        assert pool.members[0].backlog.depth == len(real)
+
+
+def test_many_sizes_of_alive_messages_share_classes() -> None:
+    settings = cluster_of(2, sizes=MessageSizes(roster=(*range(100, 124),))).tables.pool.settings
+    classes = [(one.size - 2, one.cumulative) for one in settings.size_classes]
+    assert classes == [(122 - 3 * number, (number + 1) / 8) for number in range(8)]

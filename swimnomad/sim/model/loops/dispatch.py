@@ -154,7 +154,7 @@ def is_open_round(pool: Pool, event: Event) -> bool:
 def handle_input(pool: Pool, event: Event) -> None:
     """Handle a packet of the failure detector, or a push/pull."""
     if event.kind == PING:
-        probes.reply(pool, event, ACK, pool.settings.direct_ack_bytes)
+        probes.on_ping(pool, event)
     elif event.kind == INDIRECT_PING:
         probes.relay(pool, event)
     elif event.kind == PUSH_PULL:
@@ -181,7 +181,7 @@ def handle_timer(pool: Pool, event: Event) -> None:
     elif kind == PROBE_DEADLINE and is_open_round(pool, event):
         probes.end_round(pool, member, pool.members[member].round.has_contact)
     elif kind in (RELAY_ACK, RELAY_NACK):
-        probes.reply(pool, event, ACK if kind == RELAY_ACK else NACK, pool.settings.ack_bytes)
+        probes.reply(pool, event, ACK if kind == RELAY_ACK else NACK)
     elif kind == JOIN_STEP:
         lifecycle.continue_join(pool, member, event.value)
     elif kind == LEAVE_STEP:

@@ -70,6 +70,7 @@ NO_SNAPSHOT, CLOCK_ONLY, FULL_SNAPSHOT = range(3)
 SEEDS_MAX = 3
 SAMPLES_AHEAD = 32
 FLIGHTS = 8
+SIZE_CLASSES_MAX = 8
 
 # The types of row in the log.
 STATUS_CHANGED, ACCUSED, REFUTED, DELIVERED, DEPTH_SEEN, HEALTH_CHANGED = range(6)
@@ -219,17 +220,41 @@ class Flight(Struct):
 
 
 @struct
-class Backlog(Struct):
-    """The alive messages about settled members, which a new member has queued when it joined.
+class SizeClass(Struct):
+    """The members whose alive messages have about one size."""
 
-    They are stale to every receiver, so only their number matters.
-    """
+    size: int
+    """The bytes of such a message in a compound."""
+    cumulative: float
+    """The fraction of the members whose messages are at least this long."""
+
+
+@struct
+class Cohort(Struct):
+    """The messages of one `SizeClass` in a `Backlog`, which are sent in turn."""
 
     depth: Int32
-    """The number that are still queued. While it is 0, the other fields mean nothing."""
+    """The number that are still queued."""
     count: Int32
     sent: Int32
     """The transmissions of all of them so far."""
+
+
+@struct
+class BacklogPart(Struct):
+    """The messages from a `Backlog` in the packet that is being sent."""
+
+    count: int
+    bytes: int
+    counts: Annotated[list[int], SIZE_CLASSES_MAX]
+
+
+@struct
+class Backlog(Struct):
+    """A member's queued alive messages about settled members; see `backlogs.py`."""
+
+    depth: Int32
+    """Their number. While it is 0, the place and the member's cohorts mean nothing."""
     place: Int32
     """The place from which the entries in the lane of alive messages are newer."""
 
@@ -296,7 +321,7 @@ class Member(Struct):
     backlog: Backlog
     ignores_old_events: bool
     """Whether it is joining its seeds, and discards the user events that were sent before."""
-    spare: Annotated[list[Int32], 2]
+    spare: Annotated[list[Int32], 4]
     event_floor: Int32
     """The Lamport time before which it ignores user events."""
     newest_event: Int32
@@ -484,15 +509,18 @@ class Settings(Struct):
     ping_bytes: int
     indirect_ping_bytes: int
     ack_bytes: int
-    direct_ack_bytes: int
+    ack_payload: int
     record_bytes: float
     records_max: int
     """The size of the largest table that a member accepts in a push/pull."""
     message_bytes: Annotated[list[float], MESSAGE_TYPES]
     """The mean size of each type of message in a compound."""
-    packed_bytes: Annotated[list[float], MESSAGE_TYPES]
-    """What each further message of a type adds to a compressed packet."""
+    savings: Annotated[list[float], MESSAGE_TYPES]
+    """The fraction of each further message of a type that compression saves."""
     compression_overhead: int
+    size_classes: Annotated[list[SizeClass], SIZE_CLASSES_MAX]
+    """From the longest to the shortest."""
+    size_class_count: int
 
 
 @struct
@@ -545,8 +573,7 @@ class State(Struct):
     streams: int
     bytes: float
     parts: Annotated[list[Part], MESSAGE_TYPES]
-    backlog_taken: int
-    """The number of messages from a `Backlog` in the packet that is being sent."""
+    backlog_part: BacklogPart
     flights: Annotated[list[Flight], FLIGHTS]
     """A ring buffer, from `flights_start` to before `flights_end`."""
     flights_start: int
@@ -576,6 +603,7 @@ class Pool(Struct):
     more_counted: list[Int32]
     """The continuation of `View.counted`. It is empty unless suspicions need many confirmations."""
     blocks: list[Block]
+    cohorts: list[Cohort]
     entries: Annotated[list[list[Entry]], MESSAGE_TYPES]
     runs: Annotated[list[list[Run]], MESSAGE_TYPES]
     sent: Annotated[list[list[Entry]], MESSAGE_TYPES]

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from swimnomad.sim.model.loops.backlogs import requeue_backlog
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ALIVE_MESSAGE,
@@ -26,7 +27,6 @@ from swimnomad.sim.model.loops.prefetching import prefetch_selection
 from swimnomad.sim.model.loops.queues import (
     note_if_empty,
     requeue,
-    requeue_backlog,
     take_messages,
     take_user_events,
 )
@@ -64,9 +64,12 @@ def compressed_size(pool: Pool, size: int) -> float:
     """Estimate the size of the packet, which is `size` if uncompressed."""
     state, settings, saved = pool.state, pool.settings, 0.0
     for kind in range(USER_EVENT):
-        count = state.parts[kind].count + (state.backlog_taken if kind == ALIVE_MESSAGE else 0)
+        count = state.parts[kind].count
+        plain = count * state.parts[kind].size
+        if kind == ALIVE_MESSAGE:
+            count, plain = count + state.backlog_part.count, plain + state.backlog_part.bytes
         if count > 1:
-            saved += (count - 1) * (settings.message_bytes[kind] - settings.packed_bytes[kind])
+            saved += plain * (count - 1) / count * settings.savings[kind]
     return size - max(saved - settings.compression_overhead, 0.0)
 
 
@@ -89,7 +92,7 @@ def retransmit_limit(pool: Pool, sender: int, kind: int) -> int:
 @loop
 def count_transmissions(pool: Pool, sender: int, packets: int) -> None:
     """Count the messages of the packet as sent this many times, and empty the packet."""
-    if pool.state.backlog_taken:
+    if pool.state.backlog_part.count:
         requeue_backlog(pool, sender, retransmit_limit(pool, sender, ALIVE_MESSAGE))
         note_if_empty(pool, sender, BROADCASTS)
     for kind in range(MESSAGE_TYPES):

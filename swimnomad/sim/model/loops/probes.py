@@ -115,7 +115,7 @@ def on_probe_tick(pool: Pool, member: int) -> None:
         return
     if is_idle_round(pool, member, target):
         count_packet(pool, pool.settings.ping_bytes)
-        count_packet(pool, pool.settings.direct_ack_bytes)
+        count_packet(pool, pool.settings.ack_bytes + pool.settings.ack_payload)
     else:
         start_round(pool, member, target)
 
@@ -167,7 +167,8 @@ def answer_ping(
     """
     life = pool.peers[target].life
     if arrival < limit and life == RUNNING:
-        return send_piggybacked(pool, arrival, target, sender, pool.settings.direct_ack_bytes)
+        pool.state.bytes += pool.settings.ack_payload
+        return send_piggybacked(pool, arrival, target, sender, pool.settings.ack_bytes)
     if arrival < NEVER and life != STOPPED:
         event = schedule(pool, arrival, PING, target)
         event.sender, event.value = sender, sequence
@@ -175,8 +176,16 @@ def answer_ping(
 
 
 @loop
-def reply(pool: Pool, event: Event, kind: int, size: int) -> None:
+def on_ping(pool: Pool, event: Event) -> None:
+    """Answer a ping that was late, or that has waited for its target to resume."""
+    pool.state.bytes += pool.settings.ack_payload
+    reply(pool, event, ACK)
+
+
+@loop
+def reply(pool: Pool, event: Event, kind: int) -> None:
     """Send an ack or a nack to the sender of a ping."""
+    size = pool.settings.ack_bytes
     arrival = send_piggybacked(pool, pool.state.now, event.member, event.sender, size)
     if arrival < NEVER and event.value != NO_ROUND:
         schedule(pool, arrival, kind, event.sender).value = event.value

@@ -6,6 +6,7 @@ tables are counted. Both sides merge when the request arrives.
 
 from __future__ import annotations
 
+from swimnomad.sim.model.loops.backlogs import fill_backlog
 from swimnomad.sim.model.loops.claims import HEARSAY, accuser_number, apply_claim
 from swimnomad.sim.model.loops.layout import (
     ALIVE,
@@ -208,13 +209,12 @@ def share_roster(pool: Pool, sender: int, member: int) -> None:
     its = pool.members[member]
     if its.has_roster or not pool.members[sender].has_roster:
         return
-    its.has_roster, backlog = True, its.backlog
+    its.has_roster = True
     for other in range(pool.state.count):
         if pool.peers[other].slot == NO_SLOT and pool.peers[other].life != STOPPED:
             count_status(pool, member, other, NOT_LISTED, LISTED_ALIVE, 0)
     count = pool.state.settled_live
     its.known += count
-    backlog.count, backlog.depth, backlog.sent = count, count, 0
-    backlog.place = its.lanes[ALIVE_MESSAGE].end
+    fill_backlog(pool, member, count, its.lanes[ALIVE_MESSAGE].end)
     if count:
         note_growth(pool, member, BROADCASTS)

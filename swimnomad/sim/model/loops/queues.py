@@ -1,12 +1,20 @@
 """The transmit-limited queues, with the rules of `protocol/swim/broadcasts.py`.
 
-A queue sends the least transmitted messages first, then the longer ones, then the newer ones. All
-messages of one type have the same length, so each type has its own lane, and a queue merges two of
-them.
+A queue sends the least transmitted messages first, then the longer ones, then the newer ones. The
+messages of one type count as equally long, so each type has its own lane, and a queue merges two of
+them. The broadcasts also include a member's `Backlog`.
 """
 
 from __future__ import annotations
 
+from swimnomad.sim.model.loops.backlogs import (
+    NO_CLASS,
+    add_to_backlog,
+    cohort_transmits,
+    next_size_class,
+    take_from_backlog,
+    trim_backlog,
+)
 from swimnomad.sim.model.loops.lanes import append, entry_at, insert_run, last_run, run_at, take_run
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
@@ -24,7 +32,6 @@ from swimnomad.sim.model.loops.layout import (
     SENDING_DEAD,
     SENDING_INTENT,
     USER_EVENT,
-    Backlog,
     Member,
     Pool,
 )
@@ -142,9 +149,7 @@ def trim(pool: Pool, member: int, queue: int, keep: int) -> None:
     excess = max(depth_of(its, queue) - keep, 0)
     pool.state.queues[queue].dropped += excess
     if queue == BROADCASTS and its.backlog.depth > 0:
-        backlog, dropped = its.backlog, min(excess, its.backlog.depth)
-        excess, backlog.depth = excess - dropped, backlog.depth - dropped
-        forget_finished(backlog)
+        excess = trim_backlog(pool, member, excess)
     for _ in range(excess):
         is_longer = transmits_of_last(pool, member, longer) > transmits_of_last(
             pool, member, shorter
@@ -164,21 +169,13 @@ def next_transmits(pool: Pool, member: int, kind: int, space: int) -> int:
 
 
 @loop
-def next_backlog_transmits(pool: Pool, member: int, space: int) -> int:
-    """Like `next_transmits`, for the alive messages in a member's `Backlog`."""
-    state, backlog = pool.state, pool.members[member].backlog
-    if state.backlog_taken == backlog.depth or state.parts[ALIVE_MESSAGE].size > space:
-        return LAST
-    return (backlog.sent + state.backlog_taken) // backlog.count
-
-
-@loop
 def take_messages(pool: Pool, member: int, queue: int, space: int) -> int:
     """Put the broadcasts or the intents that fit into the packet. Return the space that is left."""
     longer, shorter = 2 * queue, 2 * queue + 1
     while True:
         of_longer = next_transmits(pool, member, longer, space)
-        of_backlog = next_backlog_transmits(pool, member, space) if queue == BROADCASTS else LAST
+        size_class = next_size_class(pool, member, space) if queue == BROADCASTS else NO_CLASS
+        of_backlog = LAST if size_class == NO_CLASS else cohort_transmits(pool, member, size_class)
         of_shorter = next_transmits(pool, member, shorter, space)
         if of_shorter < min(of_longer, of_backlog):
             space = take_run(pool, member, shorter, 0, space)
@@ -189,8 +186,7 @@ def take_messages(pool: Pool, member: int, queue: int, space: int) -> int:
         elif of_longer == of_backlog and is_newer_than_backlog(pool, member):
             space = take_run(pool, member, longer, pool.members[member].backlog.place, space)
         else:
-            pool.state.backlog_taken += 1
-            space -= pool.state.parts[ALIVE_MESSAGE].size
+            space -= take_from_backlog(pool, size_class)
 
 
 @loop
@@ -230,32 +226,12 @@ def requeue(pool: Pool, member: int, kind: int, transmissions: int, limit: int) 
 
 
 @loop
-def requeue_backlog(pool: Pool, member: int, limit: int) -> None:
-    """Like `requeue`, for one transmission of the packet's messages from a `Backlog`."""
-    backlog = pool.members[member].backlog
-    backlog.sent += pool.state.backlog_taken
-    backlog.depth = max(min(backlog.count, backlog.count * limit - backlog.sent), 0)
-    pool.state.backlog_taken = 0
-
-
-@loop
 def move_to_backlog(pool: Pool, member: int, slot: int) -> None:
     """Move a member's alive message about a subject that has just settled to its `Backlog`."""
-    its, place, level = pool.members[member], cell_of(pool, member, slot).place, 0
-    run, backlog = run_at(pool, member, ALIVE_MESSAGE, 0), its.backlog
+    place, level = cell_of(pool, member, slot).place, 0
+    run = run_at(pool, member, ALIVE_MESSAGE, 0)
     while not run.start <= place < run.end:
         level += 1
         run = run_at(pool, member, ALIVE_MESSAGE, level)
     remove(pool, member, ALIVE_MESSAGE, place, slot)
-    if backlog.depth == 0:
-        backlog.count = backlog.sent = backlog.place = 0
-    forget_finished(backlog)
-    backlog.count = backlog.depth = backlog.depth + 1
-    backlog.sent += run.transmits
-
-
-@loop
-def forget_finished(backlog: Backlog) -> None:
-    """Reduce the totals of a `Backlog` to those of the messages that are still queued."""
-    if backlog.depth < backlog.count:
-        backlog.sent, backlog.count = backlog.sent // backlog.count * backlog.depth, backlog.depth
+    add_to_backlog(pool, member, run.transmits)

@@ -66,3 +66,13 @@ def test_new_node_discards_a_state_above_the_limit(on, nodes, outcome, monkeypat
 def test_join_fails_above_40_mib_of_consul_agents(nodes, outcome) -> None:
     result = run_start("model", f"nodes: {nodes}, product: consul", WHO_LISTS_WHOM)
     assert [check.outcome for check in result.checks] == ["passed", outcome]
+
+
+@pytest.mark.slow
+def test_join_intents_wait_behind_the_alive_messages_as_long_as_on_sim() -> None:
+    # One byte of a name decides whether a seventh alive message takes the intents' space.
+    text = "cluster: {nodes: 200, product: consul, start: converged}\nsteps: [start: 20]"
+    exact, modelled = (
+        run_on(on, f"{text}\nduration: 20s", 1).queues.intents.drained_s for on in ("sim", "model")
+    )
+    assert modelled == pytest.approx(exact, rel=0.15)

@@ -135,19 +135,11 @@ def test_storm_size_is_known_before_the_run(steps, nodes, in_flux):
     assert (storm.nodes, storm.in_flux) == (nodes, in_flux)
 
 
-# See "Where the model differs" in docs/explanation/scale.md: all names are equally long.
-DOCUMENTED_DIFFERENCES = {
-    storm: {"intents: drained (s)"}
-    for storm in ("start", "restart", "replace", "kill for 25 s", "background")
-} | {"churn": {"intents: drained (s)", "intents: peak"}}
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("case", [one for one in storms.CASES if one.members == 200], ids=str)
 def test_model_agrees_with_the_stored_runs_of_the_simulator(case):
     rows = storms.rows_of(case, storms.read_stored()[case.key], seeds=8)
-    differences = {row.figure for row in rows if not row.agreement}
-    assert differences <= DOCUMENTED_DIFFERENCES.get(case.storm, set())
+    assert [row for row in rows if not row.agreement] == []
 
 
 @pytest.mark.slow

@@ -88,6 +88,7 @@ def _measure(pool: _Pool, samples: NameSamples) -> MessageSizes:
         ack=len(encode(Ack(1))),
         indirect_ping=round(fmean(len(_indirect_ping(*pair)) for pair in pairs)),
         gossip=tuple(fmean(map(len, its)) for its in messages),
+        roster=tuple(len(_alive(entry.name, entry)) for entry in entries),
         packed=tuple(map(_packed_size, messages)) if pool.is_compressed else None,
         compression_overhead=COMPRESSION_OVERHEAD,
         record=state_bytes / len(entries),

@@ -71,6 +71,8 @@ class ModelFault:
     """Fraction of lost packets. A TCP segment is retransmitted, so it is delayed instead."""
     latency: Latency | None = None
     is_blocked: bool = False
+    is_cut: bool = False
+    """Whether it excuses failure events, as a partition does. A stall or loss does not."""
     is_held: bool = False
     """Whether datagrams are held until the fault ends; TCP is blocked meanwhile."""
 
@@ -135,6 +137,7 @@ class ModelNetwork:
             its_sides[fault.receivers] |= layout.RECEIVES
             stored.until, stored.loss, stored.is_mutual = fault.until, fault.loss, fault.is_mutual
             stored.is_blocked, stored.is_held = fault.is_blocked, fault.is_held
+            stored.is_cut = fault.is_cut
             stored.applies_to[layout.UDP] = fault.transport != "tcp"
             stored.applies_to[layout.TCP] = fault.transport != "udp"
             self._store(fault.latency or Latency(), stored.delay)

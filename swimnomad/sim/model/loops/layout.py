@@ -73,7 +73,7 @@ FLIGHTS = 8
 SIZE_CLASSES_MAX = 8
 
 # The types of row in the log.
-STATUS_CHANGED, ACCUSED, REFUTED, DELIVERED, DEPTH_SEEN, HEALTH_CHANGED = range(6)
+STATUS_CHANGED, ACCUSED, REFUTED, DELIVERED, DEPTH_SEEN, HEALTH_CHANGED, ACCUSED_AGAIN = range(7)
 
 
 @struct
@@ -137,11 +137,15 @@ class Subject(Struct):
     uses: Int32
     """The messages about it that are in flight or queued, except for queued alive messages."""
     accusers: Int32
+    accused: Int32
+    """The highest rank with which its current process has been accused."""
     ltime: Int32
     """The Lamport time of a user event."""
     size: Int32
     """The size of a user event in bytes; 0 for a member."""
     is_used: bool
+    has_only_cut_accusers: bool
+    """Whether all suspicions at the rank `accused` started behind a link that was cut."""
 
 
 @struct
@@ -272,6 +276,8 @@ class Round(Struct):
     nacks: Int8
     has_contact: bool
     """Whether the TCP ping is answered in time."""
+    is_cut: bool
+    """Whether the link to the target was cut at the start of the round."""
 
 
 @struct
@@ -442,6 +448,7 @@ class Fault(Struct):
     applies_to: Annotated[list[bool], 2]
     is_mutual: bool
     is_blocked: bool
+    is_cut: bool
     is_held: bool
 
 

@@ -70,6 +70,7 @@ def start(pool: Pool, member: int, snapshot: int) -> None:
         clear_slot(pool, member, other)
         pool.subjects[other].listed[NOT_LISTED] += 1
     view_of(pool, member, slot).rank, pool.subjects[slot].first_gone = FIRST_RANK, NEVER
+    pool.subjects[slot].accused = 0
     set_status(pool, member, slot, LISTED_ALIVE)
     broadcast(pool, member, slot, FIRST_RANK, HEARSAY)
     shuffle(pool, member)

@@ -99,6 +99,26 @@ def is_hit(
 
 
 @loop
+def is_hit_either_way(
+    pool: Pool, number: int, transport: int, time: float, one: int, other: int
+) -> bool:
+    """Return whether a fault applies to the packets between two members, in either direction."""
+    is_hit_forwards = is_hit(pool, number, transport, time, one, other)
+    return is_hit_forwards or is_hit(pool, number, transport, time, other, one)
+
+
+@loop
+def is_cut(pool: Pool, one: int, other: int) -> bool:
+    """Return whether a partition or a block applies to any traffic between two members."""
+    for number in range(pool.state.fault_count):
+        fault = pool.faults[number]
+        transport = UDP if fault.applies_to[UDP] else TCP
+        if fault.is_cut and is_hit_either_way(pool, number, transport, pool.state.now, one, other):
+            return True
+    return False
+
+
+@loop
 def packet_arrival(pool: Pool, sent: float, sender: int, receiver: int) -> float:
     """Return the arrival time of a packet, or `NEVER` if it is lost."""
     if pool.settings.dial_timeout > 0:
@@ -164,10 +184,8 @@ def connect(pool: Pool, dialled: float, caller: int, callee: int) -> float:
 def is_tcp_blocked(pool: Pool, time: float, one: int, other: int) -> bool:
     """Return whether a fault stops TCP between two members, in either direction."""
     for number in range(pool.state.fault_count):
-        if (pool.faults[number].is_blocked or pool.faults[number].is_held) and (
-            is_hit(pool, number, TCP, time, one, other)
-            or is_hit(pool, number, TCP, time, other, one)
-        ):
+        stops_tcp = pool.faults[number].is_blocked or pool.faults[number].is_held
+        if stops_tcp and is_hit_either_way(pool, number, TCP, time, one, other):
             return True
     return False
 

@@ -12,6 +12,7 @@ from swimnomad.sim.model.loops.claims import accuser_number, apply_claim, change
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ACCUSED,
+    ACCUSED_AGAIN,
     ACK,
     ALIVE,
     DEAD,
@@ -31,7 +32,12 @@ from swimnomad.sim.model.loops.layout import (
     Event,
     Pool,
 )
-from swimnomad.sim.model.loops.network import packet_arrival, request_arrival, response_arrival
+from swimnomad.sim.model.loops.network import (
+    is_cut,
+    packet_arrival,
+    request_arrival,
+    response_arrival,
+)
 from swimnomad.sim.model.loops.news import count_packet, deliver
 from swimnomad.sim.model.loops.packets import send_piggybacked
 from swimnomad.sim.model.loops.schedule import log, random_below, schedule, schedule_timer
@@ -137,6 +143,7 @@ def start_round(pool: Pool, member: int, target: int) -> None:
     round_.sequence += 1
     round_.target, round_.rank, round_.deadline = target, rank_of(pool, member, target), deadline
     its.is_probing, round_.has_contact, round_.helpers, round_.nacks = True, False, 0, 0
+    round_.is_cut = is_cut(pool, member, target)
     if ack < NEVER:
         schedule(pool, ack, ACK, member).value = round_.sequence
     if ack < limit:
@@ -225,6 +232,26 @@ def relay(pool: Pool, request: Event) -> None:
 
 
 @loop
+def log_accusation(pool: Pool, member: int, slot: int, rank: int) -> None:
+    """Log a failed probe.
+
+    The caller traces all suspicions at one incarnation to the first accusation. If a partition has
+    caused that one, it does not explain a suspicion that starts on the subject's own side, which is
+    therefore logged as `ACCUSED_AGAIN`.
+    """
+    its, subject, incarnation = pool.members[member], pool.subjects[slot], rank >> STATE_BITS
+    log(pool, ACCUSED, member, subject.number, incarnation).detail = its.health
+    was_cut = its.round.is_cut or is_cut(pool, member, subject.number)
+    is_independent = not was_cut and view_of(pool, member, slot).rank == rank & ~STATE | ALIVE
+    if rank > subject.accused:
+        subject.accused, subject.has_only_cut_accusers = rank, was_cut
+    elif rank == subject.accused and subject.has_only_cut_accusers and is_independent:
+        subject.has_only_cut_accusers = False
+        log(pool, ACCUSED_AGAIN, member, subject.number, incarnation).detail = its.health
+        pool.state.must_return = True  # It applies only to the rows of later batches.
+
+
+@loop
 def end_round(pool: Pool, member: int, has_succeeded: bool) -> None:
     """End a member's open round. If it has failed, the member suspects the target."""
     its = pool.members[member]
@@ -236,7 +263,7 @@ def end_round(pool: Pool, member: int, has_succeeded: bool) -> None:
         # If all nacks have arrived, the member's own network works.
         change_health(pool, member, round_.helpers - round_.nacks if round_.helpers else 1)
         slot, rank = track(pool, round_.target), round_.rank & ~STATE | SUSPECT
-        log(pool, ACCUSED, member, round_.target, rank >> STATE_BITS).detail = its.health
+        log_accusation(pool, member, slot, rank)
         apply_claim(pool, member, slot, rank, accuser_number(pool, member, slot))
     if its.has_missed_tick:
         on_probe_tick(pool, member)

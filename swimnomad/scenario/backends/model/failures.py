@@ -20,7 +20,7 @@ from swimnomad.scenario.backends.model.marks import NO_EPISODE
 from swimnomad.scenario.backends.model.nodes import NodeArrays
 from swimnomad.scenario.backends.model.tables import SEEN, ArrayTables
 from swimnomad.scenario.facts.failures import FailuresCounted, SuspicionTraced
-from swimnomad.scenario.facts.faults import FaultInjected, FaultRemoved, FaultWidened
+from swimnomad.scenario.facts.faults import Accusation, FaultInjected, FaultRemoved, FaultWidened
 from swimnomad.scenario.facts.lists import ReportSingledOut
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.facts.tables import Report
@@ -129,9 +129,19 @@ class ModelFailures:
             if (known := self._accused.get((subject, incarnation))) is None or known < start:
                 accusation = self._facts.faults.accusation(now, names[accuser], score)
                 if known is None or start <= accusation.since:
-                    self._accused[subject, incarnation] = accusation.since
-                    self._cases.forget(subject)
-                    self._note(SuspicionTraced(names[subject], incarnation, accusation))
+                    self._trace(subject, incarnation, accusation)
+
+    def on_independent_accusations(self, rows: Records) -> None:
+        """Take the failed probes that replace an accusation from across a partition or a block."""
+        for row in rows:
+            now, accuser = float(row["time"]), self._nodes.names[row["observer"]]
+            accusation = self._facts.faults.accusation(now, accuser, int(row["detail"]))
+            self._trace(int(row["subject"]), int(row["value"]), accusation)
+
+    def _trace(self, subject: int, incarnation: int, accusation: Accusation) -> None:
+        self._accused[subject, incarnation] = accusation.since
+        self._cases.forget(subject)
+        self._note(SuspicionTraced(self._nodes.names[subject], incarnation, accusation))
 
     def on_refutations(self, rows: Records) -> None:
         """Take a batch of suspicions that were refuted."""

@@ -41,5 +41,6 @@ class ModelLinks:
             loss=fault.loss,
             latency=fault.latency,
             is_blocked=(rule.tcp_fault or fault).blocked,
+            is_cut=rule.blocks,
             is_held=bool(fault.held),
         )

@@ -82,6 +82,8 @@ class ModelObserver:
             self._failures.on_refutations(by_kind[layout.REFUTED])
         if len(changes.times):
             self._on_changes(changes)
+        if layout.ACCUSED_AGAIN in by_kind:  # Such a row ends its batch.
+            self._failures.on_independent_accusations(by_kind[layout.ACCUSED_AGAIN])
         for event in sorted(self._events(by_kind), key=attrgetter("time")):
             # A report has no chart of each node's health, so the sinks get none.
             (self._stream.note if type(event) is HealthScoreChanged else self._stream.emit)(event)

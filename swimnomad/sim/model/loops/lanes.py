@@ -1,4 +1,4 @@
-"""Stores a member's queued messages of one type, so that no operation depends on their number.
+"""Stores a member's queued messages of one type, so that a packet touches only its own.
 
 A `Lane` holds its entries from the oldest to the newest. Sending them does not move them, and a
 message that is replaced leaves a hole, so a `Cell` can keep the place of its claim.

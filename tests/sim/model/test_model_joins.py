@@ -76,3 +76,10 @@ def test_join_intents_wait_behind_the_alive_messages_as_long_as_on_sim() -> None
         run_on(on, f"{text}\nduration: 20s", 1).queues.intents.drained_s for on in ("sim", "model")
     )
     assert modelled == pytest.approx(exact, rel=0.15)
+
+
+@BOTH
+def test_leave_replaces_the_alive_message_that_a_new_node_has_queued(on) -> None:
+    cluster = "cluster: {nodes: 16, start: converged, overrides: {retransmit_mult: 12}}"
+    steps = "steps: [start: new, {after: 100ms, leave: 'node-1?'}]"
+    assert run_on(on, f"{cluster}\n{steps}\nduration: 5s", 1).queues.broadcasts.peak == 17

@@ -8,7 +8,7 @@ fills a gap with any shorter one. A `Backlog` therefore has a `Cohort` for each 
 from __future__ import annotations
 
 from swimnomad.sim.model.loops.layout import Cohort, Pool
-from swimnomad.sim.model.loops.schedule import random_fraction
+from swimnomad.sim.model.loops.schedule import random_below, random_fraction
 from swimnomad.sim.model.loops.structs import loop
 
 NO_CLASS = -1
@@ -45,6 +45,30 @@ def add_to_backlog(pool: Pool, member: int, transmits: int) -> None:
     cohort.count = cohort.depth = cohort.depth + 1
     cohort.sent += transmits
     pool.members[member].backlog.depth += 1
+
+
+@loop
+def is_in_backlog(pool: Pool, member: int) -> bool:
+    """Decide whether a member's backlog has the message about one of the live, settled members."""
+    depth = pool.members[member].backlog.depth
+    return depth > 0 and random_below(pool, pool.state.settled_live) < depth
+
+
+@loop
+def remove_from_backlog(pool: Pool, member: int) -> None:
+    """Remove a random message, if any is left, because a newer claim replaces it."""
+    backlog, size_class = pool.members[member].backlog, 0
+    if backlog.depth == 0:
+        return
+    position = random_below(pool, backlog.depth)
+    while position >= cohort_of(pool, member, size_class).depth:
+        position -= cohort_of(pool, member, size_class).depth
+        size_class += 1
+    cohort = cohort_of(pool, member, size_class)
+    cohort.sent -= cohort.sent // cohort.count
+    cohort.count -= 1
+    cohort.depth -= 1
+    backlog.depth -= 1
 
 
 @loop

@@ -36,7 +36,7 @@ NOT_RECEIVED, RECEIVED, DISCARDED = range(3)
 # The types of message. Each has its own lane, and two neighbours form one queue.
 ALIVE_MESSAGE, ACCUSATION, LEAVE_INTENT, JOIN_INTENT, USER_EVENT = range(5)
 MESSAGE_TYPES = 5
-NOT_QUEUED = -1
+NOT_QUEUED, IN_BACKLOG = -1, -2
 BROADCASTS, INTENTS, EVENTS = range(3)
 IMPLIED_JOIN = 0
 """The type of an `Intent` whose Lamport time has come from a push/pull."""
@@ -107,7 +107,7 @@ class Cell(Struct):
     """The observer's own accuser number, or 0 if it has not accused the subject."""
     status: Int8
     queued: Int8
-    """The type of the observer's queued claim about the subject, or `NOT_QUEUED`."""
+    """The type of the observer's queued claim about the subject, `NOT_QUEUED` or `IN_BACKLOG`."""
     place: UInt16
     """The place of that claim in its lane."""
 

@@ -12,11 +12,11 @@ from swimnomad.sim.model.loops.lanes import entry_at, run_at
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ALARM,
+    ALIVE_MESSAGE,
     BLOCK_SLOTS,
     GOSSIP_TICKER,
     MESSAGE_TYPES,
     NO_EVENT,
-    NOT_QUEUED,
     PROBE_TICKER,
     SAMPLES_AHEAD,
     SUSPICION_TIMEOUT,
@@ -194,7 +194,7 @@ def prefetch_places(pool: Pool, member: int, kind: int, slot: int) -> None:
     lane, cell = pool.members[member].lanes[kind], cell_of(pool, member, slot)
     prefetch(run_at(pool, member, kind, max(lane.runs - 1, 0)))
     prefetch(entry_at(pool, member, kind, max(lane.end - 1, 0)))
-    if kind <= ACCUSATION and cell.queued != NOT_QUEUED:
+    if kind <= ACCUSATION and cell.queued >= ALIVE_MESSAGE:
         prefetch(entry_at(pool, member, cell.queued, cell.place))
 
 

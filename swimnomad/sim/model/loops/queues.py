@@ -12,6 +12,7 @@ from swimnomad.sim.model.loops.backlogs import (
     add_to_backlog,
     cohort_transmits,
     next_size_class,
+    remove_from_backlog,
     take_from_backlog,
     trim_backlog,
 )
@@ -23,6 +24,7 @@ from swimnomad.sim.model.loops.layout import (
     DEPTH_SEEN,
     EVENTS,
     GOSSIP_TICKER,
+    IN_BACKLOG,
     LEAVE_INTENT,
     LEAVE_STEP,
     NO_SLOT,
@@ -47,7 +49,9 @@ LAST = 1 << 40
 def enqueue(pool: Pool, member: int, kind: int, slot: int, value: int, accuser: int) -> None:
     """Queue a message with a transmit count of zero. A claim replaces any about its subject."""
     cell = cell_of(pool, member, slot)
-    if kind <= ACCUSATION and cell.queued != NOT_QUEUED:
+    if kind <= ACCUSATION and cell.queued == IN_BACKLOG:
+        remove_from_backlog(pool, member)
+    elif kind <= ACCUSATION and cell.queued != NOT_QUEUED:
         remove(pool, member, cell.queued, cell.place, slot)
     place = append(pool, member, kind)
     entry = entry_at(pool, member, kind, place)

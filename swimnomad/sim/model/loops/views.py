@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from swimnomad.sim.model.loops.backlogs import is_in_backlog
 from swimnomad.sim.model.loops.layout import (
     ALIVE,
     BLOCK_SLOTS,
     DEAD,
+    IN_BACKLOG,
     INTENT_BITS,
     JOIN_INTENT,
     LISTED_FAILED,
@@ -164,6 +166,8 @@ def track(pool: Pool, member: int) -> int:
             pool.subjects[slot].listed[cell.status] += 1
             if cell.status >= LISTED_FAILED:
                 note_gone(pool, observer, slot)
+            elif pool.peers[member].life != STOPPED and is_in_backlog(pool, observer):
+                cell.queued = IN_BACKLOG
     pool.peers[member].slot = slot
     pool.state.settled_live -= pool.peers[member].life != STOPPED
     return slot

@@ -36,7 +36,7 @@ class ModelLinks:
             senders,
             receivers,
             is_mutual=rule.direction == "both",
-            until=rule.until if fault.held else math.inf,
+            until=rule.until if rule.is_stall else math.inf,
             transport="both" if rule.tcp_fault else fault.transport,
             loss=fault.loss,
             latency=fault.latency,

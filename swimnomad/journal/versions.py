@@ -24,6 +24,7 @@ LAST_WITH_LATE_JOIN_INTENTS = 4
 LAST_WITH_SENDER_ORDER = 6
 LAST_WITH_ANY_FIRST_ELECTION = 6
 LAST_WITH_CONDITIONAL_VOTES = 7
+LAST_WITH_PRUNED_BROADCASTS = 7
 BEFORE_MARKS = "0.1.0 at commit 08ce260"
 _FORMAT_2 = "0.1.0 at commit c984ef2 or earlier"
 _VERSION_CHARACTERS_MAX = 100
@@ -47,8 +48,15 @@ def writer_of(header: Mapping[str, Any]) -> str:
 
 def restore_rules(core: Core, journal_format: int) -> None:
     """Make a new gossip core follow the rules of the version that wrote this format."""
-    if journal_format > LAST_WITH_SENDER_ORDER:
-        return
+    if journal_format <= LAST_WITH_SENDER_ORDER:
+        _restore_format_6(core, journal_format)
+    core = core.serf if isinstance(core, NomadCore) else core
+    core = core.swim if isinstance(core, SerfNode) else core
+    if isinstance(core, SwimNode) and journal_format <= LAST_WITH_PRUNED_BROADCASTS:
+        core.queue.items_max = core.config.broadcasts_max
+
+
+def _restore_format_6(core: Core, journal_format: int) -> None:
     if isinstance(core, NomadCore):
         core.servers.removes_reaped = False
         core = core.serf

@@ -55,7 +55,6 @@ class TransmitLimitedQueue:
         "_by_name",
         "_bytes",
         "_dropped",
-        "_items_max",
         "_messages",
         "_multiplier",
         "_numbers",
@@ -64,13 +63,14 @@ class TransmitLimitedQueue:
         "_tokens",
         "count",
         "finished",
+        "items_max",
         "mark",
         "on_change",
     )
 
     def __init__(self, multiplier: int, items_max: int) -> None:
         self._multiplier = multiplier
-        self._items_max = items_max
+        self.items_max = items_max
         self._tiers: list[list[int]] = [[]]
         """A sorted list of keys for each transmit count."""
         self._messages: dict[int, bytes] = {}
@@ -125,9 +125,9 @@ class TransmitLimitedQueue:
         insort(self._tiers[0], key)
         self._bytes += length
         self.count += 1
-        if self.count > self._items_max:
-            self._dropped += self.count - self._items_max
-            self.trim(self._items_max)
+        if self.count > self.items_max:
+            self._dropped += self.count - self.items_max
+            self.trim(self.items_max)
         elif self.count > self.mark and self.on_change is not None:
             self.on_change(0)
 

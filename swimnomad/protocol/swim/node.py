@@ -235,7 +235,7 @@ class SwimNode:
 
     @property
     def queue(self) -> TransmitLimitedQueue:
-        """The membership broadcasts. An observer may set only its `mark` and `on_change`."""
+        """The membership broadcasts. Only `mark`, `on_change` and `items_max` may be set."""
         return self._context.queue
 
     @property

@@ -30,13 +30,14 @@ OVERRIDES = {
     "reconnect_timeout": ["20s"],
     "tombstone_timeout": ["20s"],
 }
+ATTEMPTS_MAX = 200
 
 
 def scenario_text(number, sizes=SIZES):
     """Return the file with this number, which is valid for both simulators."""
     rng = random.Random(number)
     product = rng.choice(["", "", "consul", *(product.name for product in PRODUCTS)])
-    while True:  # Not every product has every step and setting.
+    for _ in range(ATTEMPTS_MAX):  # Not every product has every step and setting.
         text = _as_yaml(_Draft(rng, product, rng.choice(sizes)).document())
         try:
             for on in ("model", "sim"):
@@ -44,6 +45,7 @@ def scenario_text(number, sizes=SIZES):
         except ConfigError:
             continue
         return text
+    return scenario_text(f"{number} again", sizes)  # The product does not have these sizes.
 
 
 def _as_yaml(document):

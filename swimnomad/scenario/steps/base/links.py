@@ -117,21 +117,22 @@ class LinkRule(Value, frozen=True):
             return {(name, "stall"): self.fault for name in targets}
         # An empty host list means all hosts, which avoids a million entries for a thousand nodes.
         peers = None if self.with_all else self.peers
-        outside = list(all_nodes) if peers is None else list(peers)
-        if self.direction != "out":
-            within = dict.fromkeys(targets)
-            outside = [name for name in outside if name not in within]
+        within, among_peers = dict.fromkeys(targets), set(peers or ())
+        outside = [name for name in (all_nodes if peers is None else peers) if name not in within]
         faults: dict[tuple[str, str], LinkFault] = {}
-
-        remote = {"in": peers, "out": peers if self.direction == "out" else outside}
         # The targets share these tuples, or else memory would grow quadratically.
-        shared = {way: tuple(map(host_of, names or ())) for way, names in remote.items()}
+        peer_hosts, outside_hosts = (tuple(map(host_of, names or ())) for names in (peers, outside))
 
         def add(name: str, direction: Direction) -> None:
-            others, hosts = remote[direction], shared[direction]
-            if others and name in others:
-                hosts = tuple(host_of(peer) for peer in others if peer != name)
-            if hosts or others is None:  # An empty list would mean all hosts.
+            is_peer = peers is None or name in among_peers
+            if direction == "out" and self.direction == "both" and is_peer:
+                # The other targets apply the fault to its packets when they receive them.
+                hosts, is_everyone = outside_hosts, False
+            elif peers is not None and is_peer:
+                hosts, is_everyone = tuple(host_of(peer) for peer in peers if peer != name), False
+            else:
+                hosts, is_everyone = peer_hosts, peers is None
+            if hosts or is_everyone:  # An empty list means all hosts.
                 faults[name, direction] = replace(self.fault, hosts=hosts, direction=direction)
                 if self.tcp_fault is not None:
                     tcp_fault = replace(self.tcp_fault, hosts=hosts, direction=direction)

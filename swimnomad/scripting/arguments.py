@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import keyword
 import re
-import warnings
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -48,14 +47,12 @@ class CheckSpec:
     arguments: Mapping[str, object]
 
     def __bool__(self) -> bool:
-        # `assert checks.converged()` always passes, but `check or default` must keep working.
+        # Otherwise `assert checks.converged()` would pass without a cluster.
         check = f"checks.{python_name(self.name)}({'…' if given(self.arguments) else ''})"
-        text = (
-            f"{check} only describes a check, and is always true; to evaluate it, call"
+        raise TypeError(
+            f"{check} only describes a check, and has no truth value; to evaluate it, call"
             f" cluster.expect({check}), and to see whether it was given, compare it with None"
         )
-        warnings.warn(text, stacklevel=2)
-        return True
 
 
 class StepOptions(TypedDict, total=False):

@@ -10,7 +10,7 @@ import operator
 import os
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, cast, get_args
+from typing import TYPE_CHECKING, Any, Literal, Self, Unpack, get_args
 
 import msgspec
 
@@ -35,7 +35,6 @@ from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.events import EventKind, EventRecord
 from swimnomad.scripting.generated.options import ClusterOptions, cluster_section
 from swimnomad.scripting.generated.steps import StepMethods
-from swimnomad.scripting.node_states import NodeStates
 from swimnomad.scripting.opening import (
     UNNAMED_APP,
     attach_to_cluster,
@@ -173,23 +172,12 @@ class Cluster(StepMethods[StepResult]):
     @property
     def nodes(self) -> dict[str, Life]:
         """The true state of each node's process: `running`, `paused`, `killed` or `left`."""
-        return NodeStates(self._driver.read(Playback.lives), self._find_node)
+        return self._driver.read(Playback.lives)
 
     @property
     def leader(self) -> str:
         """The name of the leader, of the first region that has one. Empty if there is none."""
-        # Scripts and subclasses that predate this property may have an attribute of that name.
-        if "leader" in vars(self):
-            return cast("str", vars(self)["leader"])
         return next((roles.leader for roles in self._driver.roles().values()), "")
-
-    @leader.setter
-    def leader(self, value: str) -> None:
-        vars(self)["leader"] = value
-
-    @leader.deleter
-    def leader(self) -> None:
-        vars(self).pop("leader", None)
 
     def node(self, name: str) -> NodeInfo:
         """Return a node's names, address and state.
@@ -199,7 +187,8 @@ class Cluster(StepMethods[StepResult]):
         Raises:
             UsageError: If there is no such node.
         """
-        return self._find_node(name)
+        name = self._driver.node_named(name)
+        return self._driver.read(Playback.nodes)[name]
 
     def run(
         self,
@@ -429,10 +418,6 @@ class Cluster(StepMethods[StepResult]):
         style = f"width: 100%; height: {FRAME_HEIGHT}px; border: 0"
         page = html.escape(self._page())
         return f'<iframe title="Report" sandbox="allow-scripts" style="{style}" srcdoc="{page}"></iframe>'  # noqa: E501
-
-    def _find_node(self, name: str) -> NodeInfo:
-        name = self._driver.node_named(name)
-        return self._driver.read(Playback.nodes)[name]
 
     def _step(self, spec: StepSpec) -> StepResult:
         with self._driver.lock:

@@ -29,7 +29,7 @@ def grow_and_move(cluster):
     assert (cluster.node("s4").name, cluster.node("node-5").name) == added
     assert (cluster.nodes[replaced], cluster.nodes[f"{replaced}-r1"]) == ("left", "running")
 
-    before = cluster.node("s2" if cluster.nodes["s1"] == "left" else "s1")
+    before = cluster.node("s2" if cluster.node("s1").state == "left" else "s1")
     cluster.leave(before.name)
     cluster.restart(before.name, address="new")
     cluster.expect(checks.converged(), within="2m")

@@ -1,7 +1,5 @@
 """A name means one node for a whole run, and every call takes all of a node's names."""
 
-import copy
-
 import httpx
 import pytest
 
@@ -50,14 +48,23 @@ def test_number_is_a_name_only_among_numbers():
         Cluster(1).start(0)
 
 
-def test_states_take_every_name(cluster):
+def test_node_takes_every_name_and_nodes_is_a_plain_dictionary(cluster):
     before = cluster.nodes
     cluster.pause("s3")
-    assert (before["s3"], cluster.nodes["s3"]) == ("running", "paused")
-    assert list(copy.deepcopy(before)) == ["node-1", "node-2", "node-3"]
-    with pytest.raises(KeyError):
-        cluster.nodes["s4"]
-    assert Cluster(1, product="nomad", clients=1).nodes["c1"] == "running"
+    assert type(before) is dict
+    assert before == dict.fromkeys(["node-1", "node-2", "node-3"], "running")
+    assert cluster.node("s3").state == cluster.nodes["node-3"] == "paused"
+    assert Cluster(1, product="nomad", clients=1).node("c1").state == "running"
+
+
+def test_leader_cannot_be_assigned(cluster):
+    with pytest.raises(AttributeError):
+        cluster.leader = "node-1"
+
+
+def test_check_has_no_truth_value():
+    with pytest.raises(TypeError, match=r"call cluster\.expect\(checks\.leader\(…\)\)"):
+        assert checks.leader(none=True)
 
 
 def test_roles_work_wherever_a_node_does(cluster):

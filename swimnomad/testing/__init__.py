@@ -4,7 +4,7 @@
 
     def test_my_tool_sees_a_dead_server() -> None:
         with running_cluster(3, scale=0.2) as cluster:
-            cluster.stop("s2")
+            cluster.kill("s2")
             cluster.wait_until(lambda: my_tool(cluster.http_url()) == {"s2": "failed"})
 
 `local_cluster` is the async version for trio tests, and `swimnomad.testing.plugin` provides a

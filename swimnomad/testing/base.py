@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Generic, TypeVar
 
@@ -34,24 +34,25 @@ class ClusterBase(ABC, Generic[A]):
         self._resolver = NodeResolver(running_names(list(servers), list(clients), ()), self._roles)
         self._agents: dict[str, A] = {}
         self._secrets: dict[str | None, str] = {}
+        self._is_partitioned = False
 
     @abstractmethod
-    async def start(self, name: str) -> A:
-        """Start an agent that has stopped or left, with the same address and data."""
-
-    @abstractmethod
-    async def stop(self, name: str) -> None:
+    async def kill(self, name: str) -> None:
         """Stop an agent without notifying the others, as in a crash."""
 
-    async def kill(self, name: str) -> None:
-        """Crash an agent. This is `stop`, under the name that scenarios use."""
-        await self.stop(name)
-
     async def restart(self, name: str) -> A:
-        """Start an agent again, as `start` does. A running one is killed first."""
+        """Start an agent again, with the same address and data. A running one is killed first.
+
+        Raises:
+            OperationError: If it could not join, or a client node did not become ready.
+        """
         if (name := self._resolver.node(name)) in self._agents:
-            await self.stop(name)
-        return await self.start(name)
+            await self.kill(name)
+        return await self._start_and_join(name)
+
+    @abstractmethod
+    async def _start_and_join(self, name: str) -> A:
+        """Start an agent that is not running, and join it to the others."""
 
     def _roles(self) -> dict[str, RaftRoles]:
         if (leader := self.leader) is None:
@@ -141,16 +142,24 @@ class ClusterBase(ABC, Generic[A]):
     def _servers(self) -> list[str]:
         return [name for name, agent in self._agents.items() if agent.core is not None]
 
-    def partition(self, *names: str) -> None:
-        """Partition these agents from all others, until `heal` or the next partition.
+    def partition(self, side: str | Sequence[str], against: str = "*") -> None:
+        """Partition an agent, or a list of agents, from all others until `heal`.
 
-        An agent that starts later is blocked only by the rules of those already running.
+        This is `Cluster.partition`, but only for one partition at a time, and only against all
+        other agents. An agent that restarts is blocked only by the rules of the others.
 
         Raises:
-            UsageError: If an agent is not running, or agents on opposite sides share an IP address
-                (fault rules match by address).
+            UsageError: If the partition is of another kind, an agent is not running, or agents on
+                opposite sides share an IP address (fault rules match by address).
         """
-        names = tuple(map(self._resolver.node, names))
+        if against != "*":
+            raise UsageError(
+                "the fixture partitions only against all other agents; "
+                'to put several agents on one side, pass a list: partition(["s1", "s2"])'
+            )
+        if self._is_partitioned:
+            raise UsageError("the fixture takes one partition at a time; call heal() first")
+        names = [self._resolver.node(name) for name in ([side] if isinstance(side, str) else side)]
         inside = {self[name].config.bind_addr for name in names}
         outside = {self[name].config.bind_addr for name in self._agents if name not in names}
         if inside & outside:
@@ -160,6 +169,7 @@ class ClusterBase(ABC, Generic[A]):
             fault = LinkFault(hosts=tuple(sorted(others)), blocked=True)
             if others:  # a rule with no hosts would match every host
                 agent.facade.faults.set_fault(_PARTITION, fault)
+        self._is_partitioned = True
 
     async def heal(self) -> None:
         """Remove the partition, rejoin the agents and wait for membership to converge.
@@ -172,6 +182,7 @@ class ClusterBase(ABC, Generic[A]):
         """
         for agent in map(self.__getitem__, self._servers):
             agent.facade.faults.clear_faults(_PARTITION)
+        self._is_partitioned = False
         await self._gather()
 
     async def wait_converged(self, timeout: float | None = None) -> None:

@@ -66,7 +66,7 @@ class InProcessCluster(ClusterBase[LiveAgent]):
     async def _start_clients(self) -> None:
         for name, config in self._configs.items():
             if not config.server.enabled:
-                await self.start(name)
+                await self._start_and_join(name)
 
     async def _wait_ready(self, name: str) -> None:
         """Wait for a client node to be ready, forcing its first heartbeat to save up to 10 s."""
@@ -81,14 +81,7 @@ class InProcessCluster(ClusterBase[LiveAgent]):
             await self._wait_for_state(partial(is_ready, name))
             nursery.cancel_scope.cancel()
 
-    async def start(self, name: str) -> LiveAgent:
-        """Start or restart an agent and join it to the running ones.
-
-        Raises:
-            UsageError: If there is no such node, or it is already running.
-            OperationError: If it could not join, or a client node did not become ready.
-        """
-        name = self._resolver.node(name)
+    async def _start_and_join(self, name: str) -> LiveAgent:
         agent = await self._start(name, self._gossip_addresses())
         if not agent.config.server.enabled:
             await self._wait_ready(name)
@@ -122,8 +115,6 @@ class InProcessCluster(ClusterBase[LiveAgent]):
         return [str(agent.endpoint.address) for agent in self._agents.values() if agent.endpoint]
 
     async def _start(self, name: str, join: Sequence[str]) -> LiveAgent:
-        if name in self._agents:
-            raise UsageError(f"agent {name} is already running")
         config = self._configs[name]
         if config.server.enabled:
             server = msgspec.structs.replace(config.server, start_join=tuple(join))
@@ -137,7 +128,7 @@ class InProcessCluster(ClusterBase[LiveAgent]):
         self._configs[name] = agent.config
         return agent
 
-    async def stop(self, name: str) -> None:
+    async def kill(self, name: str) -> None:
         """Stop an agent without notifying the others, as in a crash."""
         name = self._resolver.node(name)
         agent = self[name]

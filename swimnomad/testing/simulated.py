@@ -48,9 +48,7 @@ class InProcessSimulation(ClusterBase[SimAgent]):
         """The simulated time in seconds."""
         return self._served.backend.now
 
-    async def start(self, name: str) -> SimAgent:
-        """Restart an agent; see `InProcessCluster.start`."""
-        name = self._resolver.node(name)
+    async def _start_and_join(self, name: str) -> SimAgent:
         self._served.start(name)
         if client := self[name].client:
             await self.wait_until(lambda: client.node.is_registered)
@@ -59,7 +57,7 @@ class InProcessSimulation(ClusterBase[SimAgent]):
             await self._join(name, [other for other in self._servers if other != name][:1])
         return self[name]
 
-    async def stop(self, name: str) -> None:
+    async def kill(self, name: str) -> None:
         """Stop an agent without notifying the others, as in a crash."""
         self._served.kill(self[name].name)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -43,7 +43,7 @@ class RunningCluster:
         """The name of the leader that all running servers agree on, or None."""
         return self._do(lambda: self.in_loop.leader)
 
-    def http(self, name: str = "s1") -> Address:
+    def http_address(self, name: str = "s1") -> Address:
         """Return the host and port of an agent's HTTP API."""
         return self._do(lambda: self.in_loop[name].http)
 
@@ -59,29 +59,21 @@ class RunningCluster:
         """Return the token secret for a policy in `acl`, or the management token by default."""
         return self.in_loop.token(policy)
 
-    def start(self, name: str) -> None:
-        """Restart an agent that stopped or left, with the same address and data."""
-        self._wait_for(self.in_loop.start, name)
-
-    def stop(self, name: str) -> None:
-        """Stop an agent without notifying the others, as in a crash."""
-        self._wait_for(self.in_loop.stop, name)
-
     def kill(self, name: str) -> None:
-        """Crash an agent. This is `stop`, under the name that scenarios use."""
+        """Stop an agent without notifying the others, as in a crash."""
         self._wait_for(self.in_loop.kill, name)
 
     def restart(self, name: str) -> None:
-        """Start an agent again, as `start` does. A running one is killed first."""
+        """Start an agent again, with the same address and data. A running one is killed first."""
         self._wait_for(self.in_loop.restart, name)
 
     def leave(self, name: str) -> None:
         """Make an agent leave the cluster gracefully, then stop it."""
         self._wait_for(self.in_loop.leave, name)
 
-    def partition(self, *names: str) -> None:
-        """Partition these agents from all others, until `heal` or the next partition."""
-        self._do(lambda: self.in_loop.partition(*names))
+    def partition(self, side: str | Sequence[str], against: str = "*") -> None:
+        """Partition an agent, or a list of agents, from all others until `heal`."""
+        self._do(lambda: self.in_loop.partition(side, against))
 
     def heal(self) -> None:
         """Remove the partition, rejoin the agents and wait for membership to converge."""

@@ -100,7 +100,7 @@ def test_node_commands_on_simulated_nodes(tmp_path):
         assert len(nodes) == 600
         nomad(f"node status -verbose {nodes['c7']}", "(?s)Name += c7.*Node registered")
         nomad(f"node drain -enable -yes {nodes['c7']}", "(?i)drain complete|No drain strategy")
-        nomad.cluster.stop("c8")
+        nomad.cluster.kill("c8")
         nomad.cluster.wait_until(lambda: " down" in nomad.run("node status")[1])
         nomad("node status", r"c7 .* ineligible +ready")
         nomad("node status", r"c8 .* down")
@@ -141,7 +141,7 @@ def test_server_and_operator_commands(tmp_path, on):
         nomad("plugin status", "No CSI plugins")
         nomad("volume status", "No CSI volumes")
         follower = next(name for name in ("s2", "s3") if name != cluster.leader)
-        cluster.stop(follower)
+        cluster.kill(follower)
         cluster.wait_until(lambda: cluster.statuses().get(follower) != "alive")
         nomad(f"server force-leave -prune {follower}.global", r"\A\Z")
         cluster.wait_until(lambda: follower not in cluster.statuses())

@@ -87,7 +87,7 @@ async def test_ui_shows_cluster_changes_live(tmp_path: Path) -> None:
             assert await tab.evaluate("document.images.length") == 0
 
             assert not tab.failed_requests  # Requests may fail later, if s3 is the leader.
-            await cluster.stop("s3")
+            await cluster.kill("s3")
             await tab.until_shown("s3.global was marked failed")
             # The leader eventually force-leaves it.
             await tab.until(STATUS % ("s3", "failed|left"))
@@ -104,7 +104,7 @@ async def test_ui_shows_cluster_changes_live(tmp_path: Path) -> None:
             await tab.open(f"{cluster['s1'].http_url}/ui/")
             await tab.until("document.querySelectorAll('#members tbody tr').length === 3")
             assert not tab.complaints
-            await cluster.stop("s1")
+            await cluster.kill("s1")
             await tab.until_shown("The agent is unreachable")
 
 

@@ -79,7 +79,7 @@ async def test_member_page_lists_suspicions(tmp_path: Path) -> None:
         ):
             for shown in ("s3.global, as this agent", "Round trip", "raft_vsn", "← All members"):
                 await tab.until_shown(shown)
-            await cluster.stop("s3")
+            await cluster.kill("s3")
             await tab.until_shown("Suspected by s")
             assert await tab.evaluate("document.querySelectorAll('#member .countdown').length")
             await tab.until_shown("s3.global was marked failed")
@@ -199,7 +199,7 @@ async def test_history_includes_events_before_page_load(tmp_path: Path) -> None:
         async with local_cluster(3, scale=0.2) as cluster:
             before = cluster.leader
             assert before is not None
-            await cluster.stop(before)
+            await cluster.kill(before)
             await cluster.wait_until(lambda: cluster.leader is not None)
             after = cluster.leader
             assert after is not None

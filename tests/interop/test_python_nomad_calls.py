@@ -131,7 +131,7 @@ def test_job_streams_events_refuses_exec_and_is_rescheduled_after_failover():
             assert any(one["Payload"]["Deployment"]["Status"] == "successful" for one in events)
         check_exec_closes_websocket_with_reason(http)
         nodes = {one["Name"]: one["ID"] for one in http.get("/nodes").json()}
-        cluster.stop(cluster.leader)
+        cluster.kill(cluster.leader)
         cluster.wait_until(lambda: cluster.leader is not None)
         leader = f"{cluster.http_url(cluster.leader)}/v1"
         http.put(f"{leader}/node/{nodes['c2']}/drain?enable=true").raise_for_status()

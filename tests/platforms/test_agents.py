@@ -22,9 +22,9 @@ def test_cluster(nomad_cluster):
     assert httpx.get(f"{nomad_cluster.http_url('c1')}/v1/client/stats").json()["Memory"]
     with pytest.raises(UsageError, match="ifconfig lo0 alias"):
         nomad_cluster.partition("s1")
-    nomad_cluster.stop("s3")
+    nomad_cluster.kill("s3")
     nomad_cluster.wait_until(lambda: nomad_cluster.statuses("s1")["s3"] == "failed")
-    nomad_cluster.start("s3")
+    nomad_cluster.restart("s3")
     nomad_cluster.wait_converged()
 """
 

@@ -117,10 +117,34 @@ def test_bootstrap_expect_that_does_not_apply_gets_a_note(tmp_path, caplog, expe
 def test_fixture_has_the_same_words(on):
     with running_cluster(3, on=on) as cluster:
         leader = cluster.leader
-        assert cluster.http("leader") == cluster.http(leader)
+        assert cluster.http_url("leader") == cluster.http_url(leader)
         cluster.kill("follower")
         (killed,) = {"s1", "s2", "s3"} - set(cluster.names)
         assert killed != leader
         cluster.restart(killed.replace("s", "node-"))
         cluster.restart(leader)
         assert cluster.names[1:] == [killed, leader]
+
+
+@pytest.mark.live
+def test_fixture_refuses_a_call_that_means_something_else_in_cluster():
+    with running_cluster(3, on="sim", elects=False) as cluster:
+        assert not any(hasattr(cluster, name) for name in ("start", "stop", "http"))
+        with pytest.raises(UsageError, match="pass a list"):
+            cluster.partition("s1", "s2")
+        cluster.partition("s1")
+        with pytest.raises(UsageError, match=r"call heal\(\) first"):
+            cluster.partition("s2")
+        cluster.heal()
+        cluster.partition("s2")
+
+
+@pytest.mark.live
+def test_partition_separates_the_same_nodes_in_the_fixture_and_in_cluster():
+    expected = ["alive", "alive", "failed", "failed"]
+    with Cluster(4) as cluster:
+        cluster.partition(["s1", "s2"])
+        cluster.run(until=lambda: [one.status for one in cluster.members("s1")] == expected)
+    with running_cluster(4, on="sim", elects=False) as fixture:
+        fixture.partition(["s1", "s2"])
+        fixture.wait_until(lambda: list(map(fixture.statuses("s1").get, fixture.names)) == expected)

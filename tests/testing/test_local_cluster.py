@@ -24,7 +24,7 @@ async def test_departed_agent_is_marked_left_and_can_rejoin() -> None:
             await cluster.leave("s2")
             await cluster.wait_until(lambda: cluster.statuses("s1")["s2"] == "left")
             assert cluster.names == ["s1"]
-            await cluster.start("s2")
+            await cluster.restart("s2")
             await cluster.wait_converged()
 
 
@@ -79,10 +79,8 @@ async def test_misuse_raises_descriptive_errors() -> None:
         async with local_cluster(1, elects=False) as cluster:
             with pytest.raises(UsageError, match="unknown node 's7'; nodes: s1"):
                 cluster["s7"]
-            with pytest.raises(UsageError, match="agent s1 is already running"):
-                await cluster.start("s1")
             with pytest.raises(UsageError, match="unknown node 's7'; nodes: s1"):
-                await cluster.start("s7")
+                await cluster.restart("s7")
         with pytest.raises(UsageError, match="between 1 and 250, got 0"):
             async with local_cluster(0):
                 pytest.fail("the cluster started")

@@ -38,11 +38,11 @@ def test_blocking_client_sees_leader_failover() -> None:
         others = [name for name in cluster.names if name != dead]
         client = nomad.Nomad(address=cluster.http_url(others[0]))
         before = client.status.leader.get_leader()
-        cluster.stop(dead)
+        cluster.kill(dead)
         cluster.wait_until(lambda: cluster.leader in others)
         assert client.status.leader.get_leader() != before
         cluster.wait_until(lambda: _status(client, dead) == "failed")
-        cluster.start(dead)
+        cluster.restart(dead)
         cluster.wait_converged()
         cluster.leave(dead)
         cluster.wait_until(lambda: _status(client, dead) == "left")
@@ -56,14 +56,14 @@ def _status(client: nomad.Nomad, name: str) -> str:
 def test_errors_are_descriptive() -> None:
     with running_cluster(1, elects=False) as cluster:
         assert cluster.statuses("s1") == {"s1": "alive"}
-        host, port = cluster.http("s1")
+        host, port = cluster.http_address("s1")
         assert cluster.http_url("s1") == f"http://{host}:{port}"
         with pytest.raises(UsageError, match="unknown node 's7'; nodes: s1"):
             cluster.http_url("s7")
         with pytest.raises(OperationError, match="was not met"):
             cluster.wait_until(lambda: False, 0.1)
     with pytest.raises(UsageError, match="the cluster has shut down"):
-        cluster.stop("s1")
+        cluster.kill("s1")
     with pytest.raises(UsageError, match="between 1 and 250, got 0"), running_cluster(0):
         pytest.fail("the cluster started")
     with pytest.raises(ZeroDivisionError), running_cluster(1, elects=False):
@@ -89,9 +89,9 @@ def test_partitioned_client_node_goes_down_and_recovers_after_restart() -> None:
         assert statuses() == ["ready"]
         cluster.partition("c1")
         cluster.wait_until(lambda: statuses() == ["down"])
-        cluster.stop("c1")
+        cluster.kill("c1")
         cluster.heal()
-        cluster.start("c1")
+        cluster.restart("c1")
         cluster.wait_until(lambda: statuses() == ["ready"])
         with pytest.raises(UsageError, match="has no ACLs"):
             cluster.token()

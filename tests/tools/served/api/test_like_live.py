@@ -89,7 +89,7 @@ class Side:
     def __init__(self, cluster, client):
         self.cluster, self.client = cluster, client
         self.urls = {name: cluster.http_url(name) for name in cluster.names}
-        self.names = {cluster.http(name).host: name for name in cluster.names}
+        self.names = {cluster.http_address(name).host: name for name in cluster.names}
         client.headers["X-Nomad-Token"] = cluster.token()
         member = client.get(f"{self.urls['s2']}/v1/agent/self").json()["member"]
         self.values = {
@@ -242,7 +242,7 @@ def test_responses_are_equal_through_faults(sides):
     assert differences(live, sim, [("s2", *write) for write in WRITES], threads=1) == {}
     assert_same_reads(live, sim, "s1", "s2", "c1")
 
-    on_both("stop", "s5")
+    on_both("kill", "s5")
     wait_for_status("s2", s5="failed")
     assert_same_reads(live, sim, "s2", "s5")
 
@@ -263,13 +263,13 @@ def test_responses_are_equal_through_faults(sides):
     assert_same_reads(live, sim, "s3")
 
     for name in ("s2", "s3"):
-        on_both("stop", name)
+        on_both("kill", name)
     wait_for_status("s1", s2="failed", s3="failed")
     assert sim.ask("s1", "GET", "/v1/nodes")[::2] == (500, "No cluster leader")
     assert_same_reads(live, sim, "s1")
 
     for name in ("s2", "s3"):
-        on_both("start", name)
+        on_both("restart", name)
     for side in sides:
         side.make_s1_lead()
     assert_same_reads(live, sim, "s1")

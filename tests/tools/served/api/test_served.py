@@ -35,23 +35,23 @@ def test_python_nomad_sees_failures_at_nomads_timings(nomad_cluster):
         return {node["Name"]: node["Status"] for node in api.nodes.get_nodes()}
 
     start = cluster.in_loop.now
-    cluster.stop("c1")
-    cluster.stop(follower)
+    cluster.kill("c1")
+    cluster.kill(follower)
     cluster.wait_until(lambda: nodes() == {"c1": "down", "c2": "ready"})
     cluster.wait_until(lambda: "failed" in str(api.agent.get_members()))
     assert cluster.in_loop.now - start > 30
-    cluster.start("c1")
-    cluster.start(follower)
+    cluster.restart("c1")
+    cluster.restart(follower)
     cluster.wait_converged()
     assert nodes()["c1"] == "ready"
     for stub in api.nodes.get_nodes():
-        assert api.node.get_node(stub["ID"])["HTTPAddr"] == str(cluster.http(stub["Name"]))
+        assert api.node.get_node(stub["ID"])["HTTPAddr"] == str(cluster.http_address(stub["Name"]))
 
 
 @pytest.mark.nomad_cluster(4, on="sim", elects=False)
 def test_partition_heal_leave_and_timeout(nomad_cluster):
     cluster = nomad_cluster
-    cluster.partition("s1", "s2")
+    cluster.partition(["s1", "s2"])
     cluster.wait_until(lambda: cluster.statuses("s1")["s4"] == "failed")
     cluster.heal()
     cluster.leave("s4")
@@ -64,15 +64,15 @@ def test_partition_heal_leave_and_timeout(nomad_cluster):
 @pytest.mark.nomad_cluster(on="sim")
 def test_kill_ends_streams_and_idle_connections(nomad_cluster, http):
     url = nomad_cluster.http_url()
-    with socket.create_connection(nomad_cluster.http(), timeout=60) as idle:
+    with socket.create_connection(nomad_cluster.http_address(), timeout=60) as idle:
         with http.stream("GET", f"{url}/v1/swimnomad/events") as response:
-            nomad_cluster.stop("s1")
+            nomad_cluster.kill("s1")
             with pytest.raises(httpx.TransportError):
                 response.read()
         assert idle.recv(1) == b""
     with pytest.raises(httpx.ConnectError):
         http.get(url)
-    nomad_cluster.start("s1")
+    nomad_cluster.restart("s1")
     assert http.get(f"{url}/v1/regions").json() == ["global"]
 
 
@@ -81,7 +81,9 @@ def test_limits_origin_checks_and_acls_apply(nomad_cluster, http):
     url = nomad_cluster.http_url("s2")
     with ExitStack() as stack:
         for _ in range(100):
-            held = stack.enter_context(socket.create_connection(nomad_cluster.http(), timeout=60))
+            held = stack.enter_context(
+                socket.create_connection(nomad_cluster.http_address(), timeout=60)
+            )
             held.sendall(b"GET /v1/regions HTTP/1.1\r\nHost: x\r\n\r\n")
             assert held.recv(12) == b"HTTP/1.1 200"
         with pytest.raises(httpx.TransportError):

@@ -94,7 +94,7 @@ async def _differences(place: ControlledPlace, baseline: Baseline) -> list[Diffe
     members = {name: node for name, node in place.roster.nodes.items() if name in baseline.members}
     for name, node in members.items():
         if node.condition != "running" and not node.container:
-            verb = "resume" if node.condition == "paused" else "start"
+            verb = "resume" if node.condition == "paused" else "restart"
             remedy = f"run `swimnomad cluster {verb} {name}`"
             differences.append(Difference(f"{name} is {node.condition}", remedy))
     for name, problem in (await survey.list_problems(running(members), joins=True)).items():

@@ -25,7 +25,8 @@ def swimnomad(
 @pytest.mark.parametrize(
     ("words", "named"),
     [
-        (["grow"], ["'grow'", "kill", "logs", "start", "up"]),
+        (["grow"], ["'grow'", "kill", "logs", "restart", "up"]),
+        (["start", "s1"], ["'start'", "did you mean 'restart'"]),
         (["up", "--clients", "-1"], ["--clients", "-1"]),
         (["up", "--speed", "2"], ["--speed requires --on sim"]),
         (["up", "--on", "sim", "--speed", "0"], ["between 0.01 and 1000"]),
@@ -45,7 +46,7 @@ def swimnomad(
         (["up", "--base", "224.0.0.1"], ["224.0.0.1 is a multicast or broadcast address"]),
         (["up", "--base", "127.255.255.255"], ["is a multicast or broadcast address"]),
         (["down", "extra"], ["extra"]),
-        (["start"], ["NAME... is missing"]),
+        (["restart"], ["NAME... is missing"]),
         (["kill"], ["NAME... is missing"]),
         (["logs", "-n", "-1"], ["--lines", "-1"]),
     ],
@@ -56,7 +57,7 @@ def test_usage_error_is_one_line(
     swimnomad("cluster", *words).assert_usage_error(*named)
 
 
-@pytest.mark.parametrize("words", ["status", "down", "start s1", "kill s1", "logs s1"])
+@pytest.mark.parametrize("words", ["status", "down", "restart s1", "kill s1", "logs s1"])
 def test_status_and_down_report_no_running_cluster(swimnomad: CommandLine, words: str) -> None:
     outcome = swimnomad("cluster", *words.split())
     assert (outcome.status, outcome.out) == (1, "")

@@ -32,7 +32,7 @@ class Commands:
 
     def done(self, words: str) -> str:
         """Run a command, assert that it succeeds without errors, and return its output."""
-        if words.startswith(("up", "start")):
+        if words.startswith(("up", "restart")):
             process = self.machine.run("cluster", *words.split())
             outcome = Outcome(process.returncode, process.stdout, process.stderr)
         else:
@@ -88,7 +88,6 @@ def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
     [node] = (cluster.machine.home / "state").glob("**/c1/data/client/client-id")
     node_id = node.read_text()
 
-    assert "s1 is already running" in cluster.refused("start s1")
     assert "'S2'; did you mean 's2'?" in cluster.refused("kill s1 S2", 2)
     assert "unknown node 'x'; nodes: s1, s2 and c1" in cluster.refused("logs x", 2)
     killed = cluster.done("kill s2.global c1 c1")
@@ -99,7 +98,7 @@ def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
     assert cluster.states()["s1"] == "running"
 
     # Run concurrently: neither command may overwrite the other's state.
-    starts = [cluster.machine.running("cluster", "start", name) for name in ("s2", "c1")]
+    starts = [cluster.machine.running("cluster", "restart", name) for name in ("s2", "c1")]
     with starts[0] as one, starts[1] as other:
         for process in (one, other):
             output, _ = process.communicate(timeout=STOP_SECONDS)
@@ -115,7 +114,6 @@ def test_killed_agents_restart_with_their_settings(cluster: Commands) -> None:
 
     assert cluster.done("pause s2 c1").startswith("Paused s2 (process ")
     assert cluster.states() == {"s1": "running", "s2": "paused", "c1": "paused"}
-    assert "s2 is paused; use `cluster resume`" in cluster.refused("start s2")
     assert cluster.done("resume s2 c1").count("Resumed") == 2
     assert "s2 is not paused" in cluster.refused("resume s2")
     assert cluster.done("down") == "Stopped 3 agents\n"
@@ -156,7 +154,7 @@ def test_multiple_clusters_run_concurrently(cluster: Commands) -> None:
     assert "127.0.123.2 to 127.0.123.3 overlaps the cluster at 127.0.123.1 to" in overlap
     assert "a cluster is already up at 127.0.123.1" in cluster.refused(f"up {one}")
     cluster.done(f"up -n 1 {other} --detach")
-    for words in ("status", "down", "kill s1", "start s1", "logs s1"):
+    for words in ("status", "down", "kill s1", "restart s1", "logs s1"):
         both = "there are 2 clusters, at 127.0.123.1 (2 agents), 127.0.124.1 (1 agent)"
         assert both in cluster.refused(words)
     assert "no cluster is up at 127.0.125.1" in cluster.refused("status --base 127.0.125.1")
@@ -168,7 +166,7 @@ def test_multiple_clusters_run_concurrently(cluster: Commands) -> None:
         "s1": "running",
         "s2": "running",
     }  # Defaults to the only running cluster.
-    assert "Started s1" in cluster.done(f"start s1 {other}")
+    assert "Started s1" in cluster.done(f"restart s1 {other}")
     assert cluster.done(f"down {one}") == "Stopped 2 agents\n"
     assert cluster.states() == {"s1": "running"}
     assert cluster.done("down") == "Stopped 1 agent\n"
@@ -202,7 +200,7 @@ def test_cluster_started_by_older_version_is_found(cluster: Commands) -> None:
         old = "--base 127.0.126.1"
         assert f"process {process.pid}" in cluster.done(f"kill s1 {old}")
         assert process.wait(STOP_SECONDS) == -signal.SIGKILL
-    assert "Started s1" in cluster.done(f"start s1 {old}")
+    assert "Started s1" in cluster.done(f"restart s1 {old}")
     assert cluster.status(old)["s1"]["alive_seen"] == 1
     assert cluster.done(f"down {old}") == "Stopped 1 agent\n"
     assert cluster.done("down") == "Stopped 1 agent\n"
@@ -215,7 +213,7 @@ def test_ctrl_c_also_stops_restarted_agents(cluster: Commands) -> None:
         lines_until(process, "Ctrl-C")
         cluster.done("kill s1")
         assert cluster.states() == {"s1": "stopped"}
-        cluster.done("start s1")
+        cluster.done("restart s1")
         process.send_signal(signal.SIGINT)
         output, _ = process.communicate(timeout=STOP_SECONDS)
         assert output == "Stopped 1 agent\n"

@@ -27,7 +27,8 @@ def test_commands_take_turns_and_see_each_others_changes(cluster_at, on, base): 
         added = [(status, text[:8]) for status, text in run_together("add", "add")]
         assert added == [(0, "Added s2"), (0, "Added s3")]
         assert run_together("kill s2", "kill s2")[1] == (1, "swimnomad: s2 is already stopped")
-        assert run_together("start s2", "start s2")[1] == (1, "swimnomad: s2 is already running")
+        restarts = run_together("restart s2", "restart s2")
+        assert [text.split()[0] for _, text in restarts] == ["Killed", "Started"]
         results = run_together("restart s3", "restart s3", "pause s2")
         assert [status for status, _ in results] == [0, 0, 0]
         assert [node["state"] for node in cluster_status()["nodes"]] == [

@@ -95,7 +95,7 @@ services:
                 project.run("cluster", "heal")
                 project.run("cluster", "kill", "node-2", "node-3")
                 # Docker would give one of them the other's address.
-                project.run("cluster", "start", "node-3", "node-2")
+                project.run("cluster", "restart", "node-3", "node-2")
                 wait_for("the kill", lambda: has(LifeLine, node=1, life="killed"))
             finally:
                 record.send_signal(signal.SIGINT)

@@ -36,7 +36,7 @@ def test_pytest_fixture_works_on_macos(macos):
 
 @pytest.mark.needs("namespaces", "ip")
 def test_local_cluster_works_on_macos(macos):
-    commands = "up --nodes 2 --detach", "kill s2", "start s2", "status", "down"
+    commands = "up --nodes 2 --detach", "kill s2", "restart s2", "status", "down"
     text = macos.shell("; ".join(f"swimnomad cluster {one}" for one in commands))
     assert re.search(r"s2 .*127\.0\.0\.1:4656 .*running|s2 .*running .*127\.0\.0\.1:4656", text), (
         text

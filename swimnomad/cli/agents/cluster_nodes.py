@@ -64,27 +64,14 @@ def cluster_options(
     return decorate
 
 
-@click.command("start")
-@_names
-@cluster_options("change")
-def start(*, names: Sequence[str], cluster: RunningCluster) -> None:
-    """Restart agents that were killed or have stopped.
-
-    Each agent keeps its name, address, data and flags. The command waits until they respond.
-    """
-    chosen = select_nodes(
-        cluster, names, running="already running", paused="paused; use `cluster resume`"
-    )
-    _start(cluster, chosen, "Started")
-
-
 @click.command("restart")
 @_names
 @cluster_options("change")
 def restart(*, names: Sequence[str], cluster: RunningCluster) -> None:
     """Restart agents. One that is running or paused is killed first.
 
-    NAME is as for `cluster kill`. Each agent keeps its name, address, data and flags.
+    NAME is as for `cluster kill`. Each agent keeps its name, address, data and flags. The command
+    waits until the agents respond.
     """
     chosen, nodes = select_nodes(cluster, names), cluster.roster.nodes
     alive = [name for name in chosen if nodes[name].condition != "stopped"]
@@ -326,7 +313,7 @@ def logs(*, names: Sequence[str], follow: bool, lines: int, base: str | None) ->
                 click.echo(prefix + line)
 
 
-COMMANDS = (add, start, restart, kill, pause, resume, partition, heal, logs)
+COMMANDS = (add, restart, kill, pause, resume, partition, heal, logs)
 
 
 def _open_log(cluster: LocalCluster, name: str, lines: int) -> LogReader:

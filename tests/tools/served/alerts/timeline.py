@@ -49,12 +49,12 @@ class RealNomad:
 
     def __init__(self):
         self.processes = {}
-        self.do("start", *SERVERS)
+        self.do("restart", *SERVERS)
 
     def do(self, action, *names):
         signals = {"kill": signal.SIGKILL, "pause": signal.SIGSTOP, "resume": signal.SIGCONT}
         for name in names:
-            if action == "start":
+            if action == "restart":
                 self.processes[name] = start_nomad(name, host_of(name), map(host_of, SERVERS))
             else:
                 self.processes[name].send_signal(signals[action])
@@ -107,18 +107,18 @@ def server_faults():
     """
     follower = roles()[1]
     yield "crash", 90, "kill", follower
-    yield "restart", 50, "start", follower
+    yield "restart", 50, "restart", follower
     leader = roles()[0]
     yield "pause", 15, "pause", leader
     yield "resume", 70, "resume", leader
     majority = roles()[:2]
     yield "lost quorum", 110, "kill", *majority
-    yield "recovery", 40, "start", *majority
+    yield "recovery", 40, "restart", *majority
 
 
 def client_faults():
     yield "crash", 65, "kill", "c1"
-    yield "restart", 25, "start", "c1"
+    yield "restart", 25, "restart", "c1"
 
 
 def observe(seconds):

@@ -37,7 +37,7 @@ def test_faults_apply_and_raft_is_refused(cluster_at):
             assert connection.recv(1) == b""
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(address)
-        run("cluster", "start", "s2")
+        run("cluster", "restart", "s2")
         run("cluster", "restart", "s2")
         with socket.create_connection(address, timeout=60) as connection:
             connection.sendall(PING)

@@ -48,7 +48,9 @@ def test_output_has_input_summary_cause_evidence_and_advice(swimnomad):
 
 def test_json_on_stdout_suppresses_text_output(swimnomad):
     save("consul-kill")
-    outcome = swimnomad("diagnose", "logs", "--json", "-", "--scenario", "a.yaml", "--report", "r")
+    outcome = swimnomad(
+        "diagnose", "logs", "--json", "-", "--save-scenario", "a.yaml", "--report", "r"
+    )
     [finding] = json.loads(outcome.out)["findings"]
     expected = {"cause": "crash", "nodes": ["n7"], "confidence": "high", "alternatives": []}
     assert {key: finding[key] for key in expected} == expected
@@ -60,7 +62,7 @@ def test_json_on_stdout_suppresses_text_output(swimnomad):
 
 def test_healthy_cluster_produces_no_findings_or_scenario(swimnomad):
     save("consul-healthy-debug")
-    outcome = swimnomad("diagnose", "logs", "--scenario", "a.yaml", "--report", "r")
+    outcome = swimnomad("diagnose", "logs", "--save-scenario", "a.yaml", "--report", "r")
     assert (outcome.status, Path("a.yaml").exists()) == (0, False)
     assert outcome.out.startswith("No evidence of a fault")
     assert "no scenario was written" in outcome.err
@@ -77,7 +79,7 @@ def test_logs_are_read_from_stdin(swimnomad, monkeypatch, words):
 
 def test_generated_scenario_reproduces_the_diagnosis(swimnomad):
     save("consul-kill")
-    outcome = swimnomad("diagnose", "logs", "--scenario", "incident.yaml")
+    outcome = swimnomad("diagnose", "logs", "--save-scenario", "incident.yaml")
     assert re.search(r"failure events for n7 +6 +6", outcome.out)
     assert swimnomad("run", "incident.yaml", "--logs", "simulated").status == 0
     assert "Cause: crash (n7" in swimnomad("diagnose", "simulated").out
@@ -96,7 +98,7 @@ def test_report_marks_inferred_values(swimnomad):
 
 def test_untrusted_log_text_is_escaped(swimnomad):
     save("consul-kill", lambda text: text.replace("n7", HOSTILE))
-    outcome = swimnomad("diagnose", "logs", "--scenario", "a.yaml", "--report", "r")
+    outcome = swimnomad("diagnose", "logs", "--save-scenario", "a.yaml", "--report", "r")
     files = [
         Path(name).read_text("utf-8") for name in ("a.yaml", "r/report.html", "r/diagnosis.json")
     ]
@@ -132,11 +134,11 @@ def test_rerun_can_write_output_to_log_directory(swimnomad):
     [
         (["missing"], "missing: no such file or directory"),
         (["logs", "--json", "logs/n1.log"], "is not an earlier result of `diagnose`"),
-        (["logs", "--json", "a", "--scenario", "a"], "would both write to a"),
-        (["logs", "--scenario", "missing/a.yaml"], "directory missing does not exist"),
+        (["logs", "--json", "a", "--save-scenario", "a"], "would both write to a"),
+        (["logs", "--save-scenario", "missing/a.yaml"], "directory missing does not exist"),
         (["logs", "--report", "logs/n1.log"], "logs/n1.log/report.html: not a directory"),
         (["logs", "--product", "consol"], "unknown product"),
-        (["logs", "--members", "9"], "--members requires --scenario"),
+        (["logs", "--members", "9"], "--members requires --save-scenario"),
     ],
 )
 def test_invalid_usage_is_rejected(swimnomad, words, message):

@@ -118,7 +118,7 @@ def test_measure_works(machine):
 @slow
 def test_diagnose_works(machine, scenario):
     machine.swimnomad("run", scenario, "--logs", "logs")
-    words = "--report", "out", "--scenario", "incident.yaml", "--json", "findings.json"
+    words = "--report", "out", "--save-scenario", "incident.yaml", "--json", "findings.json"
     machine.swimnomad("diagnose", "logs", *words)
     first = json.loads((machine.directory / "findings.json").read_bytes())["findings"][0]
     assert first["nodes"][0].startswith("node-1")

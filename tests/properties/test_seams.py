@@ -154,7 +154,7 @@ def check_replay(swimnomad):
 
 
 def check_diagnosis(swimnomad):
-    outcome = swimnomad("diagnose", "logs", "--scenario", "incident.yaml", "--json", "-")
+    outcome = swimnomad("diagnose", "logs", "--save-scenario", "incident.yaml", "--json", "-")
     assert outcome.status == 0, outcome
     if Path("incident.yaml").exists():
         outcome = swimnomad("run", "incident.yaml")

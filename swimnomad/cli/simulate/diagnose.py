@@ -69,7 +69,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     " which has no secrets and which `diagnose DIR` reads again. A saved state is never replaced.",
 )
 @option(
-    "--scenario",
+    "--save-scenario",
+    "scenario",
     type=_PATH,
     callback=refuse_stdout,
     metavar="FILE",
@@ -79,7 +80,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--members",
     type=click.IntRange(3, 1000),
     metavar="N",
-    help="Cluster size for --scenario. [default: the members named in the logs]",
+    help="Cluster size for --save-scenario. [default: the members named in the logs]",
 )
 def command(
     *,
@@ -129,11 +130,11 @@ def command(
     elif not paths:
         paths = (_default_input(),)
     if members is not None and scenario is None:
-        raise click.UsageError("--members requires --scenario")
+        raise click.UsageError("--members requires --save-scenario")
     files = [Path(path) for path in paths if not is_api_address(path)]
     outputs = [
         Output("--json", json_path, DIAGNOSIS_JSON),
-        Output("--scenario", scenario, SCENARIO),
+        Output("--save-scenario", scenario, SCENARIO),
         report_file(report and report / PAGE_NAME, DIAGNOSIS_PAGE),
         report_file(report and report / JSON_NAME, DIAGNOSIS_JSON),
     ]

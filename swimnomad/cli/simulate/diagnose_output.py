@@ -69,7 +69,9 @@ def echo_diagnosis(
         echo_wrapped(sentence)
     incidents = diagnosis.clusters[0].findings if diagnosis.clusters else ()
     if suggests_scenario and any(map(is_reproducible, incidents)):
-        echo_wrapped("To reproduce the incident in the simulator, add --scenario incident.yaml.")
+        echo_wrapped(
+            "To reproduce the incident in the simulator, add --save-scenario incident.yaml."
+        )
 
 
 def _echo_state(state: Assessment, *, all_repairs: bool) -> None:

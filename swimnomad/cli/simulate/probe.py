@@ -89,7 +89,8 @@ class _ProbedPool(NamedTuple):
 )
 @option("--report", type=_PATH, metavar="DIR", help=f"Write {PAGE_NAME} and {JSON_NAME} to DIR.")
 @option(
-    "--scenario",
+    "--save-scenario",
+    "scenario",
     type=_PATH,
     callback=refuse_stdout,
     metavar="FILE",
@@ -126,7 +127,7 @@ def command(
     arguments |= {"peers": not no_peers, "duration": duration or 0.0}
     outputs = [
         Output("--json", json_path, PROBE_JSON),
-        Output("--scenario", scenario, SCENARIO),
+        Output("--save-scenario", scenario, SCENARIO),
         report_file(report and report / PAGE_NAME, PROBE_PAGE),
         report_file(report and report / JSON_NAME, PROBE_JSON),
     ]

@@ -145,7 +145,7 @@ class ProbeResult:
         return msgspec.json.encode(document)
 
     def to_scenario(self) -> str:
-        """Return the YAML that `probe --scenario` writes.
+        """Return the YAML that `probe --save-scenario` writes.
 
         Raises:
             UsageError: If no link between two members was measured.

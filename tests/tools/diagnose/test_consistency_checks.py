@@ -201,7 +201,7 @@ def test_finding_without_symptoms_gives_a_report_but_no_scenario(tmp_path, monke
     monkeypatch.chdir(tmp_path)
     (tmp_path / "consul.hcl").write_text('node_name = "a&b"\nadvertise_addr = "0.0.0.0"')
     result = CliRunner().invoke(
-        root, ["diagnose", "consul.hcl", "--scenario", "s.yaml", "--report", "."]
+        root, ["diagnose", "consul.hcl", "--save-scenario", "s.yaml", "--report", "."]
     )
     assert (result.exit_code, (tmp_path / "s.yaml").exists()) == (0, False)
     assert "a&amp;b advertises" in (tmp_path / "report.html").read_text()

@@ -112,7 +112,7 @@ def test_hostile_names_are_treated_as_text_and_user_state_is_discarded(
     result = cluster.probe()
     page = probe_page(result, cluster.observed)
     monkeypatch.setattr(trio, "run", lambda *_: cluster.observed)
-    files = ["--json", str(tmp_path / "out.json"), "--scenario", str(tmp_path / "out.yaml")]
+    files = ["--json", str(tmp_path / "out.json"), "--save-scenario", str(tmp_path / "out.yaml")]
     assert main(["probe", cluster.hosts["n1"], *files]) == 1
     texts = [capsys.readouterr().out, *(one.read_text("utf-8") for one in tmp_path.iterdir()), page]
     assert len(texts) == 4

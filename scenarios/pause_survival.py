@@ -6,7 +6,7 @@ Run it with `python pause_survival.py`. It writes the first run with a flap to p
 import swimnomad
 
 for seconds in (2, 4, 8, 12, 16, 24):
-    sim = swimnomad.Simulation(nodes=20, product="consul", start="converged", seed=7)
+    sim = swimnomad.Cluster(nodes=20, product="consul", start="converged", seed=7)
     sim.pause("node-3", duration=seconds)
     sim.run(seconds + 10)
     result = sim.result()

@@ -7,7 +7,7 @@ fails, Hypothesis shrinks the faults and prints them as a scenario file.
 from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
-from swimnomad import Simulation, checks
+from swimnomad import Cluster, checks
 
 NODES = [f"node-{number}" for number in range(1, 6)]
 FAULTS = st.tuples(
@@ -19,7 +19,7 @@ FAULTS = st.tuples(
 @given(faults=st.lists(FAULTS, min_size=1, max_size=3), seed=st.integers(1, 1000))
 def test_membership_converges(faults: list[tuple[str, str, int]], seed: int) -> None:
     """Inject the faults one after another, then wait for every node to list every other."""
-    sim = Simulation(nodes=NODES, start="converged", seed=seed)
+    sim = Cluster(nodes=NODES, start="converged", seed=seed)
     try:
         for fault, node, seconds in faults:
             getattr(sim, fault)(node, duration=seconds)

@@ -3,10 +3,9 @@
 Run it with `python upgrade_with_crash.py`. It saves the run as upgrade.yaml, for `swimnomad run`.
 """
 
-from swimnomad import Simulation, checks, steps
+from swimnomad import Cluster, checks, steps
 
-sim = Simulation(zones={"a": 3, "b": 3}, name="upgrade", network={"loss": "2%"}, seed=1)
-sim.run(until=checks.converged())
+sim = Cluster(zones={"a": 3, "b": 3}, name="upgrade", network={"loss": "2%"}, seed=1)
 
 sim.rolling(
     [steps.leave("each"), steps.restart("each", after="5s")],

@@ -63,7 +63,7 @@ class CheckBuilder:
 '''
 CLUSTER_OPTIONS = '''
 class ClusterOptions(TypedDict, total=False):
-    """The keys of the `cluster` section, as keyword arguments of `Simulation`."""
+    """The keys of the `cluster` section, as keyword arguments of `Cluster`."""
 
 {fields}
     config: str | os.PathLike[str]
@@ -95,7 +95,7 @@ WIDENED = {
 POSITIONAL = {("partition", "against")}
 """The optional arguments that need no keyword."""
 OMITTED = ("nodes", "app", "app_members")
-"""The keys of `cluster` that `Simulation` declares itself."""
+"""The keys of `cluster` that `Cluster` declares itself."""
 CLASSES = {Latency: "Delay", Condition: "CheckSpec", TimedStep: "StepSpec", type(None): "None"}
 
 

@@ -28,6 +28,8 @@ _EXPORTS = {
         "scripting.builders": "steps checks",
         "scripting.arguments": "StepResult StepOptions StepSpec CheckSpec Rate Targets Delay",
         "scenario.spec.python_values": "Duration",
+        "scenario.run": "run_file",
+        "tools.report.reader": "read_record",
         "scripting.sweeping": "sweep SweepResult",
         "scripting.tuning": "tune",
         "tools.tune.advice": "Advice Option",
@@ -67,6 +69,8 @@ __all__ = [  # noqa: RUF022 - in the order of the reference
     "Rate",
     "Targets",
     "Delay",
+    "run_file",
+    "read_record",
     "sweep",
     "SweepResult",
     "tune",
@@ -117,6 +121,7 @@ if TYPE_CHECKING:
     from swimnomad.protocol.cluster_views import OutsideMember, OutsideReport
     from swimnomad.scenario.facts.events import CheckResult
     from swimnomad.scenario.results.result import Result
+    from swimnomad.scenario.run import run_file
     from swimnomad.scenario.spec.python_values import Duration
     from swimnomad.scripting.arguments import (
         CheckSpec,
@@ -140,6 +145,7 @@ if TYPE_CHECKING:
     from swimnomad.tools.diagnose.diagnosis import Diagnosis, diagnose
     from swimnomad.tools.diagnose.findings import Finding
     from swimnomad.tools.probe.result import ProbedLink, ProbedNode, ProbeResult, probe
+    from swimnomad.tools.report.reader import read_record
     from swimnomad.tools.tune.advice import Advice, Option
     from swimnomad.tools.tune.scorecard import Figures
 else:  # Hidden from type checkers, which would otherwise accept any misspelled name.

@@ -3,11 +3,11 @@
 import pytest
 from workload import KEYS, Workload
 
-from swimnomad import ExpectationFailed, Simulation, checks
+from swimnomad import Cluster, ExpectationFailed, checks
 
 
 def partition(workload: Workload) -> None:
-    with Simulation(5, app=workload, seed=7) as sim:
+    with Cluster(5, app=workload, seed=7) as sim:
         sim.run("10s")
         sim.partition(["node-1", "node-2"], duration="60s")
         sim.expect(checks.converged(), within="2m")
@@ -28,7 +28,7 @@ def test_a_crash_moves_only_the_keys_of_the_crashed_node() -> None:
     def owners() -> dict[str, str]:
         return {key: workload.caches["node-1"].member.owners(key)[0].name for key in KEYS}
 
-    with Simulation(5, app=workload) as sim:
+    with Cluster(5, app=workload) as sim:
         sim.run(until=checks.converged())
         victim = max(owners().values())
         kept = {key: owner for key, owner in owners().items() if owner != victim}

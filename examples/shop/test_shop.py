@@ -5,10 +5,10 @@ from pathlib import Path
 import httpx
 import pytest
 
-from swimnomad import Simulation
+from swimnomad import Cluster
 
 
-def simulate(remember_in: str) -> Simulation:
+def simulate(remember_in: str) -> Cluster:
     program = {
         "command": ["uvicorn", "shop:app", "--host={address}"],
         "directory": Path(__file__).parent,
@@ -19,7 +19,7 @@ def simulate(remember_in: str) -> Simulation:
             "REMEMBER_IN": remember_in,
         },
     }
-    return Simulation(["shop", "ledger"], program=program)
+    return Cluster(["shop", "ledger"], program=program)
 
 
 def test_an_order_waits_for_a_ledger_that_is_down() -> None:

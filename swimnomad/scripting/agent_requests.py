@@ -47,7 +47,7 @@ class _Request:
 
 
 class AgentRequests(httpx.BaseTransport):
-    """The transport of `Simulation.http`. `wait` advances the run to a time."""
+    """The transport of `Cluster.http`. `wait` advances the run to a time."""
 
     def __init__(self, driver: Simulator, wait: Callable[[float], None]) -> None:
         self._driver, self._wait = driver, wait

@@ -41,7 +41,7 @@ _ENTRY = re.compile(r"(steps|expect)\[\d+\]\.?")
 
 @dataclass(frozen=True)
 class CheckSpec:
-    """A check that `checks` has built, for `Simulation.expect` or as a condition."""
+    """A check that `checks` has built, for `Cluster.expect` or as a condition."""
 
     name: str
     arguments: Mapping[str, object]

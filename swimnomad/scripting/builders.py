@@ -1,4 +1,4 @@
-"""The objects `steps` and `checks`, whose methods build arguments for a `Simulation`."""
+"""The objects `steps` and `checks`, whose methods build arguments for a `Cluster`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from swimnomad.scripting.generated.steps import StepMethods
 class StepBuilder(StepMethods[StepSpec]):
     """The steps of the scenario language.
 
-    Each is also a method of `Simulation`, which runs it and returns a `StepResult`. Here they
+    Each is also a method of `Cluster`, which runs it and returns a `StepResult`. Here they
     return a `StepSpec`, for use inside `repeat` and `rolling`.
     """
 

@@ -73,11 +73,14 @@ FRAME_HEIGHT = 760
 class Cluster(StepMethods[StepResult]):
     """A cluster of simulated nodes or of real agents. Use it in a `with` block.
 
-    Every step of the scenario language is a method. Real agents run, and are observed, between the
-    calls too. The other arguments are those of `Simulation`, but a new cluster has `start="ready"`
-    unless it runs an `app`.
+    Every step of the scenario language is a method. In the simulator, time passes only in `run`, in
+    `expect`, and in steps that wait, such as `leave`. The same calls with the same seed then give
+    the same events. Real agents run, and are observed, between the calls too.
+
+    A new cluster has `start="ready"`, unless it runs an `app`.
 
     Args:
+        nodes: The number of nodes, or their names; the default is 5.
         on: Where to start the nodes: `sim` (the default), `live`, `hosts` or `compose`.
         attach: Instead, a running cluster: `local`, or a Compose directory, file or project name.
             It keeps its own nodes and settings. `clients=0` leaves its Nomad clients alone.
@@ -89,6 +92,16 @@ class Cluster(StepMethods[StepResult]):
             that programs can join them on port 4648. They then run in real time.
         join: With `listen`, the real members to join, as `IP` or `IP:PORT`.
         tags: With `listen`, tags for all nodes, such as Consul's `dc`.
+        seed: Random seed.
+        name: Title of the report and of the saved scenario.
+        network: The `network` section of a scenario file, or the name of a network file or of a
+            built-in network.
+        skip_idle: Whether to skip the time in which nothing can change.
+        app: An async function that each node calls with its name, or `package.module:function`.
+            In it, `join` gives a simulated member, and sockets, time and randomness are simulated.
+        members: For an `app` with its own gossip protocol, a function that takes a node's name and
+            returns the nodes that it lists as alive, or a dictionary with the status of each.
+        cluster: The other keys of a scenario file's `cluster` section; see `ClusterOptions`.
 
     Raises:
         ConfigError: If an argument is invalid, or the backend cannot do what it asks for. So do

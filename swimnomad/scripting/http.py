@@ -1,4 +1,4 @@
-"""The client of `Simulation.http`, and its transport for nodes that run the user's code."""
+"""The client of `Cluster.http`, and its transport for nodes that run the user's code."""
 
 # ruff: noqa: ANN401 - passes on httpx's options
 

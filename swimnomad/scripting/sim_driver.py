@@ -98,7 +98,7 @@ class SimDriver(Driver):
     def advancing(self) -> Iterator[None]:
         """Discard the playback if the block raises, since it may be ahead of the script."""
         if self.app is not None and self.app.is_closed:
-            raise UsageError("the application was closed or interrupted; start a new Simulation")
+            raise UsageError("the application was closed or interrupted; start a new Cluster")
         start = perf_counter()
         try:
             yield

@@ -38,7 +38,7 @@ NODES_PER_CHECK = 100
 """Comparing views takes quadratic time, so it needs one quiet check for this many nodes."""
 FIRST_CHECK_DELAY = 0.0123
 """Seconds until the first check after a jump. At a round time, rounding would decide whether it
-comes before or after a step, and a saved `Simulation` might not repeat its run."""
+comes before or after a step, and a saved `Cluster` might not repeat its run."""
 DRAIN_DELAYS = 8
 """One-way delays within which a probe or push/pull finishes, even with a TCP handshake."""
 MISSED_MAX = 0.01

@@ -56,7 +56,7 @@ def join(
 ) -> PendingMember:
     """Run a real Serf member during a `with` or `async with` block, and leave gracefully after it.
 
-    In the `app` of a `Simulation`, the member is simulated, and the node names are host names.
+    In the `app` of a `Cluster`, the member is simulated, and the node names are host names.
 
     Args:
         seeds: Members to join, as `HOST` or `HOST:PORT`. With none, a new pool is started.

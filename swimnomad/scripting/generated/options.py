@@ -14,7 +14,7 @@ from swimnomad.scripting.arguments import StepResult
 
 
 class ClusterOptions(TypedDict, total=False):
-    """The keys of the `cluster` section, as keyword arguments of `Simulation`."""
+    """The keys of the `cluster` section, as keyword arguments of `Cluster`."""
 
     regions: Mapping[str, int | Sequence[str]]
     zones: Mapping[str, int | Sequence[str]]

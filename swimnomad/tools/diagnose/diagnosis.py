@@ -128,7 +128,7 @@ def diagnose(
         paths: Logs, configuration and the output of `members` or `list-peers`, as files,
             directories or archives; `-` is standard input.
             A URL or `HOST:PORT` is a node's HTTP API, through which its cluster's state is read.
-            A mapping gives the text of each log by name, as `Simulation.logs` returns it.
+            A mapping gives the text of each log by name, as `Cluster.logs` returns it.
         product: The product that wrote the logs. By default it is recognised from the lines.
         progress: Called with the bytes read so far and the total, which is 0 if unknown.
         since: Ignore lines before this time, such as `2024-03-01 10:00`; UTC unless it has a zone.

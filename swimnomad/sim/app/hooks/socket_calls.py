@@ -37,7 +37,7 @@ PACKET_BYTES_MAX = 65_507
 SEND_NS_PER_BYTE = 8
 """Cost of sending UDP packets in a loop, including their overhead: 1 Gbit/s."""
 FLOOD_BYTES = 256 << 20
-"""UDP traffic without a wait that is taken for an endless loop. A `Simulation` keeps all of it."""
+"""UDP traffic without a wait that is taken for an endless loop. A `Cluster` keeps all of it."""
 BROADCAST = "255.255.255.255"
 _DONT_WAIT = int(getattr(socket, "MSG_DONTWAIT", 0))
 _PEEK, _WAIT_ALL = int(socket.MSG_PEEK), int(socket.MSG_WAITALL)

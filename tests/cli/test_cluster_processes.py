@@ -174,7 +174,7 @@ def test_multiple_clusters_run_concurrently(cluster: Commands) -> None:
 
 
 @pytest.mark.real_clock
-def test_cluster_started_by_older_version_is_found(cluster: Commands) -> None:
+def test_cluster_started_by_older_version_can_only_be_stopped(cluster: Commands) -> None:
     """Uses a version 0.1.0 state file, with the node's command and process replaced."""
     directory = cluster.machine.home / "state" / "swimnomad" / "cluster"
     data = directory / "nodes" / "s1" / "data"
@@ -195,14 +195,10 @@ def test_cluster_started_by_older_version_is_found(cluster: Commands) -> None:
         }
         state = {"version": 1, "profile": "local", "nodes": [node]}
         (directory / "cluster.json").write_text(json.dumps(state))
-        assert cluster.status()["s1"]["pid"] == process.pid
+        assert "run `swimnomad cluster down`" in cluster.refused("kill s1", 2)
         cluster.done("up -n 1 --base 127.0.127.1 --detach")
-        old = "--base 127.0.126.1"
-        assert f"process {process.pid}" in cluster.done(f"kill s1 {old}")
-        assert process.wait(STOP_SECONDS) == -signal.SIGKILL
-    assert "Started s1" in cluster.done(f"restart s1 {old}")
-    assert cluster.status(old)["s1"]["alive_seen"] == 1
-    assert cluster.done(f"down {old}") == "Stopped 1 agent\n"
+        assert cluster.done("down --base 127.0.126.1") == "Stopped 1 agent\n"
+        process.wait(STOP_SECONDS)
     assert cluster.done("down") == "Stopped 1 agent\n"
     assert cluster.machine.agents() == []
 

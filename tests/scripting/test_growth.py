@@ -1,7 +1,6 @@
 """Nodes join, move and are replaced on every kind of cluster."""
 
 import errno
-import json
 
 import httpx
 import pytest
@@ -10,7 +9,6 @@ from click.testing import CliRunner
 from swimnomad import Cluster, checks
 from swimnomad.cli.agents import cluster_nodes
 from swimnomad.errors import ConfigError
-from swimnomad.live.cluster import registry
 from swimnomad.scenario.files.loader import load_text
 from tests.cli.test_attach_local import cluster_at, cluster_status, run  # noqa: F401 - a fixture
 from tests.containers.containers_support import wait_for
@@ -117,21 +115,6 @@ def test_commands_add_and_restart_nodes(cluster_at, on, subnet):
         assert "s3.global" in run("cluster", "logs", "node-3", "-n", "500")
         run("cluster", "partition", "s3")
         assert "neither side" in run("cluster", "add")
-
-
-@pytest.mark.parametrize(("on", "subnet"), LOCAL)
-def test_cluster_of_an_earlier_version_refuses_to_grow(cluster_at, on, subnet):
-    with cluster_at(f"127.62.{subnet + 20}.1", "--on", on, "-n", "1") as url:
-        path = registry.find(None).directory / "nodes" / "spec.json"
-        if on == "sim":
-            path.write_text(json.dumps(json.loads(path.read_text()) | {"scenario": ""}))
-        else:
-            path.unlink()
-        before = listing(url)
-        assert "start it again" in run("cluster", "add", status=1)
-        with Cluster(attach="local") as cluster, pytest.raises(ConfigError, match="start it again"):
-            cluster.start(1)
-        assert listing(url) == before
 
 
 @pytest.mark.parametrize(("on", "subnet"), LOCAL)

@@ -90,7 +90,7 @@ class LocalPlace(GrowingPlace):
         usual, ports = Ports(), record.place.ports
         node.ports = {usual.http: ports.http, usual.rpc: ports.rpc, usual.serf: ports.serf}
         node.agent_name = agent_name
-        node.member = f"{agent_name}.{self.cluster.region_of(agent_name)}"
+        node.member = f"{agent_name}.{self.cluster.spec.region_of(agent_name)}"
         node.is_client, node.is_server = record.role is Role.CLIENT, record.role is Role.SERVER
         node.condition = self.cluster.condition(agent_name)
         node.public_url = node.http_url
@@ -113,12 +113,6 @@ class LocalPlace(GrowingPlace):
         await self.read_settings()
         await self.refresh()
 
-    @property
-    def _why_no_growth(self) -> str:
-        if self.cluster.can_grow:
-            return ""
-        return "needs a cluster of this version; run `swimnomad cluster down`, and start it again"
-
     def add(self, names: Sequence[str], *, are_clients: bool = False) -> None:
         agent_names = names
         if self._has_other_names:
@@ -129,8 +123,6 @@ class LocalPlace(GrowingPlace):
 
     async def add_numbered(self, servers: int, clients: int) -> tuple[str, ...]:
         """Add stopped servers and clients with the next names, and return those."""
-        if self._why_no_growth:
-            raise UsageError(f"adding a node {self._why_no_growth}")
         nodes, members = self.roster.nodes, len(self.roster.members)
         check_size(self.cluster.spec, members + servers, len(nodes) - members + clients)
         # A new `s1` would take over the alias of a file's first node.
@@ -191,7 +183,6 @@ class LocalPlace(GrowingPlace):
 
     async def limits(self) -> FaultLimits:
         limits = FaultLimits(tcp_loss="the agents cannot drop TCP segments; use latency")
-        limits.growth = self._why_no_growth
         if self._shares_address:
             limits.links = SHARED_ADDRESS
         for node in running(self.roster.nodes):
@@ -319,7 +310,7 @@ class SimulatedPlace(LocalPlace):
 
     async def limits(self) -> FaultLimits:
         why = "" if self.cluster.spec.allow_faults else "it was started with --no-allow-faults"
-        return FaultLimits(links=why, growth=self._why_no_growth)
+        return FaultLimits(links=why)
 
     async def check_real_time(self) -> None:
         clock = self.cluster.update().time

@@ -123,21 +123,6 @@ class LocalCluster:
         """How it was started. Raises `UsageError` if that is not stored."""
         return read_spec(self.directory)
 
-    @property
-    def can_grow(self) -> bool:
-        """Whether nodes can be added or moved, which is not so if 0.7.0 or earlier started it."""
-        try:
-            return self.spec.speed is None or bool(self.spec.scenario)
-        except UsageError:
-            return False
-
-    def region_of(self, name: str) -> str:
-        """Return the region of a node."""
-        try:
-            return self.spec.region_of(name)
-        except UsageError:  # An earlier version has started it.
-            return "global"
-
     # Creating and finding clusters.
 
     @classmethod

@@ -1,8 +1,7 @@
 """The registry of a user's clusters on this machine.
 
-The first cluster is stored in `cluster`, where older versions kept their only one. Others are in
-`clusters`, named after the address of their first agent. Logs and data remain after a cluster is
-stopped, until the next one starts.
+The first cluster is stored in `cluster`. Others are in `clusters`, named after the address of their
+first agent. Logs and data remain after a cluster is stopped, until the next one starts.
 """
 
 from __future__ import annotations

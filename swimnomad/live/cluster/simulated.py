@@ -165,7 +165,7 @@ class SimulatedCluster(LocalCluster):
         unsent = len(signals)
         while unsent:
             reply = self._send(control.SignalNodes(list(signals[-unsent:]), SIGNAL_TIME))
-            unsent = msgspec.json.decode(reply) or 0  # Version 0.7.0 sends all and returns null.
+            unsent = msgspec.json.decode(reply)
 
     async def _has_stopped(self, name: str) -> bool:
         return self.update().conditions[name] == "stopped"

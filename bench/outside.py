@@ -17,8 +17,8 @@ import psutil
 
 from bench.served import cpu_seconds
 from swimnomad.base.children import module_command
+from swimnomad.clusters.places.local.simulated import SimulatedPlace
 from swimnomad.live.cluster import registry
-from swimnomad.live.cluster.simulated import SimulatedCluster
 from swimnomad.live.hosts.isolation import sandboxed
 
 QUIET_SIZES = (1000, 3000, 6000)
@@ -66,26 +66,25 @@ def measure_real() -> None:
         print(f"{REAL_AGENTS} real agents, quiet: {cost(agents, cpu, REAL_AGENTS)}")
 
 
-def advance(cluster: SimulatedCluster, seconds: float) -> None:
+def advance(cluster: SimulatedPlace, seconds: float) -> None:
     """Wait for simulated time to pass."""
-    end = cluster.update().time.seconds + seconds
-    while (left := end - cluster.update().time.seconds) > 0:
+    end = cluster.read_status().time.seconds + seconds
+    while (left := end - cluster.read_status().time.seconds) > 0:
         time.sleep(left)
 
 
 def stays_in_real_time(size: int, *, kills: bool) -> bool:
     """Measure a simulated cluster that a real agent has joined, and print its line."""
     cluster_command("up", "--on=sim", "--product=serf", f"--nodes={size}", "--detach")
-    cluster = registry.find()
-    assert isinstance(cluster, SimulatedCluster)
-    simulator = psutil.Process(cluster.pid("s1"))
+    cluster = SimulatedPlace(registry.find())
+    simulator = psutil.Process(cluster.pid(cluster.roster.nodes["s1"]))
     with serf_agent(1, "127.0.0.1:4648"):
         advance(cluster, 5)
-        before, cpu, start = cluster.update(), cpu_seconds(simulator), time.monotonic()
+        before, cpu, start = cluster.read_status(), cpu_seconds(simulator), time.monotonic()
         if kills:
             cluster_command("kill", "random 10%")
         advance(cluster, SECONDS)
-        after = cluster.update()
+        after = cluster.read_status()
         cpu = (cpu_seconds(simulator) - cpu) / (time.monotonic() - start)
     assert after.outside is not None
     (member,) = after.outside.members

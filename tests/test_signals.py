@@ -29,7 +29,7 @@ async def test_with_agent():
     spec = ClusterSpec(1, base={base!r})
     async with trio.open_nursery(), local_processes(spec, pathlib.Path.cwd()) as cluster:
         with socket.socket(type=socket.SOCK_DGRAM) as sender:
-            sender.sendto(str(cluster.pid("s1")).encode(), {address!r})
+            sender.sendto(str(cluster.stored.processes["s1"].mark.pid).encode(), {address!r})
         await trio.sleep(600)
 
 def test_next():

@@ -14,10 +14,9 @@ from swimnomad.base.fault_json import fault_to_json
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Address
 from swimnomad.clusters.api import request_json
-from swimnomad.clusters.program_node import TAIL_LINES, ProgramNode
+from swimnomad.clusters.program_node import TAIL_LINES, NoAnswer, ProgramNode
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.cluster.http_probe import NoAnswer
-from swimnomad.live.cluster.local import Condition
+from swimnomad.live.cluster.state import Condition
 from swimnomad.products.configuration.command_line import is_enabled
 from swimnomad.products.configuration.documents import ConfigDocument
 from swimnomad.products.configuration.values import configured_keys, last_value, port_in, values_at

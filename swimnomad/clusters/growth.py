@@ -10,10 +10,10 @@ import trio
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.baseline import RECOVERY_TIME, wait_for_baseline
 from swimnomad.clusters.places.place import ControlledPlace, GrowingPlace, running
+from swimnomad.clusters.program_node import NoAnswer
 from swimnomad.clusters.survey import RETRY_INTERVAL
 from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.http_probe import NoAnswer
 
 
 class Processes(Protocol):

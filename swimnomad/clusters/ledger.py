@@ -20,8 +20,7 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
 from swimnomad.clusters.history import ActiveFault, PastFault, update_history
 from swimnomad.errors import ClusterRefusal, OperationError, UsageError, error_text
-from swimnomad.live.cluster.local import Condition
-from swimnomad.live.cluster.state import state_lock
+from swimnomad.live.cluster.state import Condition, state_lock
 from swimnomad.live.runtime.whole_file import write_whole
 from swimnomad.protocol.cluster_events import StepDone
 

@@ -20,7 +20,6 @@ from swimnomad.clusters.api import Query, read_all, request_json
 from swimnomad.clusters.observing.log_events import old_event_in, user_event_in
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
-from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.nomad.config.blocks import Ports
 from swimnomad.products import listings
 from swimnomad.products.dskit import DSKIT_STREAM
@@ -48,6 +47,10 @@ Parsed = TypeVar("Parsed")
 
 class ProgramFailed(OperationError):
     """A node's program misbehaved. The message includes the last lines of its log."""
+
+
+class NoAnswer(Exception):
+    """A node did not return a usable response."""
 
 
 class Unparsable(NoAnswer):

@@ -10,11 +10,10 @@ from swimnomad.base.prose import some_names
 from swimnomad.base.texts import printable
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.places.place import Place, running
-from swimnomad.clusters.program_node import ProgramFailed, Unparsable
+from swimnomad.clusters.program_node import NoAnswer, ProgramFailed, Unparsable
+from swimnomad.clusters.starting import wait_until_ready
 from swimnomad.clusters.waiting import WaitNotice
 from swimnomad.errors import ClusterRefusal, OperationError
-from swimnomad.live.cluster.http_probe import NoAnswer
-from swimnomad.live.cluster.starting import wait_until_ready
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.configuration.values import KEY_VARIABLE
 from swimnomad.products.logs.messages import host_of

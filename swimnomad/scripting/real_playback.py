@@ -16,9 +16,8 @@ import trio  # noqa: TID251 - real agents run in real time
 from swimnomad.base.names import Address
 from swimnomad.base.redaction import redact
 from swimnomad.clusters.api import request_json
-from swimnomad.clusters.program_node import ProgramNode
+from swimnomad.clusters.program_node import NoAnswer, ProgramNode
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.products.state.hashicorp import MEMBERS
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.files.programs import as_configured

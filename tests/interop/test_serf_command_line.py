@@ -162,7 +162,7 @@ async def test_serf_command_works_against_a_cluster(tmp_path: Path) -> None:
     spec = ClusterSpec(2, base=fresh_hosts(2), serf_rpc=True)
     with trio.fail_after(LIMIT):
         async with local_processes(spec, tmp_path) as cluster:
-            for node in cluster.nodes.values():
+            for node in cluster.stored.nodes.values():
                 flags = ["members", f"-rpc-addr={node.place.serf_rpc}", "-status=alive"]
                 done = await trio.run_process(["serf", *flags], capture_stdout=True)
                 assert len(done.stdout.splitlines()) == 2

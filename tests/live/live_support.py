@@ -9,11 +9,15 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
+import httpx
 import trio
 
 from swimnomad.base.names import Address, Operation, Stream, Value
-from swimnomad.live.cluster.local import LocalCluster
+from swimnomad.clusters.api import open_client, request_json
+from swimnomad.clusters.cluster import bind
+from swimnomad.clusters.places.local.processes import ProcessPlace
 from swimnomad.live.cluster.spec import ClusterSpec
+from swimnomad.live.cluster.stored import StoredCluster
 from swimnomad.live.gossip.bind import bind_pair
 from swimnomad.live.gossip.endpoint import Core, EndpointLimits, GossipEndpoint, Witness
 from swimnomad.live.gossip.shim import FaultShim
@@ -149,12 +153,25 @@ async def open_endpoint(
 
 
 @asynccontextmanager
-async def local_processes(
-    spec: ClusterSpec, directory: Path, *, timeout: float = 60.0
-) -> AsyncIterator[LocalCluster]:
-    """Run a cluster for the duration of the block; see `LocalCluster.up`."""
-    cluster = await LocalCluster.up(spec, directory, timeout=timeout)
-    try:
-        yield cluster
-    finally:
-        await cluster.down()
+async def local_processes(spec: ClusterSpec, directory: Path) -> AsyncIterator[ProcessPlace]:
+    """Run a cluster of agent processes for the duration of the block."""
+    async with open_client() as (client, nursery):
+        place = ProcessPlace(StoredCluster.create(spec, directory))
+        bind(place, client, nursery)
+        await place.up()
+        try:
+            yield place
+        finally:
+            await place.stored.down()
+
+
+async def ask(address: Address, path: str, method: str = "GET") -> Any:
+    """Return an agent's decoded JSON response, or raise `OperationError`."""
+    async with httpx.AsyncClient(timeout=None, verify=False, trust_env=False) as client:
+        return await request_json(client, method, f"http://{address}{path}")
+
+
+async def alive_members(address: Address) -> int:
+    """Return the number of members that an agent lists as alive."""
+    members = (await ask(address, "/v1/agent/members"))["Members"]
+    return sum(member["Status"] == "alive" for member in members)

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec as LocalSpec
+from swimnomad.live.cluster.stored import StoredCluster
 from swimnomad.scenario.facts.nodes import LabelChanged
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
@@ -278,7 +278,7 @@ def test_failure_of_a_relabelled_member_is_not_a_false_positive() -> None:
 
 def test_local_cluster_needs_labels_for_all_nodes_or_none(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"expected 2 labels .* or none, got 1"):
-        LocalCluster._plan(LocalSpec(count=2, labels=("red",)), tmp_path)
+        StoredCluster.create(LocalSpec(count=2, labels=("red",)), tmp_path)
 
 
 @pytest.mark.live

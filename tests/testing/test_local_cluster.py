@@ -8,9 +8,9 @@ import trio
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.cluster.http_probe import alive_members
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.testing import local_cluster
+from tests.live.live_support import alive_members
 
 pytestmark = pytest.mark.live
 

@@ -30,13 +30,16 @@ from swimnomad.errors import ClusterRefusal, OperationError, UsageError
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    import httpx
+    import trio
     from rich.text import Text
 
     from swimnomad.cli.common.client import Answers
     from swimnomad.clusters.attached_node import AttachedNode
     from swimnomad.clusters.cluster import RunningCluster
-    from swimnomad.live.cluster.local import LocalCluster, NodeStatus
+    from swimnomad.clusters.places.local.base import LocalPlace, NodeStatus
     from swimnomad.live.cluster.spec import ClusterSpec
+    from swimnomad.live.cluster.stored import StoredCluster
 
 NODES_MAX = {"live": 250, "sim": 10_000}
 ROWS_MAX = 20
@@ -230,10 +233,9 @@ def _process_status(cluster: RunningCluster) -> Answers:
     """Show the nodes of a place that knows their processes."""
     from swimnomad.cli.agents.cluster_simulated import echo_lag, echo_simulator
     from swimnomad.cli.common.output import echo_line, echo_table
-    from swimnomad.clusters.places.local import LocalPlace
+    from swimnomad.clusters.places.local.base import LocalPlace
+    from swimnomad.clusters.places.local.simulated import SimulatedPlace
     from swimnomad.live.cluster.registry import base_of
-    from swimnomad.live.cluster.simulated import SimulatedCluster
-    from swimnomad.live.runtime.nurseries import run_interruptible
 
     async def read_status() -> tuple[dict[str, list[str]], list[str], list[str]]:
         survey = cluster.survey
@@ -250,12 +252,11 @@ def _process_status(cluster: RunningCluster) -> Answers:
     if raft_problem:
         common["raft_problem"] = raft_problem
     simulator = None
-    if isinstance(cluster.place, LocalPlace):
-        local = cluster.place.cluster
-        nodes = run_interruptible(local.status)
-        location = {"base": base_of(local), "directory": str(local.directory)}
-        if isinstance(local, SimulatedCluster):
-            simulator = local.update()
+    if isinstance(place := cluster.place, LocalPlace):
+        nodes = cluster.run(place.status)
+        location = {"base": base_of(place.stored), "directory": str(place.stored.directory)}
+        if isinstance(place, SimulatedPlace):
+            simulator = place.read_status()
             common |= {"simulated_time": simulator.time, "outside": simulator.outside}
             common |= {"crashes": simulator.crashes, "shed_requests": simulator.shed_requests}
         yield {**location, "nodes": [_node_json(node) for node in nodes], **common}
@@ -307,27 +308,24 @@ def down(*, base: str | None) -> None:
 async def _up(spec: ClusterSpec, detach: bool) -> int:
     from swimnomad.cli.agents.cluster_simulated import echo_ports, warn_of_lag
     from swimnomad.cli.common.interrupts import cancelled_by_signals
-    from swimnomad.live.cluster import registry as clusters
-    from swimnomad.live.cluster.simulated import SimulatedCluster
+    from swimnomad.clusters.api import open_client
+    from swimnomad.clusters.places.local.simulated import SimulatedPlace
 
-    cluster: LocalCluster | None = None
-    async with cancelled_by_signals() as interruption:
-        try:
-            cluster = await clusters.bring_up(spec)
-        except (OperationError, UsageError) as error:
-            # This is neither a usage error nor an unknown outcome: nothing is left running.
-            raise ClusterRefusal(str(error)) from None
-        _echo_nodes(await cluster.status(), is_brief=spec.speed is not None)
+    cluster: StoredCluster | None = None
+    async with cancelled_by_signals() as interruption, open_client() as (client, nursery):
+        place = await _start_place(spec, client, nursery)
+        cluster = place.stored
+        _echo_nodes(await place.status(), is_brief=spec.speed is not None)
         click.echo(f"{'Logs' if spec.speed else 'Logs and data'}: {cluster.directory / 'nodes'}")
         click.echo("Open an agent's HTTP address in a browser to see its view of the cluster")
-        if isinstance(cluster, SimulatedCluster):
-            echo_ports(cluster)
+        if isinstance(place, SimulatedPlace):
+            echo_ports(place)
         if detach:
             click.echo(f"Run `swimnomad cluster down --base {spec.base}` to stop the cluster")
         else:
             click.echo("Press Ctrl-C to stop the cluster")
-            if isinstance(cluster, SimulatedCluster):
-                await warn_of_lag(cluster)
+            if isinstance(place, SimulatedPlace):
+                await warn_of_lag(place)
             await cluster.wait_until_forgotten()
     if not interruption.cancelled_caught:
         if not detach:
@@ -341,7 +339,24 @@ async def _up(spec: ClusterSpec, detach: bool) -> int:
     return 0
 
 
-def _echo_down(cluster: LocalCluster) -> None:
+async def _start_place(
+    spec: ClusterSpec, client: httpx.AsyncClient, nursery: trio.Nursery
+) -> LocalPlace:
+    from swimnomad.clusters.cluster import bind
+    from swimnomad.clusters.places.local.opening import place_of
+    from swimnomad.live.cluster.registry import register
+
+    try:
+        place = place_of(register(spec))
+        bind(place, client, nursery)
+        await place.up()
+    except (OperationError, UsageError) as error:
+        # This is neither a usage error nor an unknown outcome: nothing is left running.
+        raise ClusterRefusal(str(error)) from None
+    return place
+
+
+def _echo_down(cluster: StoredCluster) -> None:
     from swimnomad.live.cluster.registry import size_of
 
     click.echo(f"Stopped {size_of(cluster)}")

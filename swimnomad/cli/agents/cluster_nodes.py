@@ -18,7 +18,7 @@ from swimnomad.errors import ClusterRefusal, OperationError, SwimnomadError, Usa
 if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.clusters.places.place import AttachOptions
-    from swimnomad.live.cluster.local import LocalCluster
+    from swimnomad.live.cluster.stored import StoredCluster
     from swimnomad.live.logs.log_tail import LogReader
 
 LINES = 20
@@ -103,7 +103,7 @@ def add(*, nodes: int | None, clients: int, base: str | None) -> None:
     `cluster down`. To grow a Compose project, use `docker compose up --scale`.
     """
     from swimnomad.cli.common.interrupts import endings_as_interrupts
-    from swimnomad.clusters.places.local import LocalPlace
+    from swimnomad.clusters.places.local.base import LocalPlace
 
     servers = int(not clients) if nodes is None else nodes
     if not servers + clients:
@@ -316,7 +316,7 @@ def logs(*, names: Sequence[str], follow: bool, lines: int, base: str | None) ->
 COMMANDS = (add, restart, kill, pause, resume, partition, heal, logs)
 
 
-def _open_log(cluster: LocalCluster, name: str, lines: int) -> LogReader:
+def _open_log(cluster: StoredCluster, name: str, lines: int) -> LogReader:
     from swimnomad.live.logs.log_tail import LogReader
 
     path = cluster.log_path(name)
@@ -332,7 +332,7 @@ def _echo_logs(readers: dict[str, LogReader]) -> None:
             click.echo(prefix + line)
 
 
-def _follow(cluster: LocalCluster, readers: dict[str, LogReader]) -> None:
+def _follow(cluster: StoredCluster, readers: dict[str, LogReader]) -> None:
     """Print new log lines until the cluster is stopped."""
     import time
 

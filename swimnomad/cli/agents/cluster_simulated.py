@@ -10,9 +10,9 @@ import trio
 
 from swimnomad.base.prose import abbreviated
 from swimnomad.cli.common.output import console, echo_line
+from swimnomad.clusters.places.local.simulated import SimulatedPlace
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.cluster.control import SimulatorStatus
-from swimnomad.live.cluster.simulated import SimulatedCluster
 from swimnomad.scenario.results.outside import lag_warning, outside_sentences
 
 CRASHES_SHOWN = 10
@@ -21,15 +21,15 @@ LAG_INTERVAL = 2.0
 PORTS_CLOSED = "The gossip ports are closed, because real peers need --speed 1."
 
 
-def echo_ports(cluster: SimulatedCluster) -> None:
+def echo_ports(place: SimulatedPlace) -> None:
     """Say what a new cluster has joined, or how to join it."""
-    outside = cluster.update().outside
+    outside = place.read_status().outside
     if outside is None:
         click.echo(PORTS_CLOSED)
     elif outside.members:
         echo_line(f"Joined {abbreviated([member.name for member in outside.members])}")
     else:
-        address = next(iter(cluster.nodes.values())).place.serf
+        address = next(iter(place.stored.nodes.values())).place.serf
         click.echo(f"Real members on loopback can join any gossip address, such as {address}")
 
 
@@ -40,11 +40,11 @@ def echo_lag(status: SimulatorStatus) -> None:
         console().print(warning, style="bold red", markup=False, emoji=False, soft_wrap=True)
 
 
-async def warn_of_lag(cluster: SimulatedCluster) -> None:
+async def warn_of_lag(place: SimulatedPlace) -> None:
     """Print the warning after each new lag, until the simulator has stopped."""
     lags = 0
     with suppress(SwimnomadError):
-        while cluster.is_remembered() and (outside := (status := cluster.update()).outside):
+        while place.stored.is_remembered() and (outside := (status := place.read_status()).outside):
             if outside.lags > lags:
                 echo_lag(status)
             lags = outside.lags

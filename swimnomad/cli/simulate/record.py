@@ -199,13 +199,12 @@ async def _follow_local_faults(address: str, recorder: Recorder, discovery: Disc
     from swimnomad.base.platforms import IS_WINDOWS
 
     if not IS_WINDOWS:
-        from swimnomad.clusters.places.local import LocalPlace
+        from swimnomad.clusters.places.local.base import ledger_of
         from swimnomad.live.cluster.registry import find_by_url
         from swimnomad.tools.report.live_clusters import follow_faults
 
         if cluster := find_by_url(address):
-            ledger = LocalPlace(cluster).ledger
-            await follow_faults(ledger, recorder, lambda: discovery.now, ".global")
+            await follow_faults(ledger_of(cluster), recorder, lambda: discovery.now, ".global")
 
 
 async def _record_attached(running: RunningCluster, recorder: Recorder, length: float) -> float:

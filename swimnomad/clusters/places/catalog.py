@@ -20,7 +20,7 @@ class PlaceKind(NamedTuple):
 
 
 PLACES = {
-    "local": PlaceKind("local:open_local", "local for that of `cluster up`"),
+    "local": PlaceKind("local.opening:open_local", "local for that of `cluster up`"),
     **dict.fromkeys(
         ("http", "https"),
         PlaceKind("addresses:open_addresses", "URLs of HTTP APIs, separated by commas (read-only)"),

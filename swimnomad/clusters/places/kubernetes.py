@@ -23,7 +23,7 @@ from swimnomad.clusters.places.place import AttachOptions, Place, Use
 from swimnomad.clusters.state.namespace import NamespaceFacts, PodFacts, UnreadObjects
 from swimnomad.clusters.state.reader import INTERVAL, StateReader
 from swimnomad.errors import ClusterRefusal, UsageError
-from swimnomad.live.cluster.local import Condition
+from swimnomad.live.cluster.state import Condition
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.program import Program
 from swimnomad.products.state.views import NodeView

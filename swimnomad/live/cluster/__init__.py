@@ -1,4 +1,4 @@
-"""Starts and controls a cluster of agent processes on this machine.
+"""What is stored about the clusters on this machine: their specification, nodes and processes.
 
-Start with `local.py`.
+Start with `stored.py`. `clusters/places/local` starts and controls the nodes.
 """

@@ -12,8 +12,7 @@ import msgspec
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Address, Redacted, Value
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.live.cluster.local import Condition
-from swimnomad.live.cluster.state import read_json
+from swimnomad.live.cluster.state import Condition, read_json
 from swimnomad.live.runtime.whole_file import write_whole
 from swimnomad.protocol.cluster_views import OutsideReport
 

@@ -7,7 +7,6 @@ first agent. Logs and data remain after a cluster is stopped, until the next one
 from __future__ import annotations
 
 import ipaddress
-import os
 import shutil
 from collections.abc import Mapping
 from contextlib import suppress
@@ -16,41 +15,36 @@ from pathlib import Path
 from swimnomad.base.names import Address
 from swimnomad.errors import ClusterRefusal, UsageError
 from swimnomad.live.cluster.agent_addresses import check_free, is_local
-from swimnomad.live.cluster.local import LocalCluster
-from swimnomad.live.cluster.simulated import SimulatedCluster
 from swimnomad.live.cluster.spec import ClusterSpec, plan_nodes
 from swimnomad.live.cluster.state import (
     AgentRecord,
-    ClusterState,
     forget_state,
     read_state,
     state_home,
     state_lock,
     write_state,
 )
-from swimnomad.live.runtime.processes import mark_of
+from swimnomad.live.cluster.stored import StoredCluster, initial_state
 
 Nodes = Mapping[str, AgentRecord]
 
 
-async def bring_up(spec: ClusterSpec) -> LocalCluster:
-    """Start a cluster alongside any that are running; see `LocalCluster.up`.
+def register(spec: ClusterSpec) -> StoredCluster:
+    """Store a new cluster alongside any that are running, without starting its nodes.
 
     Raises:
         ClusterRefusal: If its addresses overlap another cluster's.
-        UsageError, OperationError: As `LocalCluster.up`.
+        UsageError, OperationError: As `StoredCluster.create`.
     """
     directory = _reserve(spec)
     try:
-        return await _kind_of(spec).up(spec, directory)
+        return StoredCluster.create(spec, directory)
     except BaseException:
-        left = _load(directory)
-        if left is not None and not left.running():
-            forget_state(directory)
+        forget_state(directory)
         raise
 
 
-def find(base: str | None = None) -> LocalCluster:
+def find(base: str | None = None) -> StoredCluster:
     """Return the cluster at the address `base`, or the only running cluster.
 
     Raises:
@@ -76,7 +70,7 @@ def find(base: str | None = None) -> LocalCluster:
     return choice[0]
 
 
-def find_by_url(url: str) -> LocalCluster | None:
+def find_by_url(url: str) -> StoredCluster | None:
     """Return the cluster that has an agent with this HTTP API, if there is one."""
     with suppress(UsageError):
         for cluster in _remembered():
@@ -85,7 +79,7 @@ def find_by_url(url: str) -> LocalCluster | None:
     return None
 
 
-def base_of(cluster: LocalCluster) -> str:
+def base_of(cluster: StoredCluster) -> str:
     """Return the address of a cluster's first agent, which may have moved since."""
     with suppress(UsageError):
         return str(_address(cluster.spec.base))
@@ -98,7 +92,7 @@ def hosts_in_use() -> set[str]:
     return {record.place.host for cluster in clusters for record in cluster.nodes.values()}
 
 
-def size_of(cluster: LocalCluster) -> str:
+def size_of(cluster: StoredCluster) -> str:
     """Format a cluster's size, for example `5 agents`."""
     count = len(cluster.nodes)
     return f"{count:,} agent{'s' if count > 1 else ''}"
@@ -128,24 +122,14 @@ def _reserve(spec: ClusterSpec) -> Path:
         if read_state(directory) is not None:
             directory = home / "clusters" / str(_address(spec.base))
         shutil.rmtree(directory / "nodes", ignore_errors=True)  # It has an earlier cluster's base.
-        owner = mark_of(os.getpid())
-        records = tuple(plan_nodes(spec, directory / "nodes").values())
-        write_state(directory, ClusterState(_kind_of(spec).version, spec.profile, records, owner))
+        write_state(directory, initial_state(spec, directory))
         return directory
 
 
-def _kind_of(spec: ClusterSpec) -> type[LocalCluster]:
-    return LocalCluster if spec.speed is None else SimulatedCluster
-
-
-def _load(directory: Path) -> LocalCluster | None:
-    return LocalCluster.load(directory) or SimulatedCluster.load(directory)
-
-
-def _remembered() -> list[LocalCluster]:
+def _remembered() -> list[StoredCluster]:
     """Return all registered clusters, sorted by address."""
     places = [state_home() / "cluster", *(state_home() / "clusters").glob("*")]
-    clusters = [cluster for place in places if (cluster := _load(place)) is not None]
+    clusters = [cluster for place in places if (cluster := StoredCluster.load(place)) is not None]
     return sorted(clusters, key=lambda cluster: _sort_key(base_of(cluster)))
 
 
@@ -165,7 +149,7 @@ def _addresses(nodes: Nodes) -> set[Address]:
     return {address for place in places for address in (place.http, place.rpc, place.serf)}
 
 
-def _refusal(wanted: Nodes, other: LocalCluster, clusters: list[LocalCluster]) -> str:
+def _refusal(wanted: Nodes, other: StoredCluster, clusters: list[StoredCluster]) -> str:
     base = base_of(other)
     begin = f"{_range(wanted)} overlaps the cluster at {_range(other.nodes)}"
     if next(iter(wanted.values())).place.host == base:
@@ -175,7 +159,7 @@ def _refusal(wanted: Nodes, other: LocalCluster, clusters: list[LocalCluster]) -
     return f"{begin}: stop it with `swimnomad cluster down --base {base}`{another}"
 
 
-def _free_base(clusters: list[LocalCluster]) -> str:
+def _free_base(clusters: list[StoredCluster]) -> str:
     """Return the first address of a loopback subnet that no cluster uses."""
     hosts = [record.place.host for cluster in clusters for record in cluster.nodes.values()]
     networks = (f"127.0.{number}." for number in range(1, 255))
@@ -190,7 +174,7 @@ def _range(nodes: Nodes) -> str:
     return first if first == last else f"{first} to {last}"
 
 
-def _listed(clusters: list[LocalCluster]) -> str:
+def _listed(clusters: list[StoredCluster]) -> str:
     """Format a list of clusters, for example `127.0.0.1 (5 agents), 127.0.1.1 (stopped)`."""
     return ", ".join(
         f"{base_of(one)} ({size_of(one) if one.is_up() else 'stopped'})" for one in clusters

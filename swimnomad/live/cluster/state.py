@@ -8,7 +8,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeVar
+from typing import Literal, TypeVar
 
 import msgspec
 
@@ -24,6 +24,8 @@ SIMULATED_VERSION = 2
 _FILE = "cluster.json"
 _LOCK = "lock"
 T = TypeVar("T")
+Condition = Literal["running", "paused", "stopped"]
+"""The state of a node's process."""
 
 
 class Role(enum.Enum):

@@ -13,10 +13,10 @@ import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.clusters.cluster import bind
 from swimnomad.clusters.faults import Faults
-from swimnomad.clusters.places.local import LocalPlace
+from swimnomad.clusters.places.local.processes import ProcessPlace
 from swimnomad.live.cluster.agent_addresses import loopback_base
-from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec
+from swimnomad.live.cluster.stored import StoredCluster
 from swimnomad.live.runtime.whole_file import write_whole
 from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBackend
 from swimnomad.scenario.backends.agents.fleet import Fleet, can_replay
@@ -48,7 +48,7 @@ def live_agents(
 
 
 def _stop_agents(directory: Path) -> None:
-    if cluster := LocalCluster.load(directory):
+    if cluster := StoredCluster.load(directory):
         trio.run(cluster.down)
 
 
@@ -87,9 +87,11 @@ class ProcessFleet(Fleet):
             elects=cluster.raft,
             has_journals=self._has_journals and can_replay(cluster),
         )
-        agents = await LocalCluster.up(spec, self._directory)
-        self._place, self._is_up = LocalPlace(agents, list(cluster.all_places)), True
+        stored = StoredCluster.create(spec, self._directory)
+        self._place = ProcessPlace(stored, list(cluster.all_places))
         bind(self._place, self._client, self._nursery)
+        await self._place.up()
+        self._is_up = True
         faults = Faults(self._place, is_temporary=True)
         faults.start_run(cluster.client_places)
         self.roster, self.faults = self._place.roster, faults
@@ -97,7 +99,7 @@ class ProcessFleet(Fleet):
     async def down(self) -> None:
         if self._is_up:
             self._is_up = False
-            await self._place.cluster.down()
+            await self._place.stored.down()
 
     async def add(self, name: str, settings: NodeSettings) -> None:
         self._place.add([name])
@@ -108,9 +110,8 @@ class ProcessFleet(Fleet):
 
     async def start(self, name: str, settings: NodeSettings, *, wipe: bool) -> None:
         node = self._place.roster.nodes[name]
-        self._place.cluster.launch(
-            node.agent_name, wipe=wipe, label=settings.label, joins=settings.joins
-        )
+        node.joins = settings.joins
+        await self._place.start(node, wipe=wipe, label=settings.label)
         await self._place.wait_for_answer(node)
         node.condition = "running"
 
@@ -121,4 +122,4 @@ class ProcessFleet(Fleet):
         return journals_in(self._directory_of(name))
 
     def _directory_of(self, name: str) -> Path:
-        return self._place.cluster.log_path(self.roster.nodes[name].agent_name).parent
+        return self._place.stored.node_directory(self.roster.nodes[name].agent_name)

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from swimnomad.clusters.cluster import RunningCluster
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.local import Condition
+from swimnomad.live.cluster.state import Condition
 from swimnomad.protocol.cluster_events import (
     FaultEnded,
     IsolationChanged,

@@ -1,4 +1,4 @@
-"""The process of `cluster up --on sim`. `live/cluster/simulated.py` starts and controls it."""
+"""The process of `cluster up --on sim`. `clusters/places/local/simulated.py` controls it."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ import outcome
 import trio
 
 from swimnomad.errors import UsageError
-from swimnomad.live.cluster.local import Condition
+from swimnomad.live.cluster.state import Condition
 from swimnomad.live.runtime.loop import TRIO
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.live.runtime.open_files import allow_open_files

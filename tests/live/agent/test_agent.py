@@ -16,13 +16,12 @@ import trio
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.agent.agent import LiveAgent, open_agent
-from swimnomad.live.cluster.http_probe import alive_members, ask
 from swimnomad.live.logs.log import AgentLog, Level, LogLine
 from swimnomad.live.storage.identity import node_id
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import ClientConfig, GossipConfig, Hosts, Ports, ServerConfig
 from swimnomad.protocol.serf.events import MemberJoined, Status
-from tests.live.live_support import fresh_host, until
+from tests.live.live_support import alive_members, ask, fresh_host, until
 
 pytestmark = pytest.mark.live
 
@@ -62,7 +61,7 @@ async def test_port_0_is_replaced_by_the_bound_port_everywhere() -> None:
             member = agent.core.serf.local_member
             assert member.port == ports.serf
             assert member.tags["port"] == str(ports.rpc)
-            shown = msgspec.json.decode(await ask(agent.http, "/v1/agent/self"))
+            shown = await ask(agent.http, "/v1/agent/self")
             assert shown["member"]["Port"] == ports.serf
             assert shown["config"]["Ports"]["HTTP"] == ports.http
 
@@ -157,7 +156,7 @@ async def test_leave_endpoint_responds_before_agent_stops() -> None:
             open_agent(config("s2", (gossip_address(first),))) as second,
         ):
             await until(lambda: len(alive(first)) == 2)
-            answer = msgspec.json.decode(await ask(second.http, "/v1/swimnomad/leave", "PUT"))
+            answer = await ask(second.http, "/v1/swimnomad/leave", "PUT")
             assert answer == {"heard": True}
             await second.stop.wait()
             assert second.stop.status == 0
@@ -176,7 +175,7 @@ async def test_fault_shim_exists_only_when_enabled() -> None:
         async with open_agent(config()) as plain, open_agent(allowed) as agent:
             assert plain.services.faults is None
             agent.facade.faults.set_fault("partition", LinkFault(blocked=True))
-            shown = json.loads(await ask(agent.http, "/v1/swimnomad/faults"))
+            shown = await ask(agent.http, "/v1/swimnomad/faults")
             assert list(shown) == ["partition"]
 
 
@@ -281,7 +280,7 @@ async def test_client_only_agent_serves_api_without_gossip() -> None:
     with trio.fail_after(LIMIT):
         async with open_agent(client) as agent:
             assert agent.endpoint is None
-            shown = msgspec.json.decode(await ask(agent.http, "/v1/agent/servers"))
+            shown = await ask(agent.http, "/v1/agent/servers")
             assert shown == ["127.0.0.250:4647"]
             with pytest.raises(OperationError, match="not in a gossip pool"):
                 await agent.services.execute(lambda number: pytest.fail("asked for a command"))

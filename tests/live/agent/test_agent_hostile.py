@@ -9,11 +9,10 @@ import pytest
 import trio
 
 from swimnomad.live.agent.agent import LiveAgent, open_agent
-from swimnomad.live.cluster.http_probe import alive_members
 from swimnomad.live.logs.log import AgentLog, Level, LogLine
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import GossipConfig, Ports, ServerConfig
-from tests.live.live_support import fresh_host, until
+from tests.live.live_support import alive_members, fresh_host, until
 
 pytestmark = pytest.mark.live
 

@@ -21,12 +21,12 @@ import pytest
 import trio
 
 from swimnomad.base.names import Address
+from swimnomad.errors import OperationError
 from swimnomad.live.agent.console import Console
 from swimnomad.live.agent.program import _Program
-from swimnomad.live.cluster.http_probe import NoAnswer, ask
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import Ports, ServerConfig
-from tests.live.live_support import fresh_host, until
+from tests.live.live_support import ask, fresh_host, until
 from tests.live.rpc_clusters import Logged, client_config, logged_agent, server_config
 from tests.live.server_processes import until as until_seen
 
@@ -192,7 +192,7 @@ async def test_process_logs_json_reloads_on_sighup_and_leaves_on_sigint(tmp_path
 async def responds(agent: Program) -> bool:
     try:
         return bool(await ask(agent.http, "/v1/agent/members"))
-    except NoAnswer:
+    except OperationError:
         return False
 
 
@@ -242,9 +242,9 @@ async def test_two_simultaneous_signals_exit_1() -> None:
 async def test_leave_endpoint_exits_0_and_closes_the_api() -> None:
     async with in_process(server()) as agent:
         await agent.until_printed(STARTED)
-        assert json.loads(await ask(agent.http, "/v1/swimnomad/leave", "PUT")) == {"heard": True}
+        assert await ask(agent.http, "/v1/swimnomad/leave", "PUT") == {"heard": True}
         assert await agent.status() == 0
-        with pytest.raises(NoAnswer):
+        with pytest.raises(OperationError):
             await ask(agent.http, "/v1/agent/self")
 
 

@@ -9,8 +9,8 @@ import pytest
 import trio
 
 from swimnomad.live.agent.agent import open_agent
-from swimnomad.live.cluster.http_probe import alive_members
 from swimnomad.nomad.config.load import load_config
+from tests.live.live_support import alive_members
 from tests.live.resolver import Resolver
 
 pytestmark = pytest.mark.live

@@ -6,22 +6,25 @@ import os
 import signal
 import socket
 import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 
 import psutil
 import pytest
 import trio
 
+from swimnomad.clusters.cluster import RunningCluster
+from swimnomad.clusters.places.local.processes import ProcessPlace
 from swimnomad.errors import ClusterRefusal, OperationError, UsageError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses, plan_places
-from swimnomad.live.cluster.http_probe import alive_members
-from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec
-from swimnomad.live.cluster.state import Role, state_home
+from swimnomad.live.cluster.state import state_home
+from swimnomad.live.cluster.stored import StoredCluster
 from swimnomad.live.runtime.processes import OwnProcess, ProcessMark, mark_of
 from swimnomad.nomad.config.blocks import Ports
 from swimnomad.protocol.cluster_events import ignore
-from tests.live.live_support import fresh_hosts, local_processes, until
+from tests.live.live_support import alive_members, fresh_hosts, local_processes, until
 
 pytestmark = pytest.mark.live
 
@@ -33,14 +36,22 @@ def spec(count: int = 3, **changes: object) -> ClusterSpec:
     return ClusterSpec(**{"count": count, "base": base, **changes})  # type: ignore[arg-type]  # by name
 
 
-def agents_of(cluster: LocalCluster) -> list[int]:
+def agents_in(directory: Path) -> list[int]:
     """Return the PIDs of all processes started in a cluster's directory."""
-    marker = str(cluster.directory)
+    marker = str(directory)
     return [
         process.pid
         for process in psutil.process_iter()
         if any(marker in word for word in _command_of(process))
     ]
+
+
+@asynccontextmanager
+async def found_in(directory: Path) -> AsyncIterator[ProcessPlace]:
+    """Yield a running cluster as another command sees it."""
+    place = ProcessPlace(StoredCluster.load(directory))
+    async with RunningCluster(place).bound():
+        yield place
 
 
 def _command_of(process: psutil.Process) -> list[str]:
@@ -54,41 +65,42 @@ async def test_cluster_lifecycle_from_up_through_faults_to_down(
     tmp_path: Path,
 ) -> None:
     with trio.fail_after(LIMIT):
-        async with local_processes(spec(2), tmp_path) as cluster:
-            status = await LocalCluster.find(tmp_path).status()
+        async with local_processes(spec(2), tmp_path) as place:
+            async with found_in(tmp_path) as other:
+                status = await other.status()
             assert [(one.name, one.condition, one.alive_seen) for one in status] == [
                 ("s1", "running", 2),
                 ("s2", "running", 2),
             ]
             assert [one.place.ports for one in status] == [Ports()] * 2
-            assert sorted(one.pid or 0 for one in status) == sorted(agents_of(cluster))
+            assert sorted(one.pid or 0 for one in status) == sorted(agents_in(tmp_path))
             with pytest.raises(UsageError, match=r"a cluster is already up, with s1"):
-                await LocalCluster.up(spec(1), tmp_path)
+                StoredCluster.create(spec(1), tmp_path)
 
-            await cluster.kill("s2")
-            assert cluster.condition("s2") == "stopped"
+            s2, condition = place.roster.nodes["s2"], place.stored.condition
+            await place.kill(s2)
+            assert condition("s2") == "stopped"
             with pytest.raises(UsageError, match="node s2 is not running"):
-                await cluster.kill("s2")
-            await sees(cluster, "s1", 1)
-            await cluster.restart("s2")
-            await cluster.wait_ready(20)
+                await place.kill(s2)
+            await sees(place, "s1", 1)
+            await place.start(s2)
+            await place.wait_ready(s2)
+            await sees(place, "s1", 2)
+            await sees(place, "s2", 2)
 
-            cluster.pause("s2")
-            assert cluster.condition("s2") == "paused"
-            pid = cluster.nodes["s2"].process
-            assert pid is not None
-            await until(lambda: psutil.Process(pid.pid).status() == psutil.STATUS_STOPPED)
-            cluster.resume("s2")
-            assert cluster.condition("s2") == "running"
-            await cluster.leave("s2")  # the process exits on its own
-            assert cluster.condition("s2") == "stopped"
+            await place.pause(s2)
+            assert condition("s2") == "paused"
+            await until(lambda: psutil.Process(place.pid(s2)).status() == psutil.STATUS_STOPPED)
+            await place.resume(s2)
+            assert condition("s2") == "running"
+            await place.leave(s2)  # the process exits on its own
+            assert condition("s2") == "stopped"
 
             # Stop the cluster as a separate CLI invocation would. A zombie child must not count as
             # running.
-            await LocalCluster.find(tmp_path).down()
-            assert agents_of(cluster) == []
-    with pytest.raises(UsageError, match="no cluster is up"):
-        LocalCluster.find(tmp_path)
+            await StoredCluster.load(tmp_path).down()
+            assert agents_in(tmp_path) == []
+    assert StoredCluster.load(tmp_path) is None
 
 
 async def test_port_in_use_is_reported_before_any_agent_starts(tmp_path: Path) -> None:
@@ -97,7 +109,7 @@ async def test_port_in_use_is_reported_before_any_agent_starts(tmp_path: Path) -
         taken.bind((plan_places(wanted.base, 2)[1].host, 4646))
         taken.listen()
         with pytest.raises(UsageError) as caught:
-            await LocalCluster.up(wanted, tmp_path)
+            StoredCluster.create(wanted, tmp_path)
     assert str(caught.value).startswith("node s2 cannot listen on tcp 127.")
     assert "4646: address already in use" in str(caught.value)
     assert os.listdir(tmp_path) == []
@@ -108,33 +120,31 @@ async def test_agent_startup_failure_stops_cluster_and_reports_cause(
 ) -> None:
     bad = spec(2, flags=("--encrypt", "AAAA"))
     with trio.fail_after(LIMIT), pytest.raises(OperationError) as caught:
-        await LocalCluster.up(bad, tmp_path)
+        async with local_processes(bad, tmp_path):
+            pytest.fail("the cluster started")
     assert "stopped with status" in str(caught.value)
     assert "key size must be 16, 24 or 32 bytes" in str(caught.value)
-    assert no_agent_runs(tmp_path)
+    assert agents_in(tmp_path) == []
 
 
 async def test_cancelled_startup_leaves_no_process(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT), trio.move_on_after(0.2):
-        await LocalCluster.up(spec(2), tmp_path)
-    assert no_agent_runs(tmp_path)
+        async with local_processes(spec(2), tmp_path):
+            await trio.sleep_forever()
+    assert agents_in(tmp_path) == []
 
 
-async def sees(cluster: LocalCluster, name: str, count: int) -> None:
+async def sees(place: ProcessPlace, name: str, count: int) -> None:
     """Wait until a node sees `count` live members. The caller sets the deadline."""
-    http = cluster.nodes[name].place.http
+    http = place.roster.nodes[name].addresses.http
     while await alive_members(http) != count:  # noqa: ASYNC110 - another process has no event
         await trio.sleep(0.2)
 
 
-def no_agent_runs(directory: Path) -> bool:
-    return agents_of(LocalCluster(directory, "local", {})) == []
-
-
-async def test_unknown_node_error_lists_valid_names(tmp_path: Path) -> None:
-    cluster = LocalCluster._plan(spec(2), tmp_path)
+def test_unknown_node_error_lists_valid_names(tmp_path: Path) -> None:
+    cluster = StoredCluster.create(spec(2), tmp_path)
     with pytest.raises(UsageError, match="unknown node 's9': expected one of s1, s2"):
-        await cluster.kill("s9")
+        cluster.condition("s9")
 
 
 async def test_process_with_reused_pid_is_never_signalled(tmp_path: Path) -> None:
@@ -235,15 +245,14 @@ async def test_process_that_cannot_be_recorded_never_runs(tmp_path: Path) -> Non
 
 async def test_down_also_stops_a_node_that_another_command_starts_meanwhile(tmp_path: Path) -> None:
     async def add(name: str) -> None:
-        other.add([name], Role.SERVER)
-        other.launch(name)
+        other.add([name])
+        await other.start(other.roster.nodes[name])
 
-    async with local_processes(spec(1), tmp_path) as cluster:
-        other = LocalCluster.find(tmp_path)
+    async with local_processes(spec(1), tmp_path) as place, found_in(tmp_path) as other:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(add, "s2")  # This runs once `down` has read the state.
-            await cluster.down()
-        assert other.running() == []
+            await place.stored.down()
+        assert other.stored.running() == []
         with pytest.raises(ClusterRefusal, match="stopped by another command"):
             await add("s3")
-        assert LocalCluster.load(tmp_path) is None
+        assert StoredCluster.load(tmp_path) is None

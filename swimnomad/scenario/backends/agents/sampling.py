@@ -11,10 +11,9 @@ from contextlib import suppress
 
 import trio  # noqa: TID251 - real agents run in real time
 
-from swimnomad.clusters.program_node import ProgramNode
+from swimnomad.clusters.program_node import NoAnswer, ProgramNode
 from swimnomad.clusters.roster import Roster
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.scenario.facts.events import LeavingChanged
 from swimnomad.scenario.facts.queues import QueueDepthSeen

@@ -26,10 +26,9 @@ from swimnomad.clusters.observing.source import (
     Snapshot,
     Unavailable,
 )
-from swimnomad.clusters.program_node import ProgramFailed, ProgramNode
+from swimnomad.clusters.program_node import NoAnswer, ProgramFailed, ProgramNode
 from swimnomad.clusters.roster import Roster
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.products.logs.messages import LogMessage, MessageKind, host_of
 from swimnomad.protocol.cluster_events import ignore

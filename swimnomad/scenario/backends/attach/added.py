@@ -12,9 +12,9 @@ import trio  # noqa: TID251 - real agents run in real time
 from swimnomad.base.texts import printable
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.places.place import Place
+from swimnomad.clusters.program_node import NoAnswer
 from swimnomad.clusters.survey import Survey
 from swimnomad.errors import OperationError, SwimnomadError
-from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.scenario.backends.agents.watch import AgentsWatch
 from swimnomad.scenario.facts.nodes import NodeAdded

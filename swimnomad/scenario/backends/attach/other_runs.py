@@ -13,9 +13,9 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.clusters.attached_node import AttachedNode
 from swimnomad.clusters.ledger import InjectedFaults
 from swimnomad.clusters.places.place import ControlledPlace
+from swimnomad.clusters.program_node import NoAnswer
 from swimnomad.clusters.survey import Survey
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.http_probe import NoAnswer
 from swimnomad.live.runtime.nurseries import run_for_each
 from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, Life, StepDone
 from swimnomad.scenario.backends.agents.watch import ANSWER_TIME, AgentsWatch

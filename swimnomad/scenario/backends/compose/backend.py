@@ -21,9 +21,9 @@ from swimnomad.clusters.faults import Faults
 from swimnomad.clusters.ledger import Ledger
 from swimnomad.clusters.places.compose import find_project
 from swimnomad.clusters.places.containers import ContainerPlace
+from swimnomad.clusters.program_node import NoAnswer
+from swimnomad.clusters.starting import wait_until_complete
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.http_probe import NoAnswer
-from swimnomad.live.cluster.starting import wait_until_complete
 from swimnomad.live.runtime.lifeline import cleaned_up_if_killed
 from swimnomad.live.runtime.nurseries import run_shielded
 from swimnomad.products.program import OWN_AGENT

@@ -15,9 +15,9 @@ from swimnomad.base.faults import LinkFault
 from swimnomad.base.prose import some_names
 from swimnomad.clusters.program_node import ProgramFailed
 from swimnomad.clusters.roster import Roster
+from swimnomad.clusters.starting import wait_until_complete
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.spec import JOURNAL
-from swimnomad.live.cluster.starting import wait_until_complete
 from swimnomad.live.hosts.cpu_groups import CpuGroup
 from swimnomad.live.hosts.network import HostNetwork, processes_on
 from swimnomad.live.runtime.nurseries import plain_nursery

@@ -23,13 +23,13 @@ from swimnomad.clusters.observing.source import Unavailable
 from swimnomad.clusters.program_node import (
     TAIL_LINES,
     TAIL_WIDTH,
+    NoAnswer,
     ProgramFailed,
     ProgramNode,
     last_line,
 )
 from swimnomad.errors import OperationError, UsageError, error_text
-from swimnomad.live.cluster.http_probe import NoAnswer
-from swimnomad.live.cluster.local import STOP_TIME
+from swimnomad.live.cluster.stored import STOP_TIME
 from swimnomad.live.hosts.capped_log import CappedLog
 from swimnomad.live.hosts.disks import HostDisk
 from swimnomad.live.hosts.network import (

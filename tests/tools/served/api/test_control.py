@@ -6,8 +6,11 @@ import msgspec
 import pytest
 import trio
 
+from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.ledger import Ledger
+from swimnomad.clusters.places.local.simulated import SimulatedPlace
 from swimnomad.live.cluster.control import REPLY_TIME
-from swimnomad.live.cluster.simulated import SimulatedCluster
+from swimnomad.products.program import OWN_AGENT
 from swimnomad.tools.served.__main__ import Control
 
 NAMES = [f"s{number}" for number in range(1, 1001)]
@@ -32,11 +35,12 @@ class BusyCluster:
             await trio.lowlevel.checkpoint()
 
 
-class DirectClient(SimulatedCluster):
+class DirectClient(SimulatedPlace):
     """Passes each command to the simulator without HTTP, and records how long it took."""
 
     def __init__(self, cluster):
         self.cluster, self.reply_times = cluster, []
+        self.ledger = Ledger(None, [])
 
     def _send(self, command):
         return msgspec.json.encode(trio.run(self._execute, command, clock=self.cluster.clock))
@@ -55,9 +59,13 @@ class DirectClient(SimulatedCluster):
 def test_each_signal_is_sent_once_and_no_request_times_out(mock_clock, signal_seconds):
     cluster = BusyCluster(mock_clock, signal_seconds)
     client = DirectClient(cluster)
-    with client.batched():
+
+    async def pause_all():
         for name in NAMES:
-            client.pause(name)
+            await client.pause(AttachedNode(name, "", OWN_AGENT))
+
+    with client.simultaneously():
+        trio.run(pause_all)
     names, turns = zip(*cluster.paused, strict=True)
     assert list(names) == NAMES
     assert max(client.reply_times) < REPLY_TIME / 2

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 import trio.testing
 
+from swimnomad.clusters.program_node import NoAnswer
+from swimnomad.clusters.starting import wait_until_complete
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.http_probe import NoAnswer
-from swimnomad.live.cluster.starting import wait_until_complete
 
 LABELS = {"s1": "", "s2": "", "s3": "other"}
 

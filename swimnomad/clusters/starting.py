@@ -7,11 +7,11 @@ from collections.abc import Awaitable, Callable, Mapping
 
 import trio
 
-from swimnomad.base.names import Address
+from swimnomad.clusters.program_node import NoAnswer
 from swimnomad.errors import OperationError
-from swimnomad.live.cluster.http_probe import NoAnswer, ask, has_leader
 
-_POLL = 0.02
+POLL = 0.02
+"""Minimum seconds between two polls."""
 
 
 async def wait_until_complete(
@@ -54,26 +54,6 @@ async def wait_until_complete(
     await wait_until_ready(look, "the cluster was not ready", timeout)
 
 
-async def wait_for_leader(servers: Mapping[str, Address], timeout: float) -> None:
-    """Wait until each server, given by name and HTTP address, has a leader.
-
-    Raises:
-        OperationError: If the timeout expires.
-    """
-    missing = dict.fromkeys(servers, "no leader")
-
-    async def poll() -> dict[str, str]:
-        for name in list(missing):
-            try:
-                if await has_leader(servers[name]):
-                    del missing[name]
-            except NoAnswer as error:
-                missing[name] = f"no answer ({error})"
-        return missing
-
-    await wait_until_ready(poll, "the election was not complete", timeout)
-
-
 async def wait_until_ready(
     look: Callable[[], Awaitable[Mapping[str, str]]], problem: str, timeout: float
 ) -> None:
@@ -95,30 +75,7 @@ async def wait_until_ready(
             if not missing:
                 return
             # Polling 100 agents takes a second of CPU time, which the starting agents need.
-            await trio.sleep(max(_POLL, trio.current_time() - begin))
+            await trio.sleep(max(POLL, trio.current_time() - begin))
     details = "; ".join(f"{name}: {why}" for name, why in missing.items())
     text = f"{problem} after {timeout:g} s: {details or 'no answer'}"
     raise OperationError(text, may_have_happened=True)
-
-
-async def wait_for_answer(
-    name: str, http: Address, check_running: Callable[[str], Awaitable[None]], timeout: float
-) -> None:
-    """Wait until an agent responds to HTTP requests.
-
-    Raises:
-        OperationError: If the timeout expires or `check_running` finds that it has exited.
-    """
-    start = trio.current_time()
-    with trio.move_on_after(timeout):
-        while True:
-            try:
-                await ask(http, "/v1/agent/self")
-                return
-            except NoAnswer:
-                await check_running(name)
-                # Back off: many agents may be starting, and need the CPU.
-                await trio.sleep(max(_POLL, (trio.current_time() - start) / 20))
-    raise OperationError(
-        f"node {name} did not respond within {timeout:g} s", may_have_happened=True
-    )

@@ -1,0 +1,254 @@
+"""A local cluster in which each node is an agent process."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
+
+import msgspec
+import trio
+
+from swimnomad.base.faults import LinkFault
+from swimnomad.clusters.attached_node import AttachedNode
+from swimnomad.clusters.places.local.base import (
+    REGISTRATION_TIME,
+    STATUS_TIME,
+    LocalPlace,
+    node_statuses,
+)
+from swimnomad.clusters.places.place import FaultLimits, LinkFaults, running
+from swimnomad.clusters.program_node import NoAnswer
+from swimnomad.clusters.starting import POLL, wait_until_complete, wait_until_ready
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS
+from swimnomad.live.cluster.state import AgentRecord, Condition, Role
+from swimnomad.live.cluster.stored import STOP_TIME, last_log_line
+from swimnomad.live.runtime.processes import OwnProcess
+from swimnomad.live.runtime.whole_file import write_whole
+
+READY_TIME = 60.0
+"""Seconds to wait for each of the servers, the leader and the clients of a new cluster."""
+START_TIME, START_TIME_EACH = 30.0, 1.0
+"""Seconds to wait for an agent to respond: a base value, plus an amount per node."""
+JOIN_TARGETS_MAX = 3
+
+
+class ProcessPlace(LocalPlace):
+    """Agent processes, which inject their own link faults."""
+
+    def _conditions(self) -> dict[str, Condition]:
+        return {name: self.stored.condition(name) for name in self.stored.nodes}
+
+    def pid(self, node: AttachedNode) -> int:
+        return self.stored.processes[node.agent_name].mark.pid
+
+    def describe_process(self, node: AttachedNode) -> str:
+        return f"process {self.pid(node)}"
+
+    async def alive_counts(self) -> dict[str, int]:
+        counts = {}
+        for node in running(self.roster.members):
+            with suppress(NoAnswer), trio.move_on_after(STATUS_TIME):
+                counts[node.name] = await _count_alive(node)
+        return counts
+
+    # --- starting ---------------------------------------------------------------------------------
+
+    async def _start_all(self) -> None:
+        servers = self.roster.members
+        for node in servers.values():
+            self._spawn(node.agent_name)
+
+        async def count_alive(name: str) -> int:
+            self._check_running(servers[name])
+            return await _count_alive(servers[name])
+
+        labels = {name: self.stored.nodes[node.agent_name].label for name, node in servers.items()}
+        await wait_until_complete(labels, count_alive, self.roster.introduce, READY_TIME)
+        if self.stored.spec.awaits_leader:
+            problem = "the election was not complete"
+            await self._wait_for_each(servers.values(), _leader_problem, problem, READY_TIME)
+        # Start clients last: one that finds no server waits 15 s before retrying.
+        clients = [node for node in self.roster.nodes.values() if node.is_client]
+        for node in clients:
+            self._spawn(node.agent_name)
+        await self._wait_registered(clients, READY_TIME)
+
+    async def start(
+        self, node: AttachedNode, *, wipe: bool = False, label: str | None = None
+    ) -> None:
+        """Start a stopped node, without waiting for it.
+
+        Args:
+            node: The node. Unless it `joins`, a server gets no join address.
+            wipe: Delete its data first, so that it returns as a new node with the same name.
+            label: A new gossip label, which also determines the nodes it joins; None keeps it.
+
+        Raises:
+            UsageError: If it is running, or its address is in use.
+        """
+        self.stored.check_stopped(node.agent_name)
+        self.check_startable([node.name])
+        if wipe:
+            self.stored.wipe(node.agent_name)
+        self._spawn(node.agent_name, label, joins=node.joins)
+        node.joins = True
+
+    def _spawn(self, name: str, label: str | None = None, *, joins: bool = True) -> None:
+        stored = self.stored
+        with stored.locked():
+            stored.check_stopped(name)  # Another command may have just started it.
+            if label is not None:
+                stored.nodes[name] = msgspec.structs.replace(stored.nodes[name], label=label)
+            record = stored.nodes[name]
+            stored.node_directory(name).mkdir(parents=True, exist_ok=True)
+            command = [*record.command, *self._changing_flags(record, joins=joins)]
+            stored.spawn(name, command, stored.log_path(name))
+
+    def _changing_flags(self, record: AgentRecord, *, joins: bool) -> list[str]:
+        """Return a node's label and join flags, which can change between restarts."""
+        label = record.label
+        servers = [one for one in self.stored.nodes.values() if one.role is Role.SERVER]
+        if record.role is Role.CLIENT:
+            return ["--servers", ",".join(str(server.place.rpc) for server in servers)]
+        others = [one for one in servers if one.label == label and one.name != record.name]
+        flags: list[str] = []
+        if others and joins:
+            others.sort(key=lambda other: self.stored.condition(other.name) != "running")
+            for other in others[:JOIN_TARGETS_MAX]:
+                flags += ["--retry-join", str(other.place.serf)]
+            flags += ["--retry-interval", "1s"]
+        if label:
+            config = self.stored.node_directory(record.name) / "label.json"
+            write_whole(config, msgspec.json.encode({"gossip": {"label": label}}))
+            flags += ["--config", str(config.absolute())]
+        return flags
+
+    async def wait_ready(self, node: AttachedNode) -> None:
+        await self.wait_for_answer(node)
+        if node.is_client:
+            with suppress(OperationError):  # A client cannot register while there is no leader.
+                await self._wait_registered([node], REGISTRATION_TIME)
+
+    async def wait_for_answer(self, node: AttachedNode) -> None:
+        """Wait until a started node responds, or raise `OperationError`."""
+        start, timeout = trio.current_time(), START_TIME + START_TIME_EACH * len(self.roster.nodes)
+        with trio.move_on_after(timeout):
+            while True:
+                with suppress(OperationError):
+                    await node.call_api("GET", "/v1/agent/self")
+                    return
+                self._check_running(node)
+                # Back off: many agents may be starting, and need the CPU.
+                await trio.sleep(max(POLL, (trio.current_time() - start) / 20))
+        text = f"node {node.name} did not respond within {timeout:g} s"
+        raise OperationError(text, may_have_happened=True)
+
+    async def _wait_registered(self, clients: Collection[AttachedNode], timeout: float) -> None:
+        problem = "client nodes were not ready"
+        await self._wait_for_each(clients, _registration_problem, problem, timeout)
+
+    async def _wait_for_each(
+        self,
+        nodes: Collection[AttachedNode],
+        problem_of: Callable[[AttachedNode], Awaitable[str]],
+        problem: str,
+        timeout: float,
+    ) -> None:
+        """Wait until each node has once had no problem; see `wait_until_ready`."""
+        problems = {node.name: "no answer" for node in nodes}
+
+        async def poll() -> dict[str, str]:
+            for name in list(problems):
+                self._check_running(node := self.roster.nodes[name])
+                try:
+                    problems[name] = await problem_of(node)
+                except OperationError as error:
+                    problems[name] = f"no answer ({error})"
+                if not problems[name]:
+                    del problems[name]
+            return problems
+
+        await wait_until_ready(poll, problem, timeout)
+
+    def _check_running(self, node: AttachedNode) -> None:
+        """Raise `OperationError` with the end of a node's log if its process has exited."""
+        process = self.stored.processes[node.agent_name]
+        if not process.is_running:
+            how = "" if process.exit_status is None else f" with status {process.exit_status}"
+            line = last_log_line(self.stored.log_path(node.agent_name))
+            raise OperationError(f"node {node.name} stopped{how}: {line}", may_have_happened=True)
+
+    # --- faults -----------------------------------------------------------------------------------
+
+    async def kill(self, node: AttachedNode) -> None:
+        await self._running_process(node).kill()
+        self.stored.note_paused(node.agent_name, is_paused=False)
+
+    async def pause(self, node: AttachedNode) -> None:
+        self._running_process(node).signal(signal.SIGSTOP)
+        self.stored.note_paused(node.agent_name, is_paused=True)
+
+    async def resume(self, node: AttachedNode) -> None:
+        self._running_process(node).signal(signal.SIGCONT)
+        self.stored.note_paused(node.agent_name, is_paused=False)
+
+    async def _has_stopped(self, node: AttachedNode) -> bool:
+        return await self.stored.processes[node.agent_name].wait(STOP_TIME)
+
+    def _running_process(self, node: AttachedNode) -> OwnProcess:
+        if self.stored.condition(node.agent_name) == "stopped":
+            raise UsageError(f"node {node.name} is not running")
+        return self.stored.processes[node.agent_name]
+
+    async def limits(self) -> FaultLimits:
+        limits = FaultLimits(tcp_loss="the agents cannot drop TCP segments; use latency")
+        if self._shares_address:
+            limits.links = SHARED_ADDRESS
+        for node in running(self.roster.nodes):
+            if await node.shim_faults() is None:
+                why = f"{node.name} was started without --allow-faults"
+                if node.is_client:
+                    limits.client_links = why
+                else:
+                    limits.links = why
+        return limits
+
+    def shim_part(self, fault: LinkFault) -> LinkFault | None:
+        if fault.hosts and self._shares_address:
+            raise UsageError(SHARED_ADDRESS)
+        return fault
+
+    async def set_firewalls(
+        self, nodes: Collection[AttachedNode], faults: LinkFaults, *, is_forced: bool
+    ) -> None:
+        """Do nothing: the shim injects every fault."""
+
+    @property
+    def _shares_address(self) -> bool:
+        members = self.roster.members.values()
+        return len({node.host for node in members}) < len(members)
+
+
+async def _count_alive(server: AttachedNode) -> int:
+    return sum(entry.status == "alive" for entry in await server.members())
+
+
+async def _leader_problem(server: AttachedNode) -> str:
+    """Return a problem unless a server knows a leader and has committed the Raft configuration."""
+    stats = (await server.call_api("GET", "/v1/agent/self"))["stats"]
+    has_leader = stats["nomad"]["leader_addr"] and stats["raft"]["commit_index"] != "0"
+    return "" if has_leader else "no leader"
+
+
+async def _registration_problem(client: AttachedNode) -> str:
+    """Return a new client's status according to the servers, unless that is `ready`."""
+    # The servers may still list it as ready from its previous run.
+    stats = (await client.call_api("GET", "/v1/agent/self"))["stats"]
+    if stats["client"]["heartbeat_ttl"] == "0s":
+        return "not registered"
+    # The client forwards this query to a server. The reply shows that a server is up, so the client
+    # sends its first heartbeat right away instead of within 10 s.
+    status = (await node_statuses(client)).get(client.agent_name, "not registered")
+    return "" if status == "ready" else status

@@ -78,8 +78,6 @@ class JournalTrace:
         self._keys = Keyring()
         """Every key that any node has had, because packets are decoded late."""
         self._processes: dict[str, _Process] = {}
-        self._machines: dict[Address | str, Machine] = {}
-        """The latest machine at each address, and at each host."""
         self._node_names: dict[str, str] = {}
         self._peer_names: dict[Address, str] = {}
         self._flights = Flights()
@@ -138,7 +136,7 @@ class JournalTrace:
             if moved is not None:
                 moved.note_state(now, "lost: {} has another address")
                 machine.faults = moved.faults
-        self._machines[address] = self._machines[address.host] = machine
+        self._flights.place(machine, address)
         machine.booted_at = now
         machine.packets = convert(line.get("packets", "udp"), Transport)
         for key in recipe.keys:
@@ -177,7 +175,7 @@ class JournalTrace:
             self._note_loss(machine, line)
 
     def _note_loss(self, machine: Machine, line: dict[str, Any]) -> None:
-        if peer := self._machines.get(read(line["remote"], Address)):
+        if peer := self._flights.machine_at(read(line["remote"], Address)):
             sender, receiver = (peer, machine) if line["where"] == "in" else (machine, peer)
             reason = loss_reason(line["where"], machine, peer)
             self._flights.note_loss(sender, receiver, line.get("crc"), reason)
@@ -191,9 +189,7 @@ class JournalTrace:
         if (packet := process.tap.packet_in(step)) is None:
             return
         node, stream = process.machine, packet.stream
-        # An inbound connection comes from any port, and real agents may share a host.
-        peer = self._machines.get(packet.peer.host if stream and stream.inbound else packet.peer)
-        peer = None if peer is node else peer
+        peer = self._flights.peer_of(node, packet)
         flight: Flight | None
         if peer is not None and not packet.is_sent:
             flight = self._flights.note_read(now, peer, node, packet)

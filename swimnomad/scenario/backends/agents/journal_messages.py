@@ -1,29 +1,31 @@
 """Extracts the packets that explain suspicions and refutations from the agents' journals.
 
-Each agent journals what it sent and received, using its own clock. A sent packet is matched to its
-arrival in the receiver's journal, and counts as lost if there is none. Only short windows are
-examined: around the first suspicion of a member, and around its refutation.
+Each agent journals what it sent and received, using its own clock. `Flights` matches a sent packet
+to its arrival in the receiver's journal, and it counts as lost if there is none. Only short windows
+are examined: around the first suspicion of a member, and around its refutation.
 """
 
 from __future__ import annotations
 
 import math
 from bisect import bisect_right
-from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
-from swimnomad.base.faults import Transport
 from swimnomad.base.names import Address, Value
 from swimnomad.errors import SwimnomadError
+from swimnomad.journal.flights import CLOCK_ERROR, PATIENCE, Flight, Flights
+from swimnomad.journal.lines import read_fields
+from swimnomad.journal.losses import Machine
 from swimnomad.journal.recipe import Recipe, make_core
 from swimnomad.journal.types import read_struct
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.cluster_events import ErrorOccurred, RunObserver
 from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.swim.tap import TAPPED, Tap, TappedPacket
 from swimnomad.scenario.backends.shared.packets import (
     AFTER,
     BEFORE_REFUTATION,
@@ -38,22 +40,9 @@ BYTES_MAX = 512 * 1024 * 1024
 MESSAGES_MAX = 2_000
 """Maximum number of packets reported per window."""
 WINDOWS_MAX = 25
-LATE_MAX = 60.0
-"""Grace period in seconds for a window's packets to arrive, since a paused agent reads late."""
-CLOCK_ERROR = 0.002
-"""Tolerated difference between two agents' clocks, in seconds."""
 _SUSPECTED, _REFUTED = b'"NodeSuspected"', b'"SelfRefuted"'
-_MOVES = tuple(
-    f'"{word}"'.encode()
-    for word in (
-        "SendDatagram",
-        "DatagramReceived",
-        "OpenStream",
-        "WriteStream",
-        "StreamOpened",
-        "StreamReceived",
-    )
-)
+_TAPPED = {kind.__name__: kind for kind in TAPPED}
+_TAPPED_WORDS = [f'"{word}"'.encode() for word in _TAPPED]
 
 
 class KeptJournals(Value, frozen=True):
@@ -79,6 +68,9 @@ class _Window(Value, frozen=True):
     end: float
     nodes: frozenset[str]
 
+    def shows(self, time: float, source: str, target: str) -> bool:
+        return self.start <= time <= self.end and (source in self.nodes or target in self.nodes)
+
 
 class _Journal:
     """The journal of one agent process."""
@@ -102,37 +94,26 @@ class _Journal:
                 time = float(row[len(b'{"time":') : row.index(b",")])
                 yield time + self._ahead, row
 
+    def packets(self, tap: Tap, windows: Sequence[_Window]) -> Iterator[tuple[float, TappedPacket]]:
+        """Yield the packets that were sent during the windows, or received then or soon after."""
+        starts = sorted(window.start for window in windows)
+        length = max(window.end - window.start for window in windows)
+        for time, row in self.lines(_TAPPED_WORDS):
+            nearest = bisect_right(starts, time + CLOCK_ERROR)
+            since = time - starts[nearest - 1] if nearest else math.inf
+            is_near = since <= (length if b'"effect"' in row else length + PATIENCE)
+            if is_near or b"Stream" in row:  # The tap must see each connection open.
+                line = msgspec.json.decode(row)
+                kind = _TAPPED.get(line.get("effect") or line.get("input"))
+                packet = tap.packet_in(read_fields(kind, line)) if kind else None
+                if packet and is_near:
+                    yield time, packet
+
     def _rows(self) -> Iterator[bytes]:
         with self._path.open("rb") as file:
             for row in file:
                 if row.startswith(b'{"time":') and row.endswith(b"}\n"):  # Skip a torn last line.
                     yield row
-
-
-class _Sent(Value, frozen=True):
-    """A packet as recorded in the sender's journal."""
-
-    time: float
-    source: str
-    target: str
-    data: str
-    is_stream: bool = False
-    is_answer: bool = False
-
-
-class _Streams:
-    """The peers of an agent's connections."""
-
-    def __init__(self, hosts: Mapping[str, str]) -> None:
-        self._hosts = hosts
-        self._peers: dict[str, str] = {}
-
-    def peer(self, line: Mapping[str, Any]) -> str:
-        """Return the peer node of a journal line's connection, or "" if it is not a node."""
-        address = line.get("to") or line.get("peer")
-        if address is not None:
-            self._peers[line["stream"]] = self._hosts.get(address.rpartition(":")[0], "")
-        return self._peers.get(line["stream"], "")
 
 
 def publish_packets(kept: KeptJournals, observer: RunObserver, end: float) -> None:
@@ -190,95 +171,49 @@ def _publish_windows(
     kept: KeptJournals,
     observer: RunObserver,
 ) -> None:
-    sent, received = _read_packets(journals, windows, kept)
-    swims = {journal.node: journal.swim for journal in journals}
+    swims = {journal.node: journal.swim for journal in journals if journal.swim}
     left = dict.fromkeys(range(len(windows)), MESSAGES_MAX)
     describe = PacketDescriber(swims, kept.members)
-    for packet in sorted(sent, key=lambda one: one.time):
-        arrived = received.find(packet)
-        number = next((n for n, one in enumerate(windows) if _shows(one, packet)), None)
+    for flight in _matched_packets(journals, windows, kept).take_before(math.inf):
+        assert flight.peer is not None
+        packet, source, target = flight.packet, flight.node.name, flight.peer.name
+        showing = (n for n, one in enumerate(windows) if one.shows(flight.time, source, target))
+        number = next(showing, None)
         # Without the target's journal (a real Serf agent has none), delivery is unknown.
-        if number is None or not left[number] or packet.target not in swims:
+        if number is None or not left[number] or target not in swims:
             continue
         left[number] -= 1
-        way: Transport = "tcp" if packet.is_stream else "udp"
-        data = bytes.fromhex(packet.data)
-        if packet.is_stream:
-            texts = describe.tcp(packet.source, data, is_answer=packet.is_answer)
+        if packet.stream is None:
+            texts = describe.udp(source, packet.data)
         else:
-            texts = describe.udp(packet.source, data)
-        shown = packet.time, packet.source, packet.target, way, arrived, texts
+            texts = describe.tcp(source, packet.data, is_answer=packet.stream.inbound)
+        shown = flight.time, source, target, packet.transport, flight.read_at, texts
         observer(PacketsCaptured([shown]))
 
 
-class _Received:
-    """An index of received data, used to find out whether a packet arrived."""
-
-    def __init__(self) -> None:
-        self._datagrams: dict[tuple[str, str, str], deque[float]] = {}
-        self._streams: dict[tuple[str, str], list[tuple[float, str]]] = {}
-
-    def add(self, time: float, source: str, target: str, data: str, *, is_stream: bool) -> None:
-        if is_stream:
-            self._streams.setdefault((source, target), []).append((time, data))
-        else:
-            self._datagrams.setdefault((source, target, data), deque()).append(time)
-
-    def find(self, packet: _Sent) -> float | None:
-        """Return a packet's arrival time, or None if it was lost. Each arrival matches once."""
-        if not packet.is_stream:
-            times = self._datagrams.get((packet.source, packet.target, packet.data))
-            return max(times.popleft(), packet.time) if times else None
-        pieces = self._streams.get((packet.source, packet.target), [])
-        for number, (time, piece) in enumerate(pieces):
-            # TCP may deliver a single write in several pieces.
-            if time >= packet.time - CLOCK_ERROR and packet.data.startswith(piece):
-                del pieces[number]
-                return max(time, packet.time)
-        return None
-
-
-def _read_packets(
+def _matched_packets(
     journals: Sequence[_Journal], windows: Sequence[_Window], kept: KeptJournals
-) -> tuple[list[_Sent], _Received]:
-    """Return the packets sent during the windows, and the data received then or later."""
-    starts = sorted(window.start for window in windows)
-    length = max(window.end - window.start for window in windows)
-    hosts = {address.host: name for address, name in kept.nodes.items()}
-    nodes = {str(address): name for address, name in kept.nodes.items()}
-    sent: list[_Sent] = []
-    received = _Received()
+) -> Flights:
+    """Return the packets that the nodes sent to each other during the windows."""
+    flights = Flights()
+    machines = {name: Machine(name, address) for address, name in kept.nodes.items()}
+    for address, name in kept.nodes.items():
+        flights.place(machines[name], address)
+    seen = []
     for journal in journals:
-        node, streams = journal.node, _Streams(hosts)
-        for time, row in journal.lines(_MOVES):
-            is_sent = b'"effect"' in row
-            nearest = bisect_right(starts, time + CLOCK_ERROR)
-            since = time - starts[nearest - 1] if nearest else math.inf
-            is_near = since <= (length if is_sent else length + LATE_MAX)
-            if not is_near and b"Stream" not in row:
-                continue
-            line = msgspec.json.decode(row)
-            word = line.get("effect") or line.get("input")
-            is_stream = word not in ("SendDatagram", "DatagramReceived")
-            if not is_stream:
-                other = nodes.get(line.get("to") or line.get("source"), "")
-            elif "stream" in line:
-                other = streams.peer(line)
-            else:
-                continue
-            if not (other and is_near and line.get("data")):
-                continue
-            if is_sent:
-                is_answer = is_stream and line["stream"].startswith("in-")
-                sent.append(_Sent(time, node, other, line["data"], is_stream, is_answer))
-            else:
-                received.add(time, other, node, line["data"], is_stream=is_stream)
-    return sent, received
-
-
-def _shows(window: _Window, packet: _Sent) -> bool:
-    is_near = packet.source in window.nodes or packet.target in window.nodes
-    return is_near and window.start <= packet.time <= window.end
+        if journal.swim is not None and (node := machines.get(journal.node)):
+            tap = Tap(journal.swim)
+            for time, packet in journal.packets(tap, windows):
+                seen.append(Flight(time, node, flights.peer_of(node, packet), packet, tap))
+    # All sends come first, because the clocks differ, and an arrival can seem to precede its send.
+    for flight in sorted(seen, key=lambda flight: (not flight.packet.is_sent, flight.time)):
+        if flight.peer is None:
+            continue
+        if flight.packet.is_sent:
+            flights.add(flight)
+        else:
+            flights.note_read(flight.time, flight.peer, flight.node, flight.packet)
+    return flights
 
 
 def _gossip_of(boot: Mapping[str, Any]) -> SwimNode | None:

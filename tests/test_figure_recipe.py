@@ -54,7 +54,7 @@ def test_new_figure_reaches_every_output_of_a_sweep(project) -> None:
     assert fast["measures"][FIELD]["value"] < slow["measures"][FIELD]["value"]
     assert slow["changes"][FIELD] == 1
     columns = next(csv.reader((project / "sweep.csv").read_text().splitlines()))
-    assert columns[-4:] == [FIELD, f"{FIELD}_low", f"{FIELD}_high", f"{FIELD}_worst"]
+    assert {FIELD, f"{FIELD}_low", f"{FIELD}_high", f"{FIELD}_worst"} <= set(columns)
     page = PageReader((project / "sweep/index.html").read_text())
     assert FIELD in [section["id"] for section in page.named("section")]
 

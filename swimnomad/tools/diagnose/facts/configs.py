@@ -25,7 +25,7 @@ from swimnomad.tools.diagnose.facts.record import NodeFacts, Statement
 
 _Setting = tuple[str, Statement]
 _Mounts = dict[Path, dict[int, Path]]
-"""The documents that mounting a file or a directory provides: their paths, by index."""
+"""For each file or directory that can be mounted, the paths of its documents, by index."""
 """A dotted key, a flag with one dash or an environment variable, in lower case, with its value."""
 _COMMANDS = ("command", "entrypoint", "args", "extraargs")
 _NAMES = ("hostname", "container_name", "aliases", "ipv4_address")
@@ -41,7 +41,7 @@ _CONTAINER = {
     Fact.PROFILES: ("profiles",),
 }
 _INCIDENTAL = {Fact.NODE_NAME, Fact.NETWORK_MODE, Fact.PROFILES}
-"""Facts that alone leave nothing to check."""
+"""Facts that no check can use by themselves. A node that has only these is dropped."""
 
 
 def configured_nodes(documents: Sequence[ConfigDocument], product: str | None) -> list[NodeFacts]:
@@ -80,7 +80,10 @@ def _is_compose(document: ConfigDocument) -> bool:
 
 
 def _in_service(entry: ConfigEntry) -> tuple[str, ...]:
-    """Return the keys below `services`, which an excerpt or an old Compose file omits."""
+    """Return an entry's path without the leading key `services`.
+
+    An excerpt or an old Compose file does not have that key.
+    """
     return entry.path[1:] if entry.path[:1] == ("services",) else entry.path
 
 

@@ -66,7 +66,10 @@ class OutputFacts:
             self._read_banner(text, file, line)
 
     def note_join(self, name: str) -> None:
-        """Name a start after the first join that follows its banner, which is the node's own."""
+        """Give the latest start this name, if the start has a banner but no name yet.
+
+        The first join that a node logs after its banner is its own.
+        """
         if self.starts and self.starts[-1].role is not None:
             self.starts[-1].name = self.starts[-1].name or name
 

@@ -118,7 +118,7 @@ class NodeFacts(msgspec.Struct, eq=False):
     """The address of the Consul agent through which it finds its peers."""
     zone_aware: bool | None = None
     listed_in: tuple[str, ...] = ()
-    """The file and line of the header of each member list that has it."""
+    """The member lists that contain the node, each as the file and line of its header."""
     client_status: str = ""
     """Its status in `nomad node status`, such as `ready` or `down`."""
     member_count: int = 0

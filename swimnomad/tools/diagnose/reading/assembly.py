@@ -137,9 +137,10 @@ def _time_untimed(streams: Sequence[LogStream], others_are_timed: bool) -> list[
 
 
 def _separate_pools(streams: Sequence[LogStream]) -> None:
-    """Set the pool where the lines do not name it, and remove `.DATACENTER` from WAN names.
+    """Assign events to Consul's WAN pool, and remove `.DATACENTER` from the names in that pool.
 
-    A name that is used in several datacenters keeps its suffix, and gets it in the LAN pool too.
+    The pool is inferred only for streams whose lines do not name it. A name that is used in several
+    datacenters keeps its suffix, and gets the same suffix in the LAN pool.
     """
     events = [event for stream in streams for event in stream.events]
     names = _names_in(events)
@@ -213,7 +214,11 @@ def _members(
 
 
 def _by_node(lives: Sequence[Life]) -> list[list[Life]]:
-    """Group the lives that have the same name and address. Unnamed ones group by rotated file."""
+    """Group lives by their node, which is identified by its name and address.
+
+    Lives without a name are grouped by their line prefix, or else by their file. The rotated parts
+    of a file count as one file.
+    """
     addresses: dict[str, str] = {}
     for life in sorted(lives, key=lambda life: -life.records[0].time):
         if life.address:

@@ -24,11 +24,14 @@ _ANCHORS_MAX: Final = 12
 _CANDIDATES_MAX: Final = 100
 _PAIRS_MAX: Final = 20
 _ANSWERS_MIN: Final = 2
-"""Refuted suspicions that establish a time zone; one could match by accident."""
+"""Minimum number of refuted suspicions that confirm a time zone. One could match by accident."""
 _KNOWN_BEFORE: Final = (MessageKind.REJOIN, MessageKind.NAME_CONFLICT)
 
 Anchors = dict[tuple[MessageKind, str, str], list[tuple[float, bool]]]
-"""For each kind, subject and pool: the times, and whether the writer's own timer caused them."""
+"""The membership events by which logs are aligned, keyed by kind, subject and pool.
+
+Each occurrence has its time, and whether the writer's own timer caused it.
+"""
 
 
 def complete_times(streams: Sequence[LogStream]) -> list[str]:
@@ -55,7 +58,11 @@ def complete_times(streams: Sequence[LogStream]) -> list[str]:
 
 
 def _adopt_zone(records: Sequence[KeptLine]) -> None:
-    """Put stray lines in local time, like yamux's in Consul's log, between their neighbours."""
+    """Correct the lines without a time zone in a log whose other lines have one.
+
+    An example is yamux's lines in Consul's log. If the time of such a line is not between the times
+    of its neighbours, the line gets the earlier of those.
+    """
     local = [record for record in records if record.precision is Precision.NO_ZONE]
     zoned = [record for record in records if record.precision is Precision.FULL] if local else []
     if not zoned or any(record.event and record.event.kind in GOSSIP_KINDS for record in local):
@@ -73,7 +80,10 @@ def _first_dated(stream: LogStream) -> float | None:
 
 
 def _fill_in(records: Sequence[KeptLine]) -> None:
-    """Give lines without a timestamp that of a neighbour: the next for banners, else the last."""
+    """Give each line without a timestamp the time of a neighbouring line.
+
+    A start-up banner gets the time of the next line. Any other line gets that of the previous line.
+    """
     timed = [record for record in records if record.precision is not None]
     following = 0
     for record in records if timed else ():
@@ -86,7 +96,10 @@ def _fill_in(records: Sequence[KeptLine]) -> None:
 
 
 def remove_skew(groups: Sequence[Sequence[Life]]) -> None:
-    """Align groups of lives, each with one clock, by the membership events that they share."""
+    """Shift the times of the logs so that they agree on the membership events that they share.
+
+    All lives in one of `groups` have the same clock, and are shifted together.
+    """
     anchors = [_anchors(group) for group in groups]
     is_zoned = [all(life.is_zoned for life in group) for group in groups]
     waiting = sorted(range(len(groups)), key=lambda index: -len(anchors[index]))
@@ -108,11 +121,14 @@ def remove_skew(groups: Sequence[Sequence[Life]]) -> None:
 
 
 def _skews(anchors: Sequence[Anchors], groups: Sequence[int], limit: float) -> dict[int, float]:
-    """Return the skew against the first group, for each group that can be aligned with it."""
+    """Return each group's clock skew relative to the first group.
+
+    A group that cannot be aligned is left out.
+    """
     skews = {groups[0]: 0.0}
     reference: Anchors = {}
     _merge(reference, anchors[groups[0]], 0.0)
-    # Logs that agree with the reference go first, so that it is complete for the others.
+    # Merge the logs without skew first, which gives the others more events to match.
     for searched, accepted in [(_SKEW_MAX, _SPREAD)] * 2 + [(limit, limit)] * 2:
         for index in (index for index in groups if index not in skews):
             skew = _skew(anchors[index], reference, searched)
@@ -135,12 +151,15 @@ def clocks_disagree(events: Sequence[LogEvent]) -> bool:
             first = bisect_left(times, event.time - _SKEW_MAX)
             if first < len(times) and times[first] < event.time + _SKEW_MAX:
                 is_early.append(times[first] > event.time + _SPREAD)
-    # One may be a suspicion that the accuser only took over in a push/pull.
+    # Require two: a single one may be a suspicion that the accuser adopted in a push/pull.
     return sum(is_early) >= max(2, len(is_early) / 4)
 
 
 def _match_zones(components: Sequence[Sequence[Life]]) -> None:
-    """Move logs in local time by whole hours, if that lets refutations follow their suspicions."""
+    """Shift logs without a time zone by whole hours, to match the other logs.
+
+    A shift is applied only if it makes refutations follow the suspicions that they refute.
+    """
     spans = [
         (min(life.records[0].time for life in lives), max(life.records[-1].time for life in lives))
         for lives in components
@@ -168,7 +187,10 @@ def _match_zones(components: Sequence[Sequence[Life]]) -> None:
 
 
 def _answered(moved: Sequence[Life], others: Sequence[Life], shift: float) -> int:
-    """Count the suspicions that the other side would refute at once, if `moved` were shifted."""
+    """Count the suspicions that are promptly refuted if `moved` is shifted by `shift` seconds.
+
+    Only a suspicion in `moved` that is refuted in `others` counts, or the reverse.
+    """
     count = 0
     for accusers, accused, offset in ((moved, others, shift), (others, moved, -shift)):
         raised = {
@@ -208,7 +230,10 @@ def _shows_earlier_life(event: LogEvent) -> bool:
 
 
 def _shared_events(life: Life) -> Iterator[tuple[MessageKind, str, LogEvent, bool]]:
-    """Yield the events that other nodes log at the same time. A first join counts as a start."""
+    """Yield the events that other nodes log at about the same time, and so can align clocks.
+
+    A new node's first join is yielded as the start of that node.
+    """
     timers: dict[tuple[str, str], float] = {}
     seen: set[tuple[str, str]] = set()
     joined: dict[str, float] = {}
@@ -219,7 +244,8 @@ def _shared_events(life: Life) -> Iterator[tuple[MessageKind, str, LogEvent, boo
         if event.kind is MessageKind.MARKED_FAILED:
             timers[member] = event.time
         if event.kind is MessageKind.REFUTED and life.name and not event.startup:
-            yield MessageKind.JOINED, life.name, event, True  # If it had failed, it is back now.
+            # If peers had marked this node failed, they log its join when it refutes.
+            yield MessageKind.JOINED, life.name, event, True
         is_change = event.kind in MEMBER_CHANGES and event.detail != "forced"
         if not is_change or event.subject == life.name:
             continue
@@ -228,7 +254,7 @@ def _shared_events(life: Life) -> Iterator[tuple[MessageKind, str, LogEvent, boo
         elif member in seen:
             yield event.kind, event.subject, event, False
         elif life.start is not None and event.pool not in joined:
-            # A new node learns of old members late, but just when they learn of it.
+            # A new node logs the joins of old members at the time when they log its join.
             joined[event.pool] = event.time
             if is_new:
                 yield MessageKind.STARTED, life.name, event, False

@@ -13,7 +13,7 @@ TOPICS_MAX: Final = 1000
 """Limit on the different unknown messages. Further ones share one topic."""
 _TOPIC_CHARACTERS: Final = 120
 _KEPT_PER_DOUBLING: Final = 100
-"""Similar events that are kept before the period that one event may stand for doubles."""
+"""Number of similar events after which the period that one event may cover doubles."""
 _PEERS_MAX: Final = 200
 """Limit on the combinations of topic and peer in one stream. Further peers share events."""
 _LEVEL: Final = re.compile(r"^.{0,40}?\[[A-Z]{3,7}\] +")
@@ -43,17 +43,18 @@ class Topics:
 
 
 class Floods:
-    """Folds the repetitions of a message in one stream into the event of an earlier one.
+    """Limits the number of events for a message that one stream repeats many times.
 
-    The more events a message has, the longer the period that each further one stands for, so their
-    number grows with the logarithm of the flood's duration.
+    A repetition is counted in an earlier event instead of getting its own. The more events a
+    message already has, the longer the period that each new event covers. The number of events
+    therefore grows only with the logarithm of the flood's duration.
     """
 
     def __init__(self) -> None:
         self._latest: dict[tuple[str, ...], tuple[LogEvent, int]] = {}
 
     def fold(self, topic: str, message: LogMessage, time: float) -> bool:
-        """Count a line in an earlier event if there are enough of those; return whether it was."""
+        """Count a line in the latest similar event, or return False if it needs its own event."""
         event, kept = self._latest.get(self._key(topic, message), (None, 0))
         if event is None or kept < _KEPT_PER_DOUBLING:
             return False

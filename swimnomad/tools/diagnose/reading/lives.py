@@ -1,4 +1,7 @@
-"""Split a stream at each process start, because the name and address may change there."""
+"""Split a stream into lives. A life is the lines of one process, from one start to the next.
+
+A node's name and address may change at each start, so each life is identified separately.
+"""
 
 from __future__ import annotations
 
@@ -87,7 +90,10 @@ class Life(msgspec.Struct):
 
 
 def drop_duplicates(stream: LogStream) -> bool:
-    """Keep one copy of each line that was collected twice; return whether nearly all were."""
+    """Remove the extra copies of lines that were collected twice.
+
+    Return whether nearly all lines of the stream had such a copy.
+    """
     timed = [record for record in stream.records if record.precision is not None]
     copies = Counter((record.time, record.digest) for record in timed if not _may_repeat(record))
     # A process can also log the same text twice within a second, but not all the time.
@@ -112,7 +118,10 @@ def drop_duplicates(stream: LogStream) -> bool:
 
 
 def _may_repeat(record: KeptLine) -> bool:
-    """Return whether a line is logged for each copy of a message, of which a packet has many."""
+    """Return whether identical copies of a line are normal.
+
+    Some lines are logged for each copy of a gossip message, and one packet can have many copies.
+    """
     event = record.event
     return event is not None and event.entry is not None and event.entry.id in _PER_COPY
 

@@ -200,7 +200,10 @@ def _by_product(
     nodes: Sequence[NodeFacts],
     wanted: str | None,
 ) -> dict[str, list[LogStream]]:
-    """Return the gossip streams of each product, with the quiet streams of the same programs."""
+    """Group the gossip streams by product.
+
+    A stream without known messages is included too, if a gossip stream has the same program.
+    """
     default = wanted or _product_of(*gossip) or (nodes[0].product if nodes else "")
     if not default:
         has_serf = any("serf: " in event.text for stream in gossip for event in stream.events)

@@ -26,7 +26,10 @@ class KeptLine(msgspec.Struct, gc=False):
     """A hash of the message, to recognise copies."""
     event: LogEvent | None = None
     marker: Marker | None = None
-    """The field of `LogFormat` that matched. For `name`, the event's subject is the name."""
+    """The field of `LogFormat` that matched the line.
+
+    If that is `name`, the subject of `event` is the writer's name.
+    """
     writer: str = ""
     """The writer's member name, if the line states it."""
     is_known: bool = False

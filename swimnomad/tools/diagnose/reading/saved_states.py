@@ -11,9 +11,15 @@ from swimnomad.clusters.state.saved import BYTES_MAX, MARK
 _START = re.compile(
     rb'(?:\xef\xbb\xbf)?\s*\{\s*"(?:%b|kubernetes|product|readings)"' % MARK.encode()
 )
-"""An object whose first key is one of a state's. So is that of some JSON logs."""
+"""The start of a JSON object whose first key also occurs in saved states.
+
+Some JSON logs match too.
+"""
 _OWN_KEYS = re.compile(rb'"%b"\s*:|"views"\s*:\s*\[\s*\{\s*"' % MARK.encode())
-"""The mark, which is last if the keys were sorted, or else what a truncated state still has."""
+"""Text that only a saved state has: its `MARK` key, or the start of its `views`.
+
+The mark comes last if the keys were sorted, so a truncated file may have only the views.
+"""
 
 
 def take_saved_state(chunks: Iterator[bytes]) -> tuple[bytes | None, Iterator[bytes]]:

@@ -55,7 +55,10 @@ class Scanner:
         self._complete_budget = COMPLETE_BYTES if total_bytes <= COMPLETE_BYTES else 0
         self._context_budget = _CONTEXT_BUDGET
         self.cut = 0
-        """The last line of the last file whose truncated part had gossip messages, or 0."""
+        """The number of the last line that lost gossip messages by being truncated, or 0.
+
+        It refers to the file that was scanned last.
+        """
 
     def scan(self, chunks: Iterator[bytes], visit: Visitor) -> int:
         """Visit the lines of one file, and return how many it has."""
@@ -76,7 +79,7 @@ class Scanner:
         return number
 
     def _select(self, chunk: bytes, lines_before: int) -> Iterator[tuple[int, int]]:
-        """Yield ascending ranges of whole lines, the last of which ends the chunk."""
+        """Yield the byte ranges of the lines to parse, in order. The last range ends the chunk."""
         last = len(chunk) - 1
         wanted = [(last // 2, last // 2), (last, last)]  # The sample.
         if lines_before == 0:

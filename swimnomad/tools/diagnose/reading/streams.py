@@ -32,7 +32,7 @@ from swimnomad.tools.diagnose.reading.wrapping import unwrapped, wrap_of
 EVENTS_MAX: Final = 300_000
 """Limit on the events that are kept, which bounds memory. Beyond it, the oldest are dropped."""
 _ROUTINE_MAX: Final = 50_000
-"""Number of events from which routine messages are only counted."""
+"""Number of kept events after which routine messages are only counted, and not kept."""
 _FIRST_JOINS: Final = 20
 """Joins after a start that are always kept, because they show the writer's name and clock."""
 _ROUTINE: Final = frozenset(

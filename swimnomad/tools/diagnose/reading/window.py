@@ -96,7 +96,7 @@ class Window:
 
 
 def _remember_writer(stream: LogStream, record: KeptLine) -> None:
-    """Keep the name that a dropped start shows, for the lines that follow it."""
+    """Save the writer's name from a line that is being dropped, because later lines need it."""
     event = record.event
     subject = event.subject if event else ""
     is_join = event is not None and event.kind is MessageKind.JOINED and event.pool == "lan"

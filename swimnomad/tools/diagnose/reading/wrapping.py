@@ -12,12 +12,12 @@ from swimnomad.tools.diagnose.reading.scanning import LINE_BYTES_MAX, decoded
 
 _WIDTHS: Final = range(60, 400)
 _USUAL_WIDTHS: Final = (80, 100, 120, 132)
-"""Widths at which one continued line is evidence enough."""
+"""Common terminal widths. At one of these, a single wrapped line shows that a file is wrapped."""
 _SAMPLE_BYTES: Final = 32 << 10
 _ALIKE_CHARACTERS: Final = 8
 """Two lines that start with the same text of this length are both the start of a message."""
 _WORD_WRAPPED_FRACTION: Final = 0.2
-"""How many lines must end just short of the width before wrapping at spaces is assumed."""
+"""Minimum fraction of lines that end just short of the width, to assume wrapping at spaces."""
 _OWN_LINE: Final = re.compile(r"\t|  +\S|\s*(?:\* |==> |\[[A-Z]+\] |$)")
 """The start of a line that programs print by itself: a list item, a banner or a level."""
 
@@ -48,7 +48,10 @@ def wrap_of(start: bytes) -> Wrap | None:
 
 
 def unwrapped(chunks: Iterator[bytes], wrap: Wrap) -> Iterator[bytes]:
-    """Yield the text with whole lines. Empty lines follow them, which preserves line numbers."""
+    """Yield the text with its wrapped lines joined.
+
+    Empty lines are inserted after each joined line, so that the line numbers do not change.
+    """
     whole, previous, count = "", "", 0
     for chunk in chunks:
         done = []

@@ -69,7 +69,7 @@ def is_alike(name: str, host: str) -> bool:
 
 
 class Clues:
-    """Names lives from each other, from metadata, and from prefixes and paths."""
+    """Finds the writer of a life from other lives, archive metadata, line prefixes and paths."""
 
     def __init__(
         self, streams: Sequence[LogStream], members: Members, owners: Mapping[str, str]
@@ -146,7 +146,10 @@ def name_by_rotation(lives: Sequence[Life]) -> None:
 
 
 def name_by_peers(lives: Sequence[Life], members: Members) -> None:
-    """Name the remaining lives from the other logs. All must be on one clock."""
+    """Name the remaining lives by comparing them with the other logs.
+
+    The clocks of all logs must already be aligned.
+    """
     unnamed = [life for life in lives if not life.name and not life.mixed and life.events]
     if not unnamed or len(lives) < 2:
         return
@@ -174,7 +177,10 @@ def name_by_peers(lives: Sequence[Life], members: Members) -> None:
 
 
 def guess_names(lives: Sequence[Life], members: Members) -> None:
-    """Name the remaining lives after their labels, if those are probably unmentioned members."""
+    """Name the remaining lives after their line prefix or file.
+
+    A life gets such a name only if it is probably that of a member which no line mentions.
+    """
     hosts = {life.stream.source for life in lives}
     # Swarm's members are named by random IDs, and MetalLB's after nodes rather than pods.
     hosts_are_names = len(hosts) == 1 or not members
@@ -201,7 +207,10 @@ def name_by_mention(lives: Sequence[Life], mentioned: Collection[str], members: 
 
 
 def _service_of(source: str, sources: Collection[str]) -> str:
-    """Return the service in Compose's prefix, `c1-1` or `demo_c1_1`, if all prefixes are such."""
+    """Return the service name in a Docker Compose prefix: `c1` for `c1-1` or `demo_c1_1`.
+
+    Return "" unless all `sources` are prefixes of that form.
+    """
     services = [_REPLICA.sub("", other) for other in sources]
     if not source or not all(map(_REPLICA.search, sources)):
         return ""

@@ -1,7 +1,8 @@
 """Decides which node each symptom is about, and lets the rules judge each node's trouble.
 
-A symptom has two ends. The node that shares symptoms with the most peers takes them first, so a
-node that accuses five healthy peers is blamed instead of them.
+A symptom involves two nodes, and either may be at fault. Symptoms are assigned first to the node
+that has symptoms with the most peers. So if one node accuses five healthy peers, that node is
+blamed, and not the peers.
 """
 
 from __future__ import annotations
@@ -39,17 +40,27 @@ from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 _Opinions = list[tuple[Rule, Assessment]]
 """The rules that fit a trouble, best first."""
 STRAY_MAX = 8
-"""Number of symptoms that may be unrelated to a clear incident of the same node."""
+"""Maximum size of a burst that may be unrelated to a clear incident of the same node."""
 NEARBY_GAPS = 8
-"""Bursts within this many gaps of each other may be one intermittent fault."""
+"""Maximum distance between two bursts of one intermittent fault, in units of `PoolCase.gap`."""
 RECENT = 20
 """Number of a burst's last symptoms that show what kind of trouble it is now."""
 ALTERNATIVE_LEVELS = 2
-"""Levels of fit by which an alternative may trail an uncertain cause and still be worth a check."""
+"""Number of `Fit` levels by which an alternative may be worse than the best cause.
+
+If the best cause is certain, an alternative must be certain too.
+"""
 FULL_FAILURE = 2
-"""Weight of a probe that failed altogether; light loss often fails only the UDP part."""
+"""Weight of a probe that failed over both UDP and TCP. One that failed only over UDP weighs 1.
+
+Light loss often fails only the UDP part.
+"""
 TARGET_BONUS, REBUTTAL_BONUS = 0.5, 0.4
-"""Tie-breakers below one peer: between two nodes, the accused is at fault more often."""
+"""Additions to a node's score that break ties. Each is less than the score for one peer.
+
+The first is for being accused, because the accused is at fault more often than the accuser. The
+second is for making accusations that were refuted.
+"""
 
 
 class _ClearBurst(NamedTuple):
@@ -73,9 +84,10 @@ def explain_nodes(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation
 
 
 def _set_congestion_aside(case: PoolCase) -> None:
-    """Explain the false suspicions that an unreachable node causes in dskit.
+    """Mark as explained the false suspicions that an unreachable node causes in dskit.
 
-    Packets for it occupy the few writers until they time out, which delays all other probes.
+    dskit sends packets with only a few writers. Packets for the unreachable node block those
+    writers until they time out, which delays the probes of all other nodes.
     """
     if not case.product.dskit:
         return
@@ -95,7 +107,7 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
         return None
     (rule, best), *others = opinions
     fit, node = best.fit, trouble.node
-    if fit is Fit.POSSIBLE:  # Nothing speaks for any cause, so the lines are only listed.
+    if fit is Fit.POSSIBLE:  # No evidence supports any cause, so the lines stay unexplained.
         return None
     rival = _rival(trouble)
     events = events_of(trouble.symptoms)
@@ -110,7 +122,7 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
     ]
     if rival:
         alternatives.append(Alternative("inbound-blocked", (rival,)))
-    # A node whose peers all fail in its own log may just as well be the only healthy one.
+    # If only the node's own log shows the failures, it may be the only healthy node.
     is_self_accused = {event.writer for event in events} == {node}
     if not best.is_shown or (is_self_accused and rule.cause != "udp-blocked"):
         fit = min(fit, Fit.PLAUSIBLE)
@@ -121,7 +133,7 @@ def explain_trouble(trouble: Trouble, rules: Sequence[Rule]) -> Explanation | No
 def _is_hearsay(trouble: Trouble) -> bool:
     """Return whether the only symptoms are refutations between the node and one or two peers.
 
-    Those fit a fault of the peers, or of the paths to them, as well as a fault of the node.
+    Such symptoms do not show where the fault is: on the node, on the peers, or on the paths.
     """
     refutations = trouble.both(Sign.REFUTED)
     peers = involvement(refutations).keys() - {trouble.node}
@@ -129,7 +141,7 @@ def _is_hearsay(trouble: Trouble) -> bool:
 
 
 def _rival(trouble: Trouble) -> str:
-    """Return the only accuser, if nothing shows that the fault is not on its side."""
+    """Return the node's only accuser, if that accuser may be the one at fault. Otherwise ""."""
     names = accusers(trouble.symptoms)
     if len(names) != 1 or names[0] == trouble.node or trouble.restarts:
         return ""
@@ -145,7 +157,10 @@ def _opinions(trouble: Trouble, rules: Sequence[Rule]) -> _Opinions:
 
 
 def _attribute(case: PoolCase) -> dict[str, list[list[Symptom]]]:
-    """Return each node's bursts of symptoms, taking the most convincing burst first."""
+    """Assign each burst of symptoms to a node, and return the bursts of each node.
+
+    The burst with the highest score is assigned first, and takes its symptoms from all other nodes.
+    """
     ranked = sorted(
         (-_score(case, node, burst), node, burst[0].time, burst[-1].time)
         for node in case.nodes
@@ -191,20 +206,20 @@ def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
     full = max(max(weights.values(), default=0) / SEVERAL, FULL_FAILURE)
     score = sum(min(weight / full, 1) for weight in weights.values())
     score += TARGET_BONUS if inbound else 0.0
-    # Merged logs do not say who wrote a line, but each line has a writer.
+    # In merged logs the accuser is unknown, so add to the score for each such line.
     score += sum(not probe.accuser for probe in having(inbound, *PROBE_FAILURES)) / FULL_FAILURE
     if having(inbound, Sign.FAILED):
         # A healthy node would have refuted, or at least not refused connections.
         is_mute = node in case.writers and not outbound and not having(inbound, Sign.REFUTED)
         score += 1.0 if is_mute or about(burst, node, Sign.REFUSED) else 0.0
-    # A peer that refutes can receive, and only a lasting fault renews a suspicion so often.
+    # Peers that refute its accusations can receive. Many refutations show a lasting fault here.
     if rebuttals := having(outbound, Sign.REFUTED):
         score += 1.0 if len(rebuttals) >= SEVERAL else REBUTTAL_BONUS
     return score
 
 
 def _stands_out(case: PoolCase, node: str, burst: Sequence[Symptom]) -> bool:
-    """Return whether a burst is more than the node's share of occasional loss everywhere."""
+    """Return whether a burst has more failures than random loss in the whole pool would explain."""
     if about(burst, node, Sign.FAILED, Sign.UNANSWERED):
         return True
     count = len(having(burst, *PROBE_FAILURES, Sign.REFUTED))
@@ -217,7 +232,7 @@ def _stands_out(case: PoolCase, node: str, burst: Sequence[Symptom]) -> bool:
 
 
 def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
-    """Explain the minor symptoms elsewhere that a node's trouble accounts for."""
+    """Mark as explained the minor symptoms of other nodes that this burst can have caused."""
     nearby = case.around(burst)
     failures = len(having(burst, *PROBE_FAILURES))
     # In merged logs, the blamed node probably wrote the accusations that no peer confirms.
@@ -231,7 +246,10 @@ def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
 
 
 def _split_off_end(trouble: Trouble) -> list[list[Symptom]]:
-    """Separate a last outage without return from earlier ones, which may have another cause."""
+    """Split a node's symptoms before its last outage, if the node never returned from that outage.
+
+    The earlier outages may have another cause.
+    """
     has_worked = trouble.inbound(Sign.UNANSWERED, Sign.REFUTED)
     if len(trouble.outages) <= 1 or not trouble.is_gone or not has_worked:
         return [list(trouble.symptoms)]
@@ -245,7 +263,7 @@ def _split_off_end(trouble: Trouble) -> list[list[Symptom]]:
 def _merged(
     case: PoolCase, node: str, parts: Sequence[list[Symptom]], rules: Sequence[Rule]
 ) -> Iterator[Trouble]:
-    """Join the bursts that have the same cause, and inconclusive ones with their neighbours."""
+    """Merge the bursts that have the same cause, and add inconclusive bursts to nearby ones."""
 
     def best(symptoms: Sequence[Symptom]) -> tuple[Cause, Fit]:
         opinions = _opinions(Trouble(case, node, symptoms), rules)
@@ -274,7 +292,10 @@ def _merged(
 
 
 def explain_faint(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation]:
-    """Yield a tentative explanation of the strongest leftover, for logs that show nothing else."""
+    """Yield a tentative explanation for the node with the strongest unexplained symptoms.
+
+    Yield nothing if the logs have another incident, or an unexplained period without a leader.
+    """
     if case.explanations or case.open_periods():
         return
     candidates = {}

@@ -1,4 +1,4 @@
-"""Reads the rhythm of a node's probes from the times at which they failed."""
+"""Infers the probe interval and the failure rate from the times at which probes failed."""
 
 from __future__ import annotations
 
@@ -15,23 +15,29 @@ INTERVALS = (10.0, 5.0, 3.0, 2.0, 1.0)
 JITTER = 0.3
 """Seconds by which a line may miss its tick."""
 REGULAR_GAPS_MIN = 5
-"""Number of gaps between warnings from which their regularity means something."""
+"""Minimum number of gaps between warnings that can show a regular beat."""
 SHORT_INTERVAL = 2.0
-"""Up to this many seconds, a gap is a multiple of the interval by chance too often to count."""
+"""Longest interval, in seconds, of which a gap is often a multiple by chance."""
 DRIFT_FREE = 300.0
 """Seconds over which a probe timer keeps its phase; a longer gap may include a restart."""
 ALIGNED_MIN, ON_BEAT_MIN = 0.9, 0.85
-"""Fractions of the gaps that must fit an interval or a beat. Timers slip now and then."""
+"""Minimum fractions of the gaps that must fit a probe interval, and that must fit a regular beat.
+
+Both are below 1 because timers are sometimes late.
+"""
 MISFIT_MAX = 1 / 3
 """The fraction of the gaps that may miss the default interval before it counts as changed."""
 ODDS_MIN = 20
-"""How unlikely it must be that the gaps fit an interval by chance: the usual 5%."""
+"""Minimum odds against the gaps fitting an interval by chance. 20 is a significance level of 5%."""
 BEAT_TOLERANCE = 0.25
 """The fraction of a beat by which a failure may be early or late."""
 ALL_FAILED_VARIANCE = 1 / 6
-"""Relative variance of the time between two random positions in consecutive passes."""
+"""Relative variance of the gaps between failures if every probe of a node fails.
+
+Each pass over the members probes the node once, at a random position.
+"""
 RATE_MIN = 0.01
-"""The lowest estimate, because some probes did fail."""
+"""Lower limit of the estimated failure rate. The rate cannot be 0, because some probes failed."""
 
 
 def probe_interval(events: Sequence[LogEvent], logs: Sequence[NodeLog], default: float) -> float:
@@ -59,7 +65,7 @@ def probe_interval(events: Sequence[LogEvent], logs: Sequence[NodeLog], default:
     is_refuted = len(gaps) - len(ticks(default, is_strict=False)) > MISFIT_MAX * len(gaps)
     for interval in INTERVALS:
         aligned = ticks(interval, is_strict=True)
-        # Equal gaps are no coincidence: a node in trouble probes on every eighth tick.
+        # Count equal gaps once: a node in trouble always probes on every eighth tick.
         coincidences = len(set(aligned))
         if len(aligned) > PLENTY and interval > SHORT_INTERVAL:
             coincidences += 1

@@ -46,11 +46,20 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 )
 
 QUIET_PROBES = 15
-"""Probe intervals without a symptom that end a burst. A node in trouble probes every eighth."""
+"""Number of probe intervals without a symptom that end a burst. This time is `PoolCase.gap`.
+
+It must exceed 8, because a node with the worst health score probes only in every eighth interval.
+"""
 LINGER_GAPS = 2
-"""Gaps for which a claim outlives its cause: until it expires, or the next push/pull spreads it."""
+"""Time for which a claim about a node can outlast its cause, in units of `PoolCase.gap`.
+
+The claim remains until it expires, or until the next push/pull spreads it.
+"""
 DETECTION_GAPS = 4
-"""Gaps within which even a suspicion without confirmations has expired and spread."""
+"""Time in which any suspicion expires and the failure spreads, in units of `PoolCase.gap`.
+
+It is long enough for a suspicion without confirmations.
+"""
 LATE_PROBES = 2
 """Probe intervals by which a line may lag its cause, including some clock skew."""
 _DIALLED = re.compile(r"(?:dial|read|write) tcp[46]? (?:\S*->)?(\S+:\d+): ")
@@ -61,7 +70,7 @@ _NOTABLE = (
     MessageKind.RAFT_SLOW,
     MessageKind.RAFT_FAILED,
 )
-"""Kinds that prevent an all-clear at any log level, unless they are harmless."""
+"""Kinds of message that are reported at any log level, unless the catalog calls them harmless."""
 _OF_SERVERS = (
     MessageKind.ELECTION, MessageKind.NO_PEERS, MessageKind.RAFT_FAILED, MessageKind.LEADER_WON,
     MessageKind.STEPPED_DOWN,
@@ -138,7 +147,10 @@ class PoolCase:
 
     @cached_property
     def deaths(self) -> dict[str, list[tuple[float, float]]]:
-        """For each node that restarted without a shutdown: its last line, and the new start."""
+        """The restarts without a shutdown, by node.
+
+        Each is a pair of times: the last line of the old process, and the start of the new one.
+        """
         lives: dict[str, list[tuple[float, NodeLog]]] = defaultdict(list)
         for log in self.logs.logs:
             if not log.mixed:
@@ -160,7 +172,7 @@ class PoolCase:
         return not any(log.mixed for log in logs) and len(set(map(self._slot, logs))) == 1
 
     def _slot(self, log: NodeLog) -> str:
-        """Return what the logs of a node have in common across its restarts."""
+        """Return a key for a log's node that survives a restart under a new name."""
         if self.is_renamed and log.named:
             return log.name.rpartition("-")[0] or log.address or log.name
         return log.name
@@ -172,7 +184,11 @@ class PoolCase:
         return grouped((event for event in errors if has_id(event, "refused")), self.peer_of)
 
     def stopped(self, failures: Sequence[Symptom]) -> set[str]:
-        """Return the targets whose logs end before peers confirm their failure, for good."""
+        """Return the targets of `failures` whose process has stopped and has not returned.
+
+        The log of such a node ends before its peers confirm the failure, and no peer sees it
+        rejoin.
+        """
         first = {failure.target: failure.time for failure in reversed(failures)}
         candidates = first.keys() & self.writers.keys()
         if not self.product.serf:
@@ -219,7 +235,7 @@ class PoolCase:
         return id(event) not in self._taken and not (symptom and symptom.is_explained)
 
     def open(self, *kinds: MessageKind) -> list[LogEvent]:
-        """Like `of_kind`, but only the lines that are still open."""
+        """Return the events of these kinds that nothing accounts for yet; see `is_open`."""
         return list(filter(self.is_open, self.of_kind(*kinds)))
 
     def stating(self, cause: str) -> list[LogEvent]:
@@ -246,7 +262,8 @@ class PoolCase:
 
     def remaining(self) -> Iterator[tuple[LogEvent, bool]]:
         """Yield the warnings that support no finding, each with whether it is transient."""
-        is_pasted = self.logs.lines == 1  # A line on its own is always explained.
+        # If the input is a single line, report it whatever its level.
+        is_pasted = self.logs.lines == 1
         for event in self.events:
             symptom = self._symptom_of.get(id(event))
             is_failure = symptom and symptom.sign in WARNINGS  # memberlist logs some as INFO.
@@ -255,7 +272,7 @@ class PoolCase:
                 continue
             if self.is_transient(event):
                 yield event, True
-            # A rule may have set symptoms aside for an incident that came to nothing.
+            # If no incident was found, also report the symptoms that a rule has set aside.
             elif self.is_open(event) or not (self.explanations or id(event) in self._taken):
                 yield event, False
 
@@ -334,13 +351,13 @@ class PoolCase:
         return [symptom for symptom in nearby if symptom.target == node or not symptom.is_confirmed]
 
     def explain_node(self, node: str, start: float, end: float) -> list[Symptom]:
-        """Explain and return `own_symptoms`."""
+        """Mark the node's `own_symptoms` in a period as explained, and return them."""
         symptoms = self.own_symptoms(node, start, end)
         self.explain_with_aftermath(symptoms, node)
         return symptoms
 
     def explain_writer(self, node: str, start: float, end: float) -> list[Symptom]:
-        """Like `explain_node`, with the failures that only the node itself declared."""
+        """Like `explain_node`, but also include the failure events that the node itself logged."""
         symptoms = self.explain_node(node, start, end)
         failures = having(self.unexplained(start, end), Sign.FAILED)
         declared = [failure for failure in failures if failure.event.writer == node]

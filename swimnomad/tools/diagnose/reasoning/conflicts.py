@@ -70,12 +70,12 @@ def is_old_address_dead(case: PoolCase, node: str, events: Sequence[LogEvent]) -
     if first.detail in ("suspect", "dead", "left") or vacated_host(case, node, events):
         return True
     nearby = case.symptoms_between(first.time - case.reach, first.time + case.linger, node)
-    # A peer may learn the second address first, and suspect it once it has lost the vote.
+    # A peer may learn the second address first, and suspect it after it loses the name vote.
     known, rejected = claimed_addresses(case, node, events)
     addresses = (failure.event.address for failure in having(nearby, Sign.FAILED))
     if any(address and address in known for address in addresses):
         return True
-    # After a rollout, the logs of the peers that saw it fail are gone. Their successors list it.
+    # After a rollout, no log may show the old address failing. The new logs list only the new one.
     joins = (join for join in case.about(node, MessageKind.JOINED) if join.writer != node)
     hosts = {join.address for join in joins}
     return not witnesses(case, node, first.time) and hosts == {host_of(rejected)}

@@ -22,7 +22,10 @@ _CONNECTION_ERRORS = (
     MessageKind.PUSH_PULL_FAILED, MessageKind.FALLBACK_FAILED, MessageKind.JOIN_FAILED,
 )  # fmt: skip
 _EVERY_LINE, _UNNAMED_PEER = None, ""
-"""Keys besides node names. A line that names no peer may concern any server."""
+"""Keys that are used like node names: one for all lines, and one for lines that name no peer.
+
+A line that names no peer may concern any server.
+"""
 NETWORK_ERRORS = ("timeout", "refused", "no-route", "closed")
 """The catalog's errors that say no more than that a connection failed."""
 _SIDE_EFFECTS = (
@@ -33,7 +36,10 @@ _SIDE_EFFECTS = (
 
 
 class Disruption(NamedTuple):
-    """A period in which some nodes were out of reach; without `nodes`, any were."""
+    """A period in which `nodes` were unreachable.
+
+    If `nodes` is empty, any node may have been.
+    """
 
     nodes: Sequence[str]
     start: float
@@ -47,7 +53,7 @@ def take_consequences(case: PoolCase, incidents: Sequence[Explanation]) -> None:
         list(consequences(case, (Disruption(fault.nodes, *fault.span) for fault in breaking)))
     )
     for start, end in (incident.span for incident in incidents if incident.cause == "cluster-wide"):
-        # Its first and last failures are too few to stand out.
+        # Just before and after a cluster-wide fault, failures are too sparse to be counted in it.
         strays = case.unexplained(start - case.gap, end + case.gap)
         case.explain(symptom for symptom in strays if symptom.sign is not Sign.FAILED)
 

@@ -90,9 +90,10 @@ class AddressDirectory:
 
 
 def _by_elimination(events: Sequence[LogEvent], logs: Sequence[NodeLog]) -> dict[str, NodeLog]:
-    """Return the writer at each host, for those whose log names every host but one.
+    """Map hosts to logs by elimination: a log that names all hosts but one was written on that one.
 
-    dskit logs names for failed probes and addresses for failed packets, but rarely both.
+    This is needed for dskit, which logs names for failed probes and addresses for failed packets,
+    but rarely both in one line.
     """
     named: dict[int, set[str]] = defaultdict(set)
     for event in events:

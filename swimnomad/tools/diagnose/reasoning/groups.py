@@ -1,4 +1,8 @@
-"""Divides a cluster into any number of groups between which, but not within which, probes fail."""
+"""Divides a cluster into groups, so that probes fail between the groups but not within them.
+
+Evidence is measured in bits. A grouping is accepted only if its evidence exceeds the bits needed to
+describe it, because one of many possible groupings would also fit random failures.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +16,9 @@ from typing import NamedTuple
 from swimnomad.tools.diagnose.reasoning.sides import CHECKS_CERTAIN, CROSSING_MIN, Pair
 
 BRIDGE_FAILURES_MAX = 0.1
-"""The failures of a node that reaches all others, as a fraction of the median node's."""
+"""Maximum failures of a bridge, as a fraction of the median node's. A bridge reaches all groups."""
 STRAY_DENSITY = 0.2
-"""The fraction of failed pairs between two groups up to which they count as one group."""
+"""Maximum fraction of failed pairs between two groups that are merged into one."""
 COVERAGE_MIN = 0.6
 """The fraction of the pairs between any two groups that must have failed."""
 INFERRED_NODES_MAX = 300
@@ -40,7 +44,7 @@ class Grouping(NamedTuple):
 def grouping_of(
     pairs: Sequence[Pair], observers: Collection[str], regions: Mapping[str, str]
 ) -> Grouping | None:
-    """Return the groups that explain nearly all failures, unless random failures could fit too.
+    """Return groups that explain nearly all failures, or None if random loss fits as well.
 
     Args:
         pairs: The accuser and the target of each failure.
@@ -58,7 +62,7 @@ def grouping_of(
     bridge_bits = math.log2(math.comb(len(peers) + len(bridges), len(bridges)))
     for groups, group_bits in _candidates(peers, regions):
         grouping = Grouping(sorted(map(sorted, groups), key=lambda one: (len(one), one)), bridges)
-        # A lossy link would single out that node too, so choosing it costs nothing.
+        # Loss on one node's link would single out the same node, so that grouping costs no bits.
         needed = CHECKS_CERTAIN + bridge_bits + (0 if grouping.is_one_node else group_bits)
         if len(groups) > 1 and _evidence(grouping, pairs) >= needed:
             return grouping
@@ -66,7 +70,10 @@ def grouping_of(
 
 
 def _candidates(peers: Peers, regions: Mapping[str, str]) -> Iterator[tuple[list[set[str]], float]]:
-    """Yield groups of which all pairs seem cut off, each with the bits that choosing them costs."""
+    """Yield the groupings in which all groups seem cut off from each other.
+
+    Each grouping comes with the number of bits that are needed to describe it.
+    """
     if peers and peers.keys() <= regions.keys():
         by_region: dict[str, set[str]] = defaultdict(set)
         for node in peers:
@@ -111,7 +118,7 @@ def _merged(peers: Peers, groups: Sequence[set[str]]) -> list[set[str]]:
 
 
 def _one_stray(group: set[str], other: set[str]) -> float:
-    """Return the density that one failed pair gives, unless there is no other pair."""
+    """Return the `_density` of two groups with one failed pair, or 0 if they have only one pair."""
     count = len(group) * len(other)
     return 1 / count if count > 1 else 0.0
 
@@ -123,7 +130,7 @@ def _density(peers: Peers, group: set[str], other: set[str]) -> float:
 
 
 def _evidence(grouping: Grouping, pairs: Sequence[Pair]) -> float:
-    """Return the bits by which the groups explain the failures better than random loss does."""
+    """Return how much better the groups explain the failures than random loss does, in bits."""
     index = {node: number for number, group in enumerate(grouping.groups) for node in group}
     known = (pair for pair in pairs if pair[0] in index and pair[1] in index)
     crossing = sum(index[node] != index[other] for node, other in known)

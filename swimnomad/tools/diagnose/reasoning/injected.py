@@ -22,7 +22,10 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 
 _CAUSES = {"kill": "crash", "pause": "pause", "partition": "partition"}
-"""The faults that account for all symptoms of their nodes. The rules judge the others."""
+"""The cause for each kind of injected fault that explains all symptoms of its nodes.
+
+The symptoms of other kinds of fault are left to the rules.
+"""
 RECORDED_WITHIN = 1.0
 """Seconds by which a fault's first effect may precede its entry in the ledger."""
 
@@ -64,7 +67,8 @@ def _log_of(case: PoolCase, node: str, time: float) -> NodeLog | None:
 def _traces(case: PoolCase, disruption: Disruption) -> list[LogEvent]:
     """Return a fault's gossip symptoms or, if it was too brief for any, its errors in Raft."""
     nodes, start, end = disruption
-    # Whatever a node that is cut off says about its peers follows from that, confirmed or not.
+    # An unreachable node's claims about its peers result from the fault, even if they are
+    # confirmed.
     during = case.unexplained(start, end + case.slack)
     claims = [claim for claim in during if claim.event.writer in nodes and claim.is_confirmed]
     case.explain(claims)

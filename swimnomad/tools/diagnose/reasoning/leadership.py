@@ -72,7 +72,7 @@ class _History:
         for event in events:
             self._on_line(event)
         if pending := self._pending:
-            # A server that rejects the last candidates because it has a leader shows there is one.
+            # A server that rejects a vote because it has a leader proves that a leader exists.
             later = between(events, pending[-1].time - IN_FLIGHT, self._case.logs.end)
             led = {event.writer for event in later if has_id(event, "raft-vote-has-leader")}
             self._close(pending, is_local=not led.issubset(by_writer(pending)))
@@ -102,7 +102,7 @@ class _History:
             self._leader, self._elected_at = event.writer if has_won else event.subject, event.time
 
     def _on_complaint(self, event: LogEvent) -> None:
-        # A node that was already alone in lacking a leader says nothing new about it.
+        # If only this node lacked a leader before, its new complaint says nothing about the others.
         earlier = self._local[event.writer]
         recent = max(self._elected_at, event.time - RETRY_WITHIN)
         is_alone = not self._pending and earlier and earlier[-1].time > recent

@@ -77,7 +77,7 @@ def _is_first_election(case: PoolCase, period: Leaderless) -> bool:
 
 
 def _is_handover(case: PoolCase, period: Leaderless, stops: Sequence[Disruption]) -> bool:
-    """Return whether a planned stop led to a period, and a leader was found again in due time."""
+    """Return whether a leaderless period started with a planned stop, and ended soon enough."""
     concerned = period.writers if period.is_local else [period.former]
     is_brief = period.duration <= (QUIET_ENOUGH if period.is_ongoing else SETTLED_WITHIN)
     return is_brief and any(
@@ -97,7 +97,8 @@ def _planned_stops(case: PoolCase) -> Iterator[Disruption]:
             back = min(case.rejoin_time(node, stop + case.slack), start + case.gap)
             # If probes were failing before, the restart was an attempt to fix that.
             earlier = case.unexplained(stop - case.gap, stop - case.slack, node)
-            # Without Serf, no line tells a leave from a failure, except that no peer declares it.
+            # Without Serf, a leave is logged like a failure, except that no peer declares the node
+            # failed.
             later = having(case.unexplained(stop, node=node), Sign.FAILED)
             has_left = not case.product.serf and not later
             if (back < math.inf or has_left) and node not in targets(earlier):

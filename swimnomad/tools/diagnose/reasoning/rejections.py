@@ -23,15 +23,15 @@ class Outsider(NamedTuple):
     peers: list[str]
     events: list[LogEvent]
     is_corroborated: bool
-    """Whether it differs from several peers, and other logs show no such pattern."""
+    """Whether the node conflicts with several peers, and the logs of several nodes were read."""
 
 
 def outsiders(
     case: PoolCase, events: Sequence[LogEvent], *, spares_seeds: bool = False
 ) -> Iterator[Outsider]:
-    """Yield the fewest nodes that account for all rejections, and explain their symptoms.
+    """Yield the fewest nodes that account for all rejections, and mark their symptoms explained.
 
-    With `spares_seeds`, a member that rejects only strangers is not blamed.
+    With `spares_seeds`, a member is not blamed if it rejects only nodes from outside its pool.
     """
     edges: dict[str, dict[str, list[LogEvent]]] = defaultdict(lambda: defaultdict(list))
     pairs = [(_peer(case, event), event) for event in events]

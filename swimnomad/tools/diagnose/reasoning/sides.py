@@ -10,11 +10,17 @@ from typing import NamedTuple
 CROSSING_MIN = 0.9
 """The fraction of failed pairs that must cross the split; others may be unrelated."""
 CHECKS_MIN = 3
-"""Failed pairs that must agree with the sides beyond those needed to derive them."""
+"""Minimum number of checks that prove a split.
+
+A check is a failed pair that crosses the split, and that was not needed to derive the sides.
+"""
 CHECKS_CERTAIN = 7
-"""The same number at which fewer than 1% of random failures would agree as well."""
+"""Number of checks that make a split certain. Fewer than 1% of random failures pass this many."""
 RUNNER_UP_MIN = 0.1
-"""The failed pairs of a side's second node, as a fraction of its first, that make it a group."""
+"""Minimum failed pairs of a side's second most involved node, as a fraction of the first's.
+
+Below it, the side is a single faulty node and not a group.
+"""
 Pair = tuple[str, str]
 
 
@@ -34,7 +40,10 @@ class Split(NamedTuple):
 
 
 def split_of(pairs: Sequence[Pair], hints: Sequence[Pair] = ()) -> Split | None:
-    """Return the sides between which nearly all `pairs` lie. `hints` are less reliable pairs."""
+    """Return the two sides that nearly all failed `pairs` cross, or None if there are none.
+
+    `hints` are less reliable pairs. They help to assign nodes to sides, but need not cross.
+    """
     pairs = list(dict.fromkeys(pairs))
     sides, components = _two_sides(list(dict.fromkeys([*pairs, *hints])))
     crossing = [pair for pair in pairs if sides[pair[0]] != sides[pair[1]]]
@@ -52,7 +61,10 @@ def split_of(pairs: Sequence[Pair], hints: Sequence[Pair] = ()) -> Split | None:
 
 
 def _is_group(side: Sequence[str], pairs: set[Pair]) -> bool:
-    """Return whether a side is more than one faulty node and the ends of stray failures."""
+    """Return whether several nodes of a side have a substantial number of failed pairs.
+
+    Otherwise the side is one faulty node, together with nodes that had an unrelated failure.
+    """
     involvement = Counter(node for pair in pairs for node in pair)
     counts = sorted((involvement[node] for node in side), reverse=True)
     return len(counts) > 1 and counts[1] >= max(2, RUNNER_UP_MIN * counts[0])

@@ -16,9 +16,9 @@ from swimnomad.tools.diagnose.reasoning.wording import fill_template
 
 
 def explain_stated(case: PoolCase, cause: Cause, headline: str) -> Iterator[Explanation]:
-    """Yield one explanation for the open lines that state `cause`, about their writers.
+    """Yield one explanation for all open lines that state `cause`, and blame their writers.
 
-    In `headline`, `{node}` stands for those.
+    In `headline`, `{node}` is replaced with the names of the writers.
     """
     if events := case.stating(cause):
         nodes = list(by_writer(events))

@@ -75,17 +75,20 @@ _CONNECTION_ERRORS = (
     MessageKind.JOIN_FAILED,
 )
 SEVERAL = 3
-"""Number of lines or peers from which a pattern is more than a coincidence of two."""
+"""Minimum number of lines or peers that make a pattern. Two may be a coincidence."""
 MOST = 0.5
 """The fraction from which one kind of symptom characterises an incident."""
 STRAY = 0.2
-"""The fraction of symptoms of another kind that background loss may add to an incident."""
+"""Maximum fraction of an incident's symptoms that may come from unrelated background loss."""
 COINCIDENCES = 2
-"""Number of contrary lines that any incident may have, because a lost packet logs one or two."""
+"""Number of lines that may contradict a cause without ruling it out.
+
+A single lost packet can cause one or two such lines.
+"""
 DOMINANT = 2
 """The factor by which one kind of symptom must outnumber another to set the pattern."""
 SOME, PLENTY = 5, 10
-"""Numbers of failed probes from which their rate is a hint, and from which it can be trusted."""
+"""Minimum numbers of failed probes for their rate to be a hint, and for it to be reliable."""
 SAME_PROBE = 1.0
 """Seconds within which two lines belong to one probe, given timestamps without fractions."""
 
@@ -175,9 +178,10 @@ def _connection_sign(event: LogEvent) -> Sign:
 
 
 def _name_by_refutations(symptoms: Sequence[Symptom], logs: Sequence[NodeLog], gap: float) -> None:
-    """Name the addresses of unanswered TCP pings after the node that then refutes a suspicion.
+    """Find the member names for the addresses of unanswered TCP pings.
 
-    At log level WARN, no line gives both the name and the address of a member.
+    An address is taken to belong to the node that refutes a suspicion soon afterwards. This is
+    needed at log level WARN, where no line has both the name and the address of a member.
     """
     votes: dict[str, Counter[str]] = defaultdict(Counter)
     pending: dict[str, float] = {}
@@ -210,7 +214,7 @@ def _confirm(symptoms: Iterable[Symptom], gap: float) -> None:
 
 
 def _confirm_burst(burst: Sequence[Symptom]) -> None:
-    """Mark the symptoms about one target for which nodes other than the accuser vouch."""
+    """Set `is_confirmed` on the symptoms of one target that other nodes could not reach either."""
     has_confirmations = any(symptom.event.confirmations for symptom in burst)
     witnesses = set(accusers(having(burst, Sign.SUSPECT, Sign.UNANSWERED)))
     lossy = Counter(symptom.accuser for symptom in having(burst, Sign.TCP_ONLY))
@@ -218,7 +222,7 @@ def _confirm_burst(burst: Sequence[Symptom]) -> None:
     for symptom in burst:
         accuser = symptom.accuser
         if symptom.sign is Sign.TCP_ONLY:
-            # Any node may log one now and then, so it takes two others that log as many.
+            # Any node may log this occasionally, so require as many lines from at least two others.
             symptom.is_confirmed = len(lossy) >= SEVERAL and total > DOMINANT * lossy[accuser]
         else:
             # An unknown accuser may be one of the witnesses.

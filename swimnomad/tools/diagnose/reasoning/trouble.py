@@ -38,7 +38,11 @@ RECONNECT_WITHIN = 0.5
 PASSES_MAX = 3
 """Passes over the member list within which some observer has probed a given node."""
 CHANCE_MARGIN, NEARLY_ALL = 0.2, 0.95
-"""By how much a node's fraction of the failures must exceed chance, and the most that is asked."""
+"""Thresholds for `Trouble.stands_out`.
+
+A node's fraction of all failed probes must exceed the fraction that is expected by chance by
+`CHANCE_MARGIN`. A fraction of `NEARLY_ALL` is always enough.
+"""
 
 
 class Downtime(NamedTuple):
@@ -238,9 +242,10 @@ class Trouble:
 
     @cached_property
     def heard_accusations(self) -> list[Symptom]:
-        """Peers' refutations that show that the node could send while it could not receive.
+        """The refutations of this node's suspicions that peers logged during its outage.
 
-        A node that is cut off in both directions delivers its suspicions too, but only at the end.
+        They show that the node could send while it could not receive. Refutations at the end of the
+        outage are left out, because a node that was cut off in both directions causes those too.
         """
         slack = self.case.slack
         ends = self._returns
@@ -261,7 +266,10 @@ class Trouble:
 
     @cached_property
     def was_fetched(self) -> bool:
-        """Whether it took a peer's reconnect to bring the node back. A restart joins by itself."""
+        """Whether the node returned because a peer reconnected to it.
+
+        A node that has restarted would have joined by itself.
+        """
         attempts = self.case.about(self.node, MessageKind.RECONNECT)
         margin = RECONNECT_WITHIN
         return any(between(attempts, end - margin, end + margin) for end in self._returns)
@@ -272,7 +280,10 @@ class Trouble:
 
     @cached_property
     def backlash(self) -> list[Symptom]:
-        """Peers' refutations as the node came back, which show that it had given up on them."""
+        """The refutations that peers logged as the node returned.
+
+        They show that the node had suspected those peers, or marked them failed, while it was away.
+        """
         slack = self.case.slack
         nearby = (self.case.symptoms_between(end - slack, end + slack) for end in self._returns)
         refutations = having(chain(*nearby), Sign.REFUTED)

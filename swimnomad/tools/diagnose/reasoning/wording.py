@@ -42,16 +42,20 @@ def fill_template(case: PoolCase, template: str, nodes: Sequence[str] = ()) -> s
 
 
 def lasting(case: PoolCase, seconds: float, *, is_minimum: bool = False) -> str:
-    """Return ` for about 10 s`, or nothing if the duration is unknown or negligible.
+    """Return ` for about 10 s`, or "" if the duration is unknown or negligible.
 
-    Unless `is_minimum`, the logs must show the end. For a run of symptoms, use `lasting_between`.
+    Set `is_minimum` if the logs do not show the end, which gives ` for at least 10 s`. For a series
+    of symptoms, use `lasting_between`.
     """
     text = _duration(case, seconds, math.floor if is_minimum else round)
     return text and f" for {'at least' if is_minimum else 'about'} {text}"
 
 
 def lasting_between(case: PoolCase, start: float, end: float) -> str:
-    """Like `lasting`, from the first symptom to the last. Only a quiet period shows the end."""
+    """Like `lasting`, for the time from a first symptom to a last one.
+
+    The duration is a minimum unless the logs have a quiet period both before and after it.
+    """
     is_cut = start - case.logs.start <= case.slack or case.logs.end - end <= case.gap
     return lasting(case, end - start, is_minimum=is_cut)
 

@@ -33,7 +33,10 @@ _OWN_HOST = (AddressKind.UNSPECIFIED, AddressKind.LOOPBACK)
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
-    """Yield each node that says so, or whose pings come back to their senders."""
+    """Yield the nodes that log that they have no usable address, or that advertise loopback.
+
+    A peer that pings a loopback address receives its own ping, and logs it as unexpected.
+    """
     yield from explain_stated(case, "bad-advertise-address", "There is no usable address on {node}")
     pings = case.open(MessageKind.UNEXPECTED_PING)
     echoes = (ping for ping in pings if address_kind(host_of(ping.address)) is AddressKind.LOOPBACK)
@@ -54,9 +57,10 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 
 
 def search_unrouted(case: PoolCase) -> Iterator[Explanation]:
-    """Yield the nodes that one writer suspects, if they all have unrouted addresses and it has not.
+    """Yield the nodes with unrouted addresses that a single writer suspects.
 
-    Otherwise that writer would be blamed, because it is what their symptoms have in common.
+    This applies if all suspected nodes have such an address, and the writer does not. Without this
+    search, the writer would be blamed, because it is the only node in all of the symptoms.
     """
 
     def kind_of(node: str) -> AddressKind | None:

@@ -39,7 +39,11 @@ from swimnomad.tools.diagnose.reasoning.wording import lasting_between
 SCATTERED_GAPS = 8
 """Occasional failures within this many gaps of each other count as one period of loss."""
 NODES_PER_HUB, HUBS_MAX = 6, 4
-"""How many nodes with faults of their own are allowed for; more are unlikely at one time."""
+"""Limits on the number of hubs, the nodes whose many failures may come from their own faults.
+
+One hub is allowed, and one more per `NODES_PER_HUB` writers, up to `HUBS_MAX`. More faults at one
+time are unlikely.
+"""
 BLOCKED_RATE = 0.85
 """With UDP blocked everywhere, nearly every probe fails."""
 INDIRECT_PINGS, INDIRECT_PACKETS = 3, 4
@@ -104,7 +108,10 @@ def _without_hubs(case: PoolCase, burst: list[Symptom]) -> list[Symptom]:
 
 
 def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -> bool:
-    """Return whether `part`, the failures without the hubs, is a fair part of all `nearby`."""
+    """Return whether failures affect much of the cluster even without the hubs.
+
+    `nearby` has all failures of the period, and `part` has those that do not involve a hub.
+    """
     start, end = part[0].time, part[-1].time
     if not accusers(part):  # The logs are merged, so only the targets are known.
         counts = Counter(probe.target for probe in nearby)
@@ -119,7 +126,7 @@ def _is_widespread(case: PoolCase, part: list[Symptom], nearby: list[Symptom]) -
     mutual = [probe for probe in part if probe.target in running or probe.sign is Sign.TCP_ONLY]
     observers = len(case.observers(start))
     needed = max(2, MOST * (observers - _hubs_max(case)))
-    # With few logs, little is left without the hub, but every log accuses several peers.
+    # With two logs, few failures remain without the hub. Require each to accuse several peers.
     accused = Counter(accuser for accuser, _ in {probe.pair for probe in nearby})
     if observers == 2:
         is_mutual = set(accused) <= set(targets(nearby))

@@ -22,7 +22,10 @@ from swimnomad.tools.diagnose.reasoning.wording import lasting
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
-    """Yield the nodes that restarted before gossip noticed, but not before their peers did."""
+    """Yield the nodes that crashed and restarted before gossip noticed.
+
+    Such a crash shows only in the requests that failed while the node was dead.
+    """
     requests = MessageKind.RAFT_FAILED, MessageKind.RPC_FAILED, MessageKind.SEND_FAILED
     errors = case.open(*requests, MessageKind.ELECTION)
     crashes = (incident for incident in case.explanations if incident.cause == "crash")
@@ -108,7 +111,7 @@ def _judge_by_peers(trouble: Trouble, happened: str, fault: InferredFault) -> As
         return Assessment(fit, summary, fault, is_shown=trouble.is_gone or log is not None)
     summary = f"{happened}; it was stopped or crashed, or it was cut off: no line shows which"
     has_run = trouble.backlash or trouble.outbound(Sign.REFUTED, Sign.SUSPECT)
-    # One node's word says as much about that node, or the path, as about this one.
+    # If only one node reports the failure, that node or the path may be at fault instead.
     is_confirmed = any(failure.is_confirmed for failure in trouble.inbound(Sign.FAILED))
     if has_run or (log and not trouble.is_gone) or not is_confirmed:
         return Assessment(Fit.POSSIBLE, summary, fault)

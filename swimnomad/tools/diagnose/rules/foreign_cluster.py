@@ -27,7 +27,7 @@ SUFFIX_LENGTH = 8
 def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node that is in contact with another cluster."""
     kinds = MessageKind.WRONG_LABEL, MessageKind.MERGE_REFUSED, MessageKind.UNEXPECTED_PING
-    # The first line decides for its repeats, which continue after two clusters have merged.
+    # Judge repeated lines like the first one, because they continue after two clusters merge.
     decided: dict[tuple[object, ...], bool] = {}
     events = []
     for event in _without_probes(case, case.open(*kinds)):
@@ -65,7 +65,10 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 
 
 def _without_probes(case: PoolCase, events: list[LogEvent]) -> Iterator[LogEvent]:
-    """Omit a stranger's one attempt without a label, as `probe` makes. A cluster keeps trying."""
+    """Omit the lines about a single attempt, without a label, from a host that is not a member.
+
+    `swimnomad probe` makes such an attempt. Another cluster would keep trying.
+    """
     for host, lines in grouped(events, lambda event: host_of(event.address)).items():
         is_bare = any(line.kind is MessageKind.WRONG_LABEL and not line.detail for line in lines)
         if not is_bare or case.logs.names_at(host) or lines[-1].time - lines[0].time > case.gap:
@@ -86,7 +89,7 @@ def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
     if stem and stem in own_stems and len(suffix) == SUFFIX_LENGTH:
         return False
     sender = case.directory.name_at(event.address, event.time)
-    # A member that joins later came with a merge.
+    # Only earlier joins prove membership: a later join may be the result of a merge.
     joins = (case.about(name, MessageKind.JOINED) for name in (event.subject, sender))
     if any(seen and seen[0].time < event.time for seen in joins):
         return False

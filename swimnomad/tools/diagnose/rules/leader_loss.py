@@ -26,7 +26,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
         if not period.is_local
         and period.having(MessageKind.ELECTION, MessageKind.STEPPED_DOWN, MessageKind.LEADER_LOST)
     ]
-    # A single line says no more than its meaning, with which it is listed.
+    # A single line needs no finding: it is listed with its meaning among the unexplained lines.
     events = [event for period in periods for event in period.events]
     # An election without a former leader may be a cluster's first.
     if len(events) < 2 or not (len(periods) > 1 or periods[0].former):

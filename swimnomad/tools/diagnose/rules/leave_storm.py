@@ -61,7 +61,10 @@ def search(case: PoolCase) -> Iterator[Explanation]:
 
 
 def _repeated_leaves(case: PoolCase, start: float, end: float) -> Iterator[LogEvent]:
-    """Yield the force-leaves in a period of members that had left, each after that leave."""
+    """Yield the force-leaves in a period that are about members which had already left.
+
+    Each force-leave is preceded by the line of the earlier leave.
+    """
     for line in between(case.of_kind(MessageKind.OTHER), start, end):
         if has_id(line, "force-leave"):
             leaves = between(case.about(line.subject, MessageKind.LEFT), -math.inf, line.time)
@@ -72,7 +75,7 @@ def _repeated_leaves(case: PoolCase, start: float, end: float) -> Iterator[LogEv
 
 
 def _excess_copies(case: PoolCase) -> list[LogEvent]:
-    """Return the leave intents of the members for which a log has far more than leaves."""
+    """Return the leave intents of each member for which a log has far too many copies."""
     intents = case.of_kind(MessageKind.LEAVE_INTENT)
     members = set()
     for (log, member), copies in grouped(intents, attrgetter("log", "subject")).items():
@@ -85,7 +88,10 @@ def _excess_copies(case: PoolCase) -> list[LogEvent]:
 
 
 def _is_unaccounted_for(case: PoolCase, warnings: Sequence[LogEvent]) -> bool:
-    """Return whether a log that would show joins and leaves has too few for its queue's depth."""
+    """Return whether a node's intent queue is deeper than its logged joins and leaves explain.
+
+    Only a log that is known to show joins and leaves counts.
+    """
     changes = grouped(case.of_kind(*MEMBER_CHANGES), attrgetter("log"))
     for log, own in grouped(warnings, attrgetter("log")).items():
         deepest = max(own, key=_depth)

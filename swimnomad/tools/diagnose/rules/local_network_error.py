@@ -20,7 +20,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the nodes whose hosts report an error, with the symptoms that this led to."""
     headline = "There is a network error on {node}"
     for explanation in explain_stated(case, "local-network-error", headline):
-        # Sending fails for one address only if that address is wrong, or a rule singles it out.
+        # If sending fails for only one peer, its address is wrong or a firewall rule blocks it.
         peers = {case.peer_of(event) for event in explanation.events}
         if len(peers) == 1 and all(peers):
             if not case.open_periods():  # One unreachable voter does not prevent an election.

@@ -36,13 +36,13 @@ from swimnomad.tools.diagnose.reasoning.trouble import BLOCKED_RATE, Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting_between, node_text, nodes_text
 
 TIMEOUTS_PER_FAILURE = 1.5
-"""Lost direct pings per failed probe above which indirect pings clearly get through."""
+"""Ratio of lost direct pings to failed probes above which indirect pings clearly get through."""
 TCP_ONLY_MIN = 0.25
-"""Probes that succeed only over TCP, per suspicion, from which UDP loss shows."""
+"""Minimum ratio of probes that succeed only over TCP to suspicions, to indicate UDP loss."""
 RATE_ASSUMED, RATE_MAX = 0.1, 0.9
-"""The rate of failed probes if it cannot be estimated, and the highest that is still loss."""
+"""The rate of failed probes that is assumed if it cannot be estimated, and the cap on that rate."""
 PATHS = 4
-"""The direct ping and three indirect ones."""
+"""Number of UDP paths that a probe tries: the direct ping and three indirect pings."""
 
 
 def search_groups(case: PoolCase) -> Iterator[Explanation]:
@@ -134,7 +134,7 @@ def _fit(trouble: Trouble) -> Fit:
     """Rate how clearly some packets got through while others were lost."""
     tcp_only, suspicions = len(trouble.both(Sign.TCP_ONLY)), len(trouble.both(Sign.SUSPECT))
     failures, rate = tcp_only + suspicions, trouble.udp_failure_rate
-    # At debug level, the direct pings that indirect ones made up for are logged too.
+    # At debug level, a lost direct ping is logged even if an indirect ping succeeds.
     timeouts = trouble.both(Sign.PING_TIMEOUT)
     is_recovered = len(timeouts) > TIMEOUTS_PER_FAILURE * failures + COINCIDENCES
     is_two_way = trouble.inbound(Sign.TCP_ONLY) or not trouble.inbound(Sign.SUSPECT)

@@ -35,7 +35,10 @@ GROUPS_SHOWN_MAX = 6
 CONCURRENT_MIN = 0.75
 """The fraction of the pairs of groups that must have been cut off at the same time."""
 CONNECTED_MAX = 0.1
-"""TCP pings that connect, per suspicion, from which the paths are lossy or a node is paused."""
+"""Maximum ratio of TCP pings that connect to suspicions, for paths that are blocked.
+
+Above it, the paths are only lossy, or a node is paused.
+"""
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:

@@ -43,7 +43,10 @@ from swimnomad.tools.diagnose.reasoning.wording import (
 )
 
 CROSSING_CONGESTED = 0.6
-"""The fraction of failed probes that must cross the split, if the others may be due to it too."""
+"""Minimum fraction of failed probes that must cross the split if packets travel over TCP.
+
+There, a split also makes some probes within a side fail.
+"""
 _ISOLATED = (
     "Check that {join} resolves to running instances, then restart {node}.",
     "{rejoin}, so that it rejoins by itself next time.",
@@ -157,7 +160,7 @@ def _outcome(case: PoolCase, side: set[str], start: float, healed: float | None)
 def _split_by_probes(
     case: PoolCase, window: Sequence[Symptom], probes: Sequence[Symptom], healed: float | None
 ) -> Split | None:
-    # Where probes are too sparse to connect a side, the members that it marked failed do.
+    # Failed probes may be too few to assign all nodes, so also use the failure events as hints.
     suspected = set(targets(probes))
     failures = [
         (failure.event.writer, failure.target)
@@ -186,7 +189,7 @@ def _split_by_connections(
 
 
 def _last_failed_connection(case: PoolCase, symptoms: Sequence[Symptom]) -> float | None:
-    """Return when packets stopped failing, unless the logs end then too."""
+    """Return the time of the last failed connection, or None if the logs end then too."""
     last = max(error.time for error in having(symptoms, Sign.UNREACHABLE) or symptoms)
     return last if case.logs.end > last + case.slack else None
 
@@ -235,13 +238,17 @@ def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence
 
 
 def _spells(trouble: Trouble) -> Iterator[float]:
-    """Yield the length of each outage. Any refutation ends one, long before the node rejoins."""
+    """Yield the length of each outage, from its first suspicion to the next refutation.
+
+    A refutation marks the end better than the node's rejoin, which can come much later.
+    """
     start = None
     for symptom in trouble.both(Sign.SUSPECT, Sign.REFUTED):
         if symptom.sign is Sign.SUSPECT:
             start = start or symptom.time
         elif start:
-            if symptom.time - start > trouble.case.slack:  # Otherwise it was a probe in flight.
+            # A shorter time is only a probe that was already in flight.
+            if symptom.time - start > trouble.case.slack:
                 yield symptom.time - start + trouble.case.interval
             start = None
 

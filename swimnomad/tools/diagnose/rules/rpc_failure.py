@@ -26,7 +26,7 @@ from swimnomad.tools.diagnose.reasoning.symptoms import MOST, PLENTY, SEVERAL
 from swimnomad.tools.diagnose.reasoning.wording import lasting_between, node_text, nodes_text
 
 EXCERPT_LINES = 50
-"""Number of lines up to which the input was probably selected because it shows the problem."""
+"""Maximum number of lines of an excerpt, which the user probably selected to show the problem."""
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:
@@ -117,7 +117,10 @@ def _is_lasting(case: PoolCase, burst: Sequence[LogEvent]) -> bool:
 
 
 def _joined_elsewhere(case: PoolCase, failure: LogEvent) -> str:
-    """Return the seeds of a writer that just joined through another network than the server's."""
+    """Return the writer's join addresses if they are in another network than the failed server.
+
+    Return "" otherwise, or if the writer did not join shortly before the failure.
+    """
     for event in case.of_kind(MessageKind.JOINING):
         if event.writer == failure.writer and 0 <= failure.time - event.time <= SETTLED_WITHIN:
             hosts = re.findall(r"\d+(?:\.\d+){3}", event.detail)

@@ -33,7 +33,7 @@ from swimnomad.tools.diagnose.reasoning.wording import lasting_between, nodes_te
 CLEAR_RATE = 0.85
 """The estimated rate of failed probes that leaves no doubt; the estimate is rarely exactly 1."""
 TIMEOUTS_PER_FAILURE = 1.3
-"""Lost direct pings per failed probe above which indirect pings must be getting through."""
+"""Ratio of lost direct pings to failed probes above which indirect pings must get through."""
 
 
 def search(case: PoolCase) -> Iterator[Explanation]:

@@ -108,7 +108,10 @@ def assess(state: ClusterState) -> Assessment:
 
 
 def _first_violations(state: ClusterState) -> Iterator[Violation]:
-    """Yield those of the first reading. Only the second shows whether a follower was behind."""
+    """Yield the violations that the cluster had at the first reading.
+
+    `Lagging` is taken from the second reading, because it needs two readings to show.
+    """
     for count in (1, 2):
         for cluster in clusters_in(
             BY_NAME[state.product], state.readings[:count], state.kubernetes
@@ -152,13 +155,13 @@ def _outcome(invariant: Invariant, results: Sequence[Result]) -> InvariantResult
 def _is_same(one: Violation, other: Violation) -> bool:
     """Return whether two violations from different readings are about the same trouble.
 
-    Its form may change meanwhile, as when a member flaps.
+    The type of the violation may differ between readings, for example if a member flaps.
     """
     if one.cluster.pool != other.cluster.pool:
         return False
     if one.rank <= Rank.QUORUM or not one.scope:
         return one.rank is other.rank
-    # A node that was down at first, and is still joining at last, has merely been restarted.
+    # Compare the process state too: a node that was down and is now joining has only restarted.
     nodes = {(node.name, node.host, node.process) for node in one.scope}
     return any((node.name, node.host, node.process) in nodes for node in other.scope)
 
@@ -169,9 +172,9 @@ def _has_lasted(problem: Problem, earlier: Sequence[Violation]) -> bool:
 
 
 def _doubts(problems: Sequence[Problem], earlier: Sequence[Violation]) -> Iterator[str]:
-    """Yield the problems that only the first or only the last reading has.
+    """Yield a sentence for each problem that appears in only the first or only the last reading.
 
-    They may not have started or ended in between: the nodes that show them may not have responded.
+    Such a problem may have existed all the time, if the nodes that show it did not always respond.
     """
     for problem in problems:
         if not _has_lasted(problem, earlier):

@@ -1,4 +1,4 @@
-"""Words the steps of a repair for a POSIX shell. All text from nodes is quoted."""
+"""Writes the steps of a repair as POSIX shell commands. All text from nodes is quoted."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ class ImpossibleStep(SwimnomadError):
 
 
 class Shell:
-    """The steps of one repair, on machines to which the user can log in.
+    """Builds the steps of one repair, for machines to which the user can log in.
 
     Attributes:
-        advice: What the user must know about the steps so far.
-        risks: What they can lose where the cluster runs, in sentences.
+        advice: What the user must know about the steps that have been built so far.
+        risks: Sentences on what those steps can lose in the environment where the cluster runs.
     """
 
     def __init__(self, cluster: Cluster) -> None:
@@ -129,7 +129,11 @@ class Shell:
         return self.on_files(node, "mv", path, self.backup_path(node, "node-id-backup"))
 
     def write_peers(self, node: Node, content: str, note: str = "") -> RepairStep:
-        """Write `peers.json` on a stopped server. With a note, the user must complete it."""
+        """Write `peers.json` on a stopped server.
+
+        The step is manual if the Raft directory is unknown, or if `note` tells the user what to
+        add.
+        """
         if note or (directory := raft_directory(node)) is None:
             path = f"{self.tools.directory}/peers.json"
             return self.by_hand(node, f"Write `{path}` in `data_dir`: `{content}`. {note}".rstrip())

@@ -1,4 +1,4 @@
-"""Words the steps of the actions on workloads and pods."""
+"""Writes the commands for the actions on workloads and pods."""
 
 from __future__ import annotations
 
@@ -28,7 +28,11 @@ def _run(subject: str, *commands: str) -> Steps:
 
 
 class PodCommands:
-    """The steps of one action. `rollout` is the state before it, except for changed templates."""
+    """Builds the steps of one action.
+
+    `rollout` is the state before the action. If the action changes templates, the state already has
+    that change.
+    """
 
     def __init__(self, rollout: Rollout, shell: Shell) -> None:
         self._rollout, self._objects, self._shell = rollout, rollout.objects, shell

@@ -11,7 +11,7 @@ from swimnomad.tools.diagnose.state.model.node import Key, keys_of
 
 @dataclass(eq=False)
 class Problem:
-    """A violation, and the others that its nodes explain."""
+    """A primary violation, and the violations that are its consequences."""
 
     primary: Violation
     scope: frozenset[Key]

@@ -25,7 +25,7 @@ from swimnomad.tools.diagnose.state.tolerance import objections_to, reliable_vot
 from swimnomad.tools.diagnose.state.wording import named
 
 PENDING_TIME = 75.0
-"""Seconds for which a link that only needs more readings is watched, even without a timeout."""
+"""Seconds to keep watching if the answer only needs more readings, whatever the timeout."""
 _ASK_THE_VOTERS = "Pass the address of each voter, with a token that may read its Raft state."
 
 
@@ -92,7 +92,10 @@ async def safety_of(
 
 
 def _find(clusters: Sequence[Cluster], target: str) -> tuple[Cluster, list[Node]] | None:
-    """Return a node's cluster and the voters that stop with it, or None if those are unknown."""
+    """Return the cluster of `target`, and the voters that would stop if `target` stopped.
+
+    Return None if too little was read to tell.
+    """
     for cluster in clusters:
         if stopping := [node for node in cluster.voters if target in _names_of(node)]:
             return cluster, stopping
@@ -155,7 +158,7 @@ def _objections(cluster: Cluster, voters: Sequence[Node]) -> Iterator[str]:
 def _judge_election(
     cluster: Cluster, electors: Sequence[Node], links: Links, reason: str
 ) -> StopSafety:
-    """Judge whether the healthy voters can elect a successor, and add that to their `reason`."""
+    """Judge whether the healthy voters can elect a new leader. The result extends `reason`."""
 
     def quorum_with(is_usable: Callable[[Link], bool]) -> list[Node] | None:
         usable = {pair for pair, link in links.items() if is_usable(link)}

@@ -12,7 +12,7 @@ from swimnomad.tools.diagnose.state.model.node import Key, Layer, Node
 
 
 def objections_to(cluster: Cluster) -> dict[Key, Violation]:
-    """Return the first violation that affects each node's part in a quorum."""
+    """Map each node that a quorum cannot rely on to the first violation that affects it."""
     objections: dict[Key, Violation] = {}
     for violation in violations_of(cluster):
         if violation.rank is not Rank.OPINION and violation.layer is not Layer.WAN:

@@ -37,7 +37,7 @@ def _check(cluster: Cluster) -> Iterator[Result]:
 
 def _check_addresses(cluster: Cluster) -> Iterator[Result]:
     silent = [n for n in cluster.nodes.values() if n.view.url and n.process is not Process.RUNNING]
-    # An address that no member has may be a tunnel to a member that does not respond either.
+    # An unknown silent address may be a tunnel to a known member that is silent too.
     may_be_tunnel = any(node.member_name and not node.is_given for node in silent)
     for node in filter(_should_respond, silent):
         if node.key in cluster.vouched_clients:
@@ -80,7 +80,7 @@ def _check_wan(cluster: Cluster) -> Iterator[Result]:
     servers = [node for node in cluster.running if node.view.raft is not None]
     if unread := list(filter(_lacks_wan_data, servers)):
         yield Unchecked("the WAN pool", unread)
-    # One datacenter that has joined may be all that is left of the addresses in a join list.
+    # A server that sees one other datacenter passes, because the other addresses may be obsolete.
     alone = [node for node in servers if node.view.wan_members and not node.sees_other_pool]
     if unjoined := [node for node in alone if node.missing_wan_joins]:
         yield WanNotJoined(cluster, unjoined)

@@ -54,7 +54,7 @@ def silence_of(cluster: Cluster, node: Node) -> str:
 
 
 def gossip_evidence(cluster: Cluster, nodes: Sequence[Node]) -> Evidence:
-    """Yield how some nodes and the core list each other."""
+    """Yield how each of `nodes` and a node of the cluster's core list each other."""
     for node in nodes[:EVIDENCE_MAX]:
         others = [other for other in cluster.core if other.key != node.key]
         witnesses = [other for other in others if other.misses(node) or node.misses(other)]

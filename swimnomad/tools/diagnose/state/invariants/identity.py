@@ -1,4 +1,7 @@
-"""Across gossip, Raft, the catalog and rings, an ID has one name and address, and the reverse."""
+"""Each ID belongs to one name and one address, and each name and address to one ID.
+
+This must be true across gossip, Raft, the catalog and the rings.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +39,10 @@ def _check(cluster: Cluster) -> Iterator[Result]:
 
 
 def _has_lost_its_address(node: Node) -> bool:
-    """Return whether it announces another address of its container's network than its own."""
+    """Return whether a node announces an address that its container does not have.
+
+    Only an address in the container's own network counts.
+    """
     announced, own = node.view.host, node.view.container_hosts
     is_nearby = any(host.split(".")[:2] == announced.split(".")[:2] for host in own)
     return is_nearby and announced not in own

@@ -19,7 +19,11 @@ RESTART_TIME = 60.0
 
 
 class Rank(IntEnum):
-    """How deep a violation lies. One about the same nodes that ranks later is its consequence."""
+    """The order of violations from cause to consequence.
+
+    If two violations concern the same nodes, the one with the later rank is taken to be a
+    consequence of the other.
+    """
 
     DATA = auto()
     QUORUM = auto()
@@ -48,11 +52,11 @@ class Violation:
     """The label of its finding."""
     rank: ClassVar[Rank]
     layer: ClassVar[Layer | None] = None
-    """The part of its nodes that is broken, if they run."""
+    """The layer that is broken on the nodes at fault, if those nodes are running."""
     spans_readings: ClassVar[bool] = False
-    """Whether it compares the readings itself, and so cannot be in the first alone."""
+    """Whether the violation is found by comparing readings, so that no single reading shows it."""
     is_divisible: ClassVar[bool] = False
-    """Whether it is true of each of its nodes alone."""
+    """Whether the violation applies to each node separately, so that `only` can split it."""
     is_modelled: ClassVar[bool] = True
     """Whether the planner can predict what an action does while it lasts."""
 
@@ -73,12 +77,12 @@ class Violation:
 
     @property
     def may_pass(self) -> bool:
-        """Whether an election or a rollout looks the same. It then gets no repair yet."""
+        """Whether this may be a normal election or rollout. If so, no repair is offered yet."""
         return False
 
     @property
     def may_remain(self) -> bool:
-        """Whether the repair of another violation need not end it, as with too few servers."""
+        """Whether this may remain after another violation is repaired, as too few servers may."""
         return False
 
     @property

@@ -15,11 +15,11 @@ from swimnomad.tools.diagnose.state.model.node import Layer, Node, Process, name
 from swimnomad.tools.diagnose.state.wording import NOTHING_LOST, by_number, either, named, subject
 
 ELECTION_TIME = 30.0
-"""Seconds without a leader that no election needs, even with Consul's default timeouts."""
+"""Seconds that are enough for any election, even with Consul's default timeouts."""
 ELECTIONS_MAX = 6
-"""More failed elections than fit into that time with those timeouts."""
+"""A number of failed elections that takes longer than `ELECTION_TIME` with Consul's timeouts."""
 READDRESS_ELECTIONS = 16
-"""Failed elections in the two minutes in which Consul finds voters at new addresses by itself."""
+"""Number of elections that fail in two minutes, the time that Consul takes to find moved voters."""
 
 
 def why_leaderless(cluster: Cluster) -> Violation:
@@ -56,9 +56,11 @@ def _bare_addresses(cluster: Cluster) -> list[Node]:
 
 
 def _displaced_servers(cluster: Cluster) -> list[Node]:
-    """Return the servers with data but no Raft entry, if they can be the voters that are missing.
+    """Return the servers that may be the missing voters at new addresses.
 
-    Raft protocol 2 has no IDs, so a voter's entry cannot be matched with its new address.
+    These servers have Raft data, but no entry in the configuration. Raft protocol 2 has no IDs, so
+    they cannot be matched with their entries. The result is empty unless they would restore the
+    quorum.
     """
     displaced = [
         node for node in cluster.live_servers if node.raft.peers and node.key not in cluster.seats
@@ -139,12 +141,15 @@ class Leaderless(Violation):
 
 
 def _election_without(doubles: Sequence[Node], stopped: Sequence[Node], shell: Shell) -> Repair:
-    """Return the repair in which a quorum of stopped voters replaces the double voters' logs."""
+    """Return the repair that empties the double voters, and lets the stopped voters elect a leader.
+
+    See `Cluster.double_voters`.
+    """
     steps = [*map(shell.stop, doubles), *map(shell.move_raft_data, doubles)]
     steps += (shell.by_hand(node, f"Start it at its old address, {node.host}.") for node in stopped)
     rejoin = "Once there is a leader, start it at an address that no other server has."
     steps += (shell.by_hand(node, rejoin) for node in doubles)
-    # A single one steps down before it can commit. Several can acknowledge each other's entries.
+    # One double voter steps down before it can commit. Several can commit each other's entries.
     risk = f"Any writes that {named(doubles)} have accepted since they moved are lost."
     return Repair(
         # No API shows whether a double voter has already overwritten one of their logs.
@@ -309,7 +314,7 @@ class FailingElections(Leaderless):
             return False
         contacts = [node.raft.last_contact for node in self.cluster.live_servers]
         is_recent = any(contact is not None and contact <= ELECTION_TIME for contact in contacts)
-        # Granting a vote also counts as contact, so the terms must show few attempts too.
+        # Granting a vote also counts as contact, so require few failed elections too.
         return is_recent and min(self._failed_elections(), default=0) < ELECTIONS_MAX
 
     @property

@@ -33,7 +33,10 @@ def _check(cluster: Cluster) -> Iterator[Result]:
 
 
 def _check_lists(cluster: Cluster) -> Iterator[Result]:
-    """Require the member list of each node that has one, unless the servers vouch for the node."""
+    """Report each gossiping node whose member list was not read as unchecked.
+
+    A client that all servers list as alive is reported only as a blind spot.
+    """
     members = (n for n in cluster.running if n.known_servers is None and n.view.uses_gossip)
     unread = [n for n in members if n.sees is None and n.key not in cluster.vouched_clients]
     if unread or not (cluster.observers or cluster.is_standalone):

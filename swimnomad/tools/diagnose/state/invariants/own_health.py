@@ -1,4 +1,7 @@
-"""The product does not call itself unhealthy. That proves nothing, but the opposite would."""
+"""The product's own health checks pass.
+
+A passing check does not prove that the cluster is healthy, but a failing one proves a fault.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +66,7 @@ class NotReady(Unhealthy):
 
     @property
     def scope(self) -> Sequence[Node]:
-        """The owners of unhealthy ring entries, since any of those makes an ingester unready."""
+        """The nodes with unhealthy ring entries, because one such entry makes ingesters unready."""
         nodes = self.cluster.nodes.values()
         return [node for node in nodes if node.has_unhealthy_entry] or self.nodes
 

@@ -25,18 +25,21 @@ from swimnomad.tools.diagnose.state.wording import named
 
 
 class _Replicas(NamedTuple):
-    """How many ingesters accept a write, which goes to one per zone if zones are in use.
+    """The numbers of ingesters that must accept a write, and that do accept it.
+
+    If zones are in use, a write goes to one ingester per zone. A spare is a further ingester that
+    gets the write in place of one that is joining or leaving.
 
     Source: grafana/dskit, ring/replication_strategy.go, Filter, and ring/ring.go, Write.
     """
 
     needed: int
     most: int
-    """For the luckiest key."""
+    """The number that accept the write of the best-placed key."""
     needed_with_spares: int
-    """A majority of the larger set, in which the replaced ingesters still count."""
+    """The number needed if spares are used: a majority of the ingesters and their spares."""
     fewest: int
-    """For the unluckiest key, if a spare replaces each ingester that is joining or leaving."""
+    """The number that accept the write of the worst-placed key, if spares are used."""
     fewest_without_spares: int
 
     @property
@@ -70,7 +73,10 @@ def _replicas(cluster: Cluster) -> _Replicas:
 
 
 def _is_replaced(entry: RingEntry) -> bool:
-    """Return whether its own state is not ACTIVE. One that has crashed gets no spare."""
+    """Return whether a spare gets an ingester's writes, because its state is not ACTIVE.
+
+    An ingester that has crashed gets no spare.
+    """
     return entry.is_leaving if entry.is_unhealthy else not entry.takes_writes
 
 

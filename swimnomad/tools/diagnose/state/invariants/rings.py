@@ -105,7 +105,10 @@ def _usable(cluster: Cluster) -> list[Node]:
 
 
 def _unregistered(cluster: Cluster) -> list[Node]:
-    """Return the members without a ring entry that are named like replicas of those with one."""
+    """Return the members that should have a ring entry, but have none.
+
+    A member should have one if its name differs only in the replica suffix from one that does.
+    """
     live = (node for node in cluster.nodes.values() if node.is_up)
     members = [node for node in live if node.member_name or not node.view.uses_gossip]
     kinds = {_REPLICA_SUFFIX.sub("", node.name) for node in members if node.entries}

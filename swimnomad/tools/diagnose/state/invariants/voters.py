@@ -21,7 +21,10 @@ from swimnomad.tools.diagnose.state.model.node import Layer, Node, Process
 from swimnomad.tools.diagnose.state.wording import named, subject
 
 STALL_TIME = 11.0
-"""Seconds without a new entry that exceed the leader's longest pause between two attempts."""
+"""Seconds after which a follower that stores no entry is stalled.
+
+This exceeds the leader's longest pause between two attempts to replicate.
+"""
 
 
 def _check(cluster: Cluster) -> Iterator[Result]:
@@ -65,7 +68,7 @@ class DeadVoter(Violation):
     @property
     def may_pass(self) -> bool:
         (node,), count = self.nodes, len(self.cluster.voters)
-        # Servers come in odd numbers, so an even number above the planned one has a replacement.
+        # Clusters have an odd size. An even number above the planned size means a replacement.
         is_replaced = count % 2 == 0 and count > self.cluster.expected_servers > 0
         # Only Autopilot says since when it is down.
         is_timed = any(server.view.autopilot for server in self.cluster.running)

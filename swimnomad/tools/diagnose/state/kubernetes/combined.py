@@ -77,7 +77,7 @@ def _are_all_down(objects: NamespaceFacts, reading: Reading) -> bool:
 def _without_needless_repairs(
     finding: Finding, broken: Sequence[Finding], cluster: Cluster
 ) -> Finding:
-    """Drop the repairs of a lost quorum if those of the pods restore it, with all data."""
+    """Remove the repairs of a lost quorum if repairing the pods restores it with all data."""
     assert cluster.objects is not None
     if finding.cause != "no-quorum" or any(
         one.loses_raft_data for one in cluster.objects.workloads
@@ -98,7 +98,8 @@ def _without_needless_repairs(
 def _is_explained(finding: Finding, silent: set[str], moved: set[str]) -> bool:
     """Return whether a finding only repeats that these nodes are down or have moved."""
     witnesses = {observation.writer for observation in finding.observations}
-    if finding.cause == "isolated" and witnesses & moved:  # From there, its peers look isolated.
+    # A node that has moved sees its peers as isolated.
+    if finding.cause == "isolated" and witnesses & moved:
         return True
     is_about_them = set(finding.nodes) <= silent | moved and bool(silent | moved)
     return finding.cause in _MISSING_NODE and is_about_them

@@ -1,4 +1,4 @@
-"""Words the steps of the actions on nodes as kubectl commands, or else as instructions."""
+"""Writes the steps of actions on nodes as kubectl commands, or else as manual instructions."""
 
 from __future__ import annotations
 
@@ -33,8 +33,11 @@ _RETURN_ADVICE = (
     " that are gone before that happens, or they can elect a second leader."
 )
 RESTART_SCRIPT = "(sleep 1; kill -INT 1) >/dev/null 2>&1 &"
-"""Restarts the container in which it runs. On SIGTERM, a server may leave the cluster, and PID 1
-ignores a SIGKILL from within. Without the delay, the script can be killed before it has exited."""
+"""A shell script that restarts the container in which it runs.
+
+It sends SIGINT, because a server may leave the cluster on SIGTERM, and PID 1 ignores a SIGKILL from
+within its container. Without the delay, the script could be killed before it has exited.
+"""
 REDIRECT_ADVICE = "kubectl reports status code 302 as an error, but it means that this has worked."
 _TOKEN_ADVICE = "With ACLs, add `-token`: a command in a pod does not get your variables."
 

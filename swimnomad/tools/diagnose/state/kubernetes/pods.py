@@ -18,7 +18,7 @@ START_TIME = 120.0
 RECENT_TIME = 900.0
 """Seconds for which an OOM kill or repeated crashes count, although the pod runs again."""
 CRASHES_MIN = 3
-"""Number of exits that make a crash loop of a ready pod. Two do if it is not ready."""
+"""Minimum number of exits for a ready pod to be in a crash loop. An unready pod needs only two."""
 _STARTING = ("", "ContainerCreating", "PodInitializing")
 _BACKING_OFF = "CrashLoopBackOff"
 _SIGKILL_CODE = 137

@@ -138,13 +138,17 @@ class PodRepairs:
         return RaiseMemory(workloads, release, tuple(sharing), limit=limit)
 
     def _lasting_memory(self, change: RaiseMemory, *, is_resized: bool) -> Iterator[str]:
-        """Say how the limit outlasts the next upgrade, and what that upgrade does."""
+        """Yield advice on how to keep the new memory limit after the next upgrade.
+
+        For an ingester, also warn of what that upgrade does to its pods.
+        """
         workload = change.workloads[0]
         if workload.release and (key := workload.release.resources_key):
             yield f"Put `{key}.limits.memory: {change.limit}` into your values file too."
         if change.release is None:
             yield command_lines.drift_advice(workload)
-        elif workload.kind == "statefulset":  # Only then does the plan use kubectl too.
+        # Only the plan for a StatefulSet uses both kubectl and Helm.
+        elif workload.kind == "statefulset":
             yield _CONFLICT_ADVICE
         if is_resized:
             yield "A resized pod keeps its limit only until it is replaced."
@@ -221,7 +225,11 @@ def _names(pods: Sequence[PodFacts]) -> list[str]:
 
 
 def _leftovers(result: Rollout) -> Iterator[str]:
-    """Say what remains of lost data, what else a plan applies, and what it leaves unfinished."""
+    """Yield notes on the state after a plan.
+
+    They say which copies of deleted data remain, which pending changes the plan also applies, and
+    which workloads it leaves at `OnDelete`.
+    """
     objects = result.objects
     if wiped := result.zones_of(result.wiped):
         has_others = wiped < result.zones_of(_names(objects.pods))

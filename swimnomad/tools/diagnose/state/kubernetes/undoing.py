@@ -16,9 +16,10 @@ SUSPECT_TIME = 86_400.0
 def undo_for(
     objects: NamespaceFacts, pods: Sequence[PodFacts], all_broken: Collection[str]
 ) -> Undo | None:
-    """Return the change that undoes the latest one; None unless all these pods have that.
+    """Return the rollback of the latest change, or None unless all `pods` have that change.
 
-    A rollback covers a whole release, and so also those of `all_broken` that have the change.
+    A Helm rollback covers the whole release. It therefore also repairs the pods in `all_broken`
+    that have the change.
     """
     resources = {pod.workload for pod in pods}
     release = objects.workload_of(pods[0]).release

@@ -60,7 +60,10 @@ def find_join_problems(
 
 
 def _unreliable_services(workload: WorkloadFacts) -> Sequence[JoinService]:
-    """Return the join Services of a workload, unless it has an address that may always work."""
+    """Return a workload's join Services if all of them can fail to give it an address to join.
+
+    The result is empty if the workload has any reliable Service or another join address.
+    """
     for service in workload.join_services:
         if service.pods and not (service.hides_unready and workload.has_readiness_probe):
             return ()

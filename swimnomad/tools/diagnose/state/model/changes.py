@@ -15,11 +15,11 @@ from swimnomad.clusters.state.namespace import HelmRelease, NamespaceFacts, PodF
 
 @dataclass(frozen=True)
 class Change:
-    """A change that some workloads need.
+    """A change to the pod templates of some workloads.
 
     Attributes:
-        workloads: Those that need it.
-        release: The release in which Helm can make it; None if only kubectl can.
+        workloads: The workloads that need the change.
+        release: The Helm release that can make the change; None if only kubectl can.
         shared_with: The other workloads that Helm would change too.
     """
 
@@ -29,12 +29,12 @@ class Change:
 
     @property
     def needs_helm(self) -> bool:
-        """Whether kubectl cannot make it."""
+        """Whether only Helm can make the change."""
         return False
 
     @property
     def helm_changes_more(self) -> bool:
-        """Whether Helm would change the templates again after kubectl has made it."""
+        """Whether Helm would change the templates again after kubectl has made the change."""
         return False
 
     def outdates(self, pod: PodFacts) -> bool:
@@ -42,11 +42,11 @@ class Change:
         return True
 
     def edit(self, objects: NamespaceFacts, workload: WorkloadFacts) -> str:
-        """Return the kubectl command that makes it in one workload."""
+        """Return the kubectl command that makes the change in one workload."""
         raise NotImplementedError
 
     def helm_command(self, objects: NamespaceFacts) -> str:
-        """Return the Helm command that makes it in all workloads."""
+        """Return the Helm command that makes the change in all workloads."""
         raise NotImplementedError
 
 
@@ -70,14 +70,17 @@ class RaiseMemory(Change):
 
     @property
     def value(self) -> str:
-        """The chart's value as `KEY=JSON`. It has all resources, since it may replace a preset."""
+        """The chart's value as `KEY=JSON`.
+
+        It lists all resources, and not only the memory limit, because it may replace a preset.
+        """
         assert self.release is not None
         resources = self.workloads[0].resources or {}
         raised = {**resources, "limits": {**resources.get("limits", {}), "memory": self.limit}}
         return f"{self.release.resources_key}={json.dumps(raised, separators=(',', ':'))}"
 
     def resize(self, objects: NamespaceFacts, pod: PodFacts) -> str:
-        """Return the command that makes it in a pod, without replacing that."""
+        """Return the command that raises the limit of a pod without replacing the pod."""
         parts = ("limits", "requests") if pod.is_guaranteed else ("limits",)
         resources = {part: {"memory": self.limit} for part in parts}
         container = {"name": objects.workload_of(pod).container, "resources": resources}

@@ -32,7 +32,7 @@ class Cluster:
         terms: The leader's address and term in each reading; None where it had no leader.
         foreign_servers: The live servers of other regions in the member lists.
         objects: What Kubernetes says, if the cluster runs there.
-        kept: The side whose leader and configuration count. At first, that is the largest.
+        kept: The side whose leader and configuration count; initially the largest side.
         is_new: Whether a plan assumes that no earlier data exists.
         witnesses: The nodes that may have the last leader's writes, even if a plan stops them.
         dropped: The servers whose writes may have been lost in the course of a plan.
@@ -225,7 +225,10 @@ class Cluster:
         return [*self.select(self.seats), *filter(is_involved, others)]
 
     def find_witnesses(self) -> frozenset[Key]:
-        """Return the `witnesses` with which a plan starts."""
+        """Return the initial value of `witnesses` for a plan.
+
+        These are the leader and its followers or, without a leader, all `involved_servers`.
+        """
         nodes = filter(self.follows, self.live_servers) if self.leader else self.involved_servers
         return frozenset(keys_of(nodes))
 
@@ -263,7 +266,7 @@ class Cluster:
 
     @cached_property
     def clones(self) -> list[tuple[Node, Node]]:
-        """The pairs of live nodes that have one node ID, of which the first responds."""
+        """The pairs of live nodes that have the same node ID. The first node of a pair responds."""
         pairs = (
             (node, other)
             for node in self.running
@@ -286,7 +289,7 @@ class Cluster:
 
     @cached_property
     def core(self) -> list[Node]:
-        """The observers on the quorum's side, which all list each other. The first is the best."""
+        """The observers on the quorum's side that all list each other, the most trusted first."""
         conflicts = {node.key: 0 for node in self.observers}
         for pair in combinations(self.observers, 2):
             # Only servers count against a server: there may be more clients on the other side.
@@ -306,7 +309,7 @@ class Cluster:
             node.receives_gossip is False,
             node.key not in self.seats,
             conflicts[node.key],
-            # A node that others miss, although it lists them, can send but not receive.
+            # If others miss a node that lists them, that node can send but not receive.
             sum(other.misses(node) for other in self.observers),
             node is not self.leader,
             -len(alive_in(node)),
@@ -322,8 +325,8 @@ class Cluster:
     def vouched_clients(self) -> dict[Key, Node]:
         """The clients that could not be read, but that every server lists as alive.
 
-        A client's API often listens on loopback, or has a certificate from another CA. One whose
-        address the user has passed is expected to respond.
+        This is normal: a client's API often listens on loopback, or has a certificate from another
+        CA. A client whose address the user has passed is left out, because it should respond.
         """
         judges = [node for node in self.observers if node.is_server]
         clients = (node for node in self.nodes.values() if node.view.url and not node.is_server)
@@ -356,7 +359,7 @@ class Cluster:
 
     @cached_property
     def ring_rivals(self) -> list[list[Node]]:
-        """The groups of running nodes that own one entry. The likely original is first."""
+        """The groups of running nodes that claim the same ring entry, the likely original first."""
         owners: dict[tuple[str, str], list[Node]] = {}
         for node in self.nodes.values():
             # A killed member stays in the lists for a while, as after a restart at a new address.
@@ -372,7 +375,7 @@ class Cluster:
 
     @cached_property
     def rings(self) -> dict[str, frozenset[str]]:
-        """The instance IDs that most of the core has in each ring."""
+        """For each ring, the set of instance IDs that is most common in the core."""
         nodes = self.running if self.is_standalone else self.core
         votes = Counter(ring for node in nodes for ring in node.rings.items())
         return dict(ring for ring, _ in reversed(votes.most_common()))
@@ -392,7 +395,7 @@ class Cluster:
 
     @property
     def replication_factor(self) -> int | None:
-        """The highest that a node has; 0 if no node serves its configuration."""
+        """The highest replication factor of a running node; 0 if none serves its configuration."""
         factors = (node.replication_factor for node in self.running)
         return max((factor for factor in factors if factor is not None), default=None)
 

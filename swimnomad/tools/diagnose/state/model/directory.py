@@ -13,10 +13,10 @@ from swimnomad.tools.diagnose.state.model.node import Key, Node, Process, keys_o
 
 
 class Directory:
-    """The nodes of one pool. Each method finds the node of a record, or else adds one.
+    """The nodes of one pool. Each `of_` method returns the node of a record, adding it if needed.
 
-    Add the nodes that have answered first, and then live members before the others: what is known
-    first about a node is kept.
+    The first information about a node is kept. So add the nodes that have answered first, then the
+    live members, and then the others.
     """
 
     def __init__(self) -> None:
@@ -93,7 +93,7 @@ class Directory:
         owners: dict[Peer, Node] = {}
         for peer in peers:
             matches = [node for node in self.nodes.values() if peer.id and node.id == peer.id]
-            # Of several copies, leave to the other entries those that have their addresses.
+            # If several nodes have this ID, prefer one that is not at the address of another entry.
             preferred = [node for node in matches if entries.get(node.raft_address, peer) == peer]
             if matches:
                 owners[peer] = (preferred or matches)[0]
@@ -124,7 +124,11 @@ class Directory:
         return matches[0] if matches else self.add(client.name, client.host)
 
     def of_entry(self, entry: RingEntry, *, is_replaced: bool) -> Node:
-        """Return the owner of a ring entry. `is_replaced` says that another has its address."""
+        """Return the owner of a ring entry.
+
+        Set `is_replaced` if another entry has taken over the address. Only the name is then
+        matched.
+        """
         host = host_of(entry.address)
         named, neighbours = self.named(entry.id), [] if is_replaced else self.at(host)
         matches = [node for node in named if node.host == host]

@@ -94,7 +94,10 @@ class _Folding:
         return not (member.pool and self._pool) or member.pool == self._pool or member.id in own_ids
 
     def _majority_pool(self) -> str:
-        """Return the pool of most Raft peers. That of the nodes that were read may be wrong."""
+        """Return the pool to which most Raft peers belong.
+
+        The nodes that were read may be configured with the wrong pool, so their own is a fallback.
+        """
         peers = self._sides[0][0].peers or ()
         pools = Counter(node.pool for node in self._directory.of_peers(peers, 0))
         majority = [pool for pool, count in pools.items() if count > len(peers) / 2]
@@ -132,7 +135,7 @@ class _Folding:
                 self._alive.add(node.key)
 
     def _add_ring_entries(self) -> None:
-        """Give each entry to its owner. A live node keeps one that another has overwritten."""
+        """Assign each ring entry to its owner, even if another node has since overwritten it."""
         last = [entry for view in self._answered for entry in view.ring_entries or ()]
         healthy = {(entry.ring, entry.address) for entry in last if not entry.is_unhealthy}
         healthy_ids = {(entry.ring, entry.id) for entry in last if not entry.is_unhealthy}
@@ -173,7 +176,7 @@ class _Folding:
         return host in self._old_hosts and not self._directory.at(host)
 
     def _attach(self, view: NodeView) -> bool:
-        """Return whether a failed request was for a known node, which then gets it as its view."""
+        """Store a failed request as the view of its node. Return whether that node is known."""
         # A host name usually starts with the name of its node.
         nodes = self._directory.at(view.host) or self._directory.named(view.host.split(".")[0])
         unasked = [node for node in nodes if not node.view.url]
@@ -280,7 +283,10 @@ class _Folding:
 
 
 def _is_same_node(one: NodeView, other: NodeView) -> bool:
-    """Compare views from different readings. A load balancer's URL leads to any node."""
+    """Return whether two views from different readings are of the same node.
+
+    IDs are preferred to URLs, because the URL of a load balancer can lead to any node.
+    """
     if one.id and other.id:
         return (one.id, one.host) == (other.id, other.host)
     return one.url == other.url

@@ -122,7 +122,7 @@ class Node(Value, frozen=True, kw_only=True):
     """Whether the servers miss the heartbeats of this Nomad client; None for other nodes."""
 
     entries: tuple[RingEntry, ...] = ()
-    """The ring entries that it owns. One healthy sighting makes an entry healthy."""
+    """The ring entries that it owns. An entry is healthy if any node sees it as healthy."""
     rings: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """The instance IDs in each ring that it serves."""
     replication_factor: int | None = None

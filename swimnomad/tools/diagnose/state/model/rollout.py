@@ -16,7 +16,7 @@ Names = frozenset[str]
 
 @dataclass(frozen=True)
 class Rollout:
-    """The state of the pods and workloads in the course of a plan. Both are known by their names.
+    """The state of the pods and workloads during a plan. The sets below hold their names.
 
     Attributes:
         objects: The objects as they were read.
@@ -68,7 +68,10 @@ class Rollout:
         return [pod for pod in self.objects.pods if pod.name in wanted]
 
     def steps_left(self, workload: WorkloadFacts) -> int:
-        """Return how many are left of these: edit it, replace its pods, restore its strategy."""
+        """Return how many of a workload's three steps are left.
+
+        The steps are to edit its template, to replace its pods, and to restore its strategy.
+        """
         if workload.resource not in self.edited:
             return 3
         return 2 if self.pods_in(workload, self.outdated) else int(workload.resource in self.held)
@@ -100,10 +103,11 @@ class Rollout:
         return controllers.rollout_order(workload, self.pods_in(workload, self.outdated))
 
     def stopped_by_controllers(self) -> Names:
-        """Return running pods that the controllers may have down at the same time.
+        """Return the running pods that the controllers may stop at the same time.
 
-        A controller waits only until a pod is ready, which does not prove that it votes. So all
-        servers that it replaces count. It does not wait for the pods of other workloads at all.
+        A controller waits only until a new pod is ready, which does not prove that the server
+        votes. All servers that it replaces therefore count as stopped at once. A controller never
+        waits for the pods of another workload.
         """
         stopped: list[str] = []
         for workload in self.workloads:
@@ -114,9 +118,9 @@ class Rollout:
         return frozenset(stopped)
 
     def after_controllers(self) -> Rollout:
-        """Return the state once the controllers have replaced what they certainly do.
+        """Return the state after the controllers have replaced the pods that they are sure to.
 
-        A StatefulSet may wait forever for a pod that is down, so the plan must delete that.
+        A StatefulSet may wait forever for a pod that is down, so the plan must delete such a pod.
         """
         state = self
         for workload in self.workloads:
@@ -140,7 +144,7 @@ class Rollout:
         return replace(self.with_repaired(names), outdated=self.outdated.difference(names))
 
     def with_repaired(self, names: Collection[str]) -> Rollout:
-        """Return the state in which some pods have the change. Those that only needed it run."""
+        """Return the state in which these pods have the change, and so are no longer broken."""
         repaired = self.broken.intersection(names)
         broken, down = self.broken - repaired, self.down - repaired
         # A pod may be ready only once the others run: it needs a healthy ring, or a leader.

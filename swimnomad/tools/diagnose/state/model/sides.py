@@ -12,9 +12,9 @@ Side = list[NodeView]
 
 
 def sides_by_pool(views: Sequence[NodeView]) -> dict[str, list[Side]]:
-    """Return the sides of each pool, the largest first. That one also has the nodes without data.
+    """Return the sides of each pool by the pool's name, the largest side first.
 
-    A pool whose name is unknown has an empty one.
+    The largest side also has the nodes without Raft data. An unknown pool has the name "".
     """
     sides = [part for group in _raft_groups(views) for part in _by_history(group)]
     position = {view.url: index for index, view in enumerate(views)}
@@ -53,7 +53,7 @@ def _kinship(view: NodeView, group: Side) -> int:
     if _leads(view):  # Leaders are sorted first, so `first` is one too.
         return 0
     if view.pool and first.pool and view.pool != first.pool:
-        # Its pool may be a mistake. Addresses can repeat across pools, but IDs cannot.
+        # The pool may be misconfigured. Compare IDs, because addresses can repeat across pools.
         return int(not _ids(view).isdisjoint(_ids(first)))
     if view.leader and view.leader == first.leader:
         return 2
@@ -88,7 +88,7 @@ def _has_diverged(view: NodeView, other: NodeView) -> bool:
     own, others = set(view.history or ()), set(other.history or ())
     if not (view.raft and other.raft and own and others):
         return False
-    # A server that is behind has other identifiers too, but rarely none of the current ones.
+    # A server that is merely behind also has other identifiers, but usually shares some.
     return own != others if view.raft.last_log == other.raft.last_log else own.isdisjoint(others)
 
 
@@ -102,6 +102,6 @@ def _home_of(view: NodeView, pools: dict[str, list[Side]]) -> Side:
 
 
 def _is_known_to(view: NodeView, other: NodeView) -> tuple[bool, bool]:
-    """Rate whether a node has another as a peer, and as a member."""
+    """Return whether `other` lists the node of `view` as a Raft peer, and whether as a member."""
     is_peer = any(host_of(peer.address) == view.host for peer in other.peers or ())
     return is_peer, any(member.host == view.host for member in other.members or ())

@@ -23,7 +23,7 @@ from swimnomad.tools.diagnose.state.planning.obstacles.obstacle import OBSTACLES
 from swimnomad.tools.diagnose.state.problems import Problem
 
 SEPARATE_MAX = 3
-"""The number of silent servers up to which each may have a fate of its own."""
+"""Maximum number of silent servers that get separate assumptions. More are treated as one group."""
 
 
 class Assumption(NamedTuple):
@@ -38,11 +38,11 @@ class Assumption(NamedTuple):
 
 
 Question = Sequence[Assumption | None]
-"""Alternatives of which exactly one is true. None assumes nothing."""
+"""Alternative assumptions, of which exactly one is true. An entry of None assumes nothing."""
 
 
 class Case(NamedTuple):
-    """A model in which it is decided whose data is kept, and the questions that remain."""
+    """A model in which one side's data has been chosen to be kept, with the remaining questions."""
 
     cluster: Cluster
     assumption: Assumption | None
@@ -129,7 +129,11 @@ def _owned(problem: Problem, others: Sequence[Problem], layer: Layer) -> frozens
 def _obstacles(
     cluster: Cluster, layer: Layer, owned: frozenset[Key]
 ) -> tuple[list[Question], list[Assumption]]:
-    """Return the questions about a problem's own nodes, and the obstacles of all other nodes."""
+    """Return the questions and the fixed assumptions about the obstacles in one layer.
+
+    Each node in `owned` gets a question about which obstacle it has. Any other node with an
+    obstacle is assumed to stay broken, because it belongs to another problem.
+    """
     clones = {node.key for pair in cluster.clones for node in pair}
     groups: dict[tuple[Hypothesis, ...], list[Key]] = {}
     foreign = []

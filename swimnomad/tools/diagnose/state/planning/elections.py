@@ -20,9 +20,9 @@ class Election(NamedTuple):
 
 
 def predict_election(cluster: Cluster) -> Election | None:
-    """Return the election that keeps the present leader, or else that with the newest log.
+    """Return the predicted election, or None if no leader can be elected and stay in office.
 
-    None also means that a leader would not last.
+    The present leader is preferred, and then the server with the newest log.
     """
 
     def rank(election: Election) -> tuple[object, ...]:
@@ -111,10 +111,10 @@ def at_risk(cluster: Cluster, election: Election) -> set[Key]:
 
 
 def at_risk_from_return(cluster: Cluster, node: Node) -> set[Key]:
-    """Return the servers that an unread one could outvote when it returns to a leaderless cluster.
+    """Return the servers whose writes may be lost if `node` returns to a leaderless cluster.
 
-    Its configuration may be older than any that was read. Any empty server may be at the address
-    of one of its voters, and would then vote for it.
+    The node was not read, so its configuration may be older than any known one. An empty server may
+    have the address of a voter in that configuration, and would then vote for the node.
     """
     if not any(one.is_empty and not one.raft.is_newcomer for one in cluster.live_servers):
         return set()
@@ -128,7 +128,10 @@ def _data_holders(cluster: Cluster) -> list[Node]:
 
 
 def _can_omit(node: Node, electorate: Sequence[Node], quorum: int) -> bool:
-    """Return whether a quorum with a candidate exists in which no log is as new as a server's."""
+    """Return whether a leader can be elected without the writes of `node`.
+
+    That takes a quorum of voters that may all lack those writes, of which one can be a candidate.
+    """
 
     def has_its_writes(voter: Node) -> bool:
         own, others = voter.raft.last_log, node.raft.last_log

@@ -78,7 +78,7 @@ class Paused(Hypothesis):
 
 
 class KeepData(Hypothesis):
-    """Of several sides, that of the nodes has the data that is needed."""
+    """The cluster is split into sides, and the side of these nodes has the data to keep."""
 
     kind = "keep-data"
 

@@ -17,14 +17,14 @@ from swimnomad.tools.diagnose.state.planning.search import Moves, find_moves
 
 
 class Extent(IntEnum):
-    """How much of a change a plan makes. Each includes the previous ones."""
+    """How far a plan applies a change. Each extent includes the previous ones."""
 
     RUNNING = auto()
-    """The broken pods have it."""
+    """The broken pods have the change."""
     ROLLED_OUT = auto()
-    """All pods of the workloads that need it have it, and the strategies are as they were."""
+    """All pods of the affected workloads have the change, and the strategies are restored."""
     RELEASED = auto()
-    """Helm has it too, and so have the other workloads that share the value."""
+    """The Helm release has the change too, and so do the other workloads that share the value."""
 
 
 class RolloutGoal:
@@ -53,7 +53,7 @@ class RolloutGoal:
 def plan_rollout(
     cluster: Cluster, change: Change, broken: Collection[str] = (), *, may_resize: bool = False
 ) -> Moves:
-    """Return the safe plan that makes most of a change; an empty one if there is none.
+    """Return the safe plan with the greatest `Extent`, or an empty plan if none is safe.
 
     Args:
         cluster: A model with Kubernetes' objects.

@@ -33,14 +33,17 @@ class Move(NamedTuple):
 
 
 def safe_move(cluster: Cluster, action: Action) -> Move | None:
-    """Return the outcome of an action, or None if it is not safe.
+    """Return the outcome of an action, or None if the action is not safe.
 
-    A plan is safe if each of its moves is. A move is not if it can lose the writes of a server
-    that still exists, unless the action says so, or if it can make two sides meet. The writes of
-    servers that are gone, and an outage, are added to its losses.
+    A plan is safe if each of its moves is safe. A move is unsafe if:
 
-    On Kubernetes, a move includes the reaction of the controllers. It is not safe either if it
-    stops pods that a quorum or a ring needs, or deletes what may be the only copy of some data.
+    - it can lose the writes of a server that still exists, and the action does not declare that;
+    - it can bring two sides with different data into contact;
+    - on Kubernetes, it stops pods that a quorum or a ring needs;
+    - on Kubernetes, it deletes what may be the only copy of some data.
+
+    On Kubernetes, a move includes the reaction of the controllers. A safe move may still cause an
+    outage, or lose the writes of servers that are gone. Both are added to its losses.
     """
     if _stops_needed_pods(cluster, action):
         return None
@@ -117,7 +120,11 @@ def _may_be_only_copy(after: Cluster, wiped: frozenset[str]) -> bool:
 
 
 def _at_risk_if_guesses_fail(before: Cluster, after: Cluster) -> set[Key]:
-    """Return whose writes depend on a port being blocked, or on the state of an unread server."""
+    """Return the servers whose writes may be lost if the plan's assumptions are wrong.
+
+    A Raft port that is assumed to be blocked may be open, and a server that was not read may be
+    empty, or have an old configuration.
+    """
 
     def opened(node: Node) -> Node:
         others = {layer: kind for layer, kind in node.obstacles.items() if layer is not Layer.RAFT}
@@ -147,7 +154,7 @@ def _emptied(before: Cluster, after: Cluster) -> list[Node]:
 
 
 def _has_copy(node: Node, before: Cluster, after: Cluster) -> bool:
-    """Return whether another server is known to have the log of one that a move empties.
+    """Return whether another server is known to have the log of `node`, which a move empties.
 
     This relies on the logs that were read, and not on predicted replication.
     """
@@ -162,7 +169,7 @@ def _has_copy(node: Node, before: Cluster, after: Cluster) -> bool:
 
 
 def _has_leader(cluster: Cluster) -> bool:
-    """Return whether the kept side has a leader, even if that holds the data of another."""
+    """Return whether the kept side leads or follows a leader, even a leader of another side."""
     leaders = {node.raft_address for node in cluster.servers if node.is_up and node.raft.is_leader}
     return cluster.leader is not None or any(n.raft.leader in leaders for n in cluster.live_servers)
 

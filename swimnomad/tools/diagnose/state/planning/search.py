@@ -65,8 +65,9 @@ class Goal(Protocol):
 class InvariantGoal:
     """The invariants that the plans for one problem must restore.
 
-    That is all of them, except on the nodes of other problems, which have plans of their own. A
-    cluster that has lost servers for good may also stay smaller than it was declared.
+    A plan must restore all invariants, with two exceptions. The nodes of other problems may stay
+    broken, because they have their own plans. A cluster that has permanently lost servers may stay
+    smaller than its declared size.
     """
 
     def __init__(self, problem: Problem, others: Sequence[Problem]) -> None:
@@ -168,7 +169,7 @@ def _moves_from(cluster: Cluster, goal: Goal, *, is_gentle: bool) -> Iterator[Mo
 
 
 def _fingerprint(moves: Moves) -> tuple[object, ...]:
-    """Return the same value for the same actions in any order, unless that changes the outcome."""
+    """Return a key that is equal for plans with the same actions and outcome, in any order."""
     result = moves[-1].after
     processes = (node.process for node in result.nodes.values())
     actions = Counter(move.action for move in moves)

@@ -19,7 +19,7 @@ class Loss(NamedTuple):
     """A sentence, in which `{names}` stands for the nodes."""
     keys: tuple[Key, ...] = ()
     is_raft_data: bool = False
-    """Whether it says that the cluster may no longer have the writes of these nodes."""
+    """Whether the loss is that of Raft writes which these nodes have stored."""
     pods: tuple[str, ...] = ()
     """The pods whose data it says is lost. If there are any, `{names}` stands for them."""
 
@@ -35,13 +35,13 @@ class Action:
     keys: tuple[Key, ...]
 
     order: ClassVar[int] = 1
-    """Of two plans of the same length, that with the lower numbers is found first."""
+    """The search order. Among plans of the same length, lower numbers are found first."""
     is_drastic: ClassVar[bool] = False
     """Whether it is tried only if no plan exists without such actions."""
     waits_for_quorum: ClassVar[bool] = False
     """Whether it stops a server only once the others are known to form a quorum."""
     condition: ClassVar[str] = "this lasts"
-    """When a plan that starts with it applies, if that assumes nothing."""
+    """The condition shown for a plan that starts with this action, and has no assumptions."""
 
     @classmethod
     def possible(cls, cluster: Cluster, scope: Sequence[Node]) -> Iterator[Self]:
@@ -69,9 +69,9 @@ class Action:
         return False
 
     def needs_reading(self, cluster: Cluster) -> bool:
-        """Return whether its steps depend on a node that an earlier action has started.
+        """Return whether the steps depend on a node that an earlier action has started.
 
-        The printed repair then ends before it, and the next diagnosis continues.
+        If so, the printed repair ends before this action, and the next diagnosis plans the rest.
         """
         return False
 

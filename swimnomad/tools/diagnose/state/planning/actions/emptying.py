@@ -90,10 +90,10 @@ def _silent_rivals(cluster: Cluster) -> list[Node]:
 
 
 def _merge_keys(shell: Shell, source: Node, target: Node) -> Steps:
-    """Yield the steps that add the keys of one leader to those of another.
+    """Yield the steps that copy the keys of `source` to `target`, without changing existing keys.
 
-    An import overwrites keys. So the target's keys are first laid over those of the source, which
-    is about to be emptied, and the target never sees another value for one of its own.
+    An import overwrites keys. So the target's keys are first imported into the source, which is
+    about to be emptied anyway. The merged keys are then imported into the target.
     """
     kept, merged = (shell.backup_path(source, name, ".json") for name in ("kept", "merged"))
     yield shell.export_keys(source, target, kept)
@@ -126,7 +126,7 @@ class Renew(Action):
         return True
 
     def needs_leader(self, cluster: Cluster) -> bool:
-        return True  # Without one, the emptied copy could vote for an outdated log.
+        return True  # Without a leader, the emptied copy could vote for an outdated log.
 
     def needs_reading(self, cluster: Cluster) -> bool:
         return not cluster.nodes[self.keys[0]].is_up and relies_on_unread(cluster)

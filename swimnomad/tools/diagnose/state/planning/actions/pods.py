@@ -164,7 +164,7 @@ class HoldRollout(Action):
 
 
 class ResumeRollout(Action):
-    """Gives a held StatefulSet its strategy back, once that has nothing left to replace."""
+    """Restores the update strategy of a held StatefulSet, once all of its pods are replaced."""
 
     @classmethod
     def possible(cls, cluster: Cluster, scope: Sequence[Node]) -> Iterator[Self]:
@@ -234,7 +234,8 @@ class ReplaceRunning(Action):
         return _advanced(cluster, rollout.with_new_pods(self.pods))
 
     def stopped_pods(self, cluster: Cluster) -> Names:
-        return frozenset(self.pods[:1])  # The cluster can spare any one of them, or none.
+        # The pods stop one at a time, and are interchangeable, so the first stands for all.
+        return frozenset(self.pods[:1])
 
     def _can_keep_quorum(self, cluster: Cluster) -> bool:
         return len(_rollout(cluster).servers) >= SERVERS_FOR_ROLLOUT

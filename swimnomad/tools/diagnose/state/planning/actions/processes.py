@@ -33,19 +33,23 @@ def _at_new_address(node: Node) -> Node:
 def relies_on_unread(cluster: Cluster) -> bool:
     """Return whether a predicted election involves a server that the plan has started.
 
-    That server's configuration may be another than assumed, so the election may not happen.
+    That server was not read. Its configuration may differ from the assumed one, so the election may
+    not happen.
     """
     running = (node for node in cluster.voters if node.process is Process.RUNNING)
     return any(not node.view.has_answered for node in running)
 
 
 def _in_groups(nodes: Sequence[Node]) -> list[tuple[Key, ...]]:
-    """Return each of a few nodes alone. Many are one group, which keeps the search small."""
+    """Return one group per node, or a single group if there are many, to keep the search small."""
     return [(node.key,) for node in nodes] if len(nodes) <= SEPARATE_MAX else [keys_of(nodes)]
 
 
 def _holders_in_groups(stopped: Sequence[Node]) -> list[tuple[Key, ...]]:
-    """Group the servers with data, apart by whether the plan itself has stopped them."""
+    """Group the stopped servers that may have data, as `_in_groups` does.
+
+    The servers that the plan itself has stopped are kept apart from those that never answered.
+    """
     holders = [node for node in stopped if node.may_have_data]
     silent = [node for node in holders if not node.view.has_answered]
     return _in_groups(silent) + _in_groups([node for node in holders if node not in silent])
@@ -121,7 +125,8 @@ class Resume(Action):
 
     @staticmethod
     def _resumed(cluster: Cluster, node: Node) -> Node:
-        # If it was forced to leave meanwhile, it may never hear of that, and so not refute it.
+        # A node that was forced to leave while it hung may never learn of that, and so never refute
+        # it.
         if cluster.product.serf and any(other.status_of(node) == "left" for other in cluster.core):
             node = OBSTACLES["not-joined"].placed_on(node)
         return replace(node, process=Process.RUNNING)
@@ -164,7 +169,7 @@ class StopOutdated(Action):
 
 
 class Restart(Action):
-    """Restarts a node that joins, or starts a cluster, only when it starts."""
+    """Restarts a node that needs a new start in order to join, or to bootstrap a cluster."""
 
     @classmethod
     def possible(cls, cluster: Cluster, scope: Sequence[Node]) -> Iterator[Self]:
@@ -226,7 +231,7 @@ class Correct(Action):
 
 @dataclass(frozen=True)
 class AddServers(Action):
-    """Has the user start as many empty servers as `bootstrap_expect` lacks."""
+    """Asks the user to start the empty servers that are missing to reach `bootstrap_expect`."""
 
     count: int
     order = 3

@@ -12,6 +12,9 @@ from swimnomad.tools.diagnose.state.planning.obstacles.obstacle import OBSTACLES
 
 
 def obstacles_for(cluster: Cluster, node: Node, layer: Layer) -> tuple[Obstacle, ...]:
-    """Return the alternatives that explain one layer of a node; none if that works."""
+    """Return the obstacles that could explain why one layer of a node is broken.
+
+    The result is empty if the layer works. If the readings show an obstacle, it is the only one.
+    """
     fitting = [one for one in OBSTACLES.values() if one.layer is layer and one.fits(cluster, node)]
     return tuple([one for one in fitting if one.is_observed][:1] or fitting)

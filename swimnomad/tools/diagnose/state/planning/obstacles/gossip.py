@@ -21,7 +21,10 @@ def _only_sends(cluster: Cluster, node: Node) -> bool:
 
 
 def _far_side(cluster: Cluster, nodes: Sequence[Node]) -> list[Node]:
-    """Return the core's servers if the fault may be theirs, since neither side lists the other."""
+    """Return the core's servers if the fault may be on their side. Otherwise return no nodes.
+
+    That is the case if the core and `nodes` do not list each other.
+    """
     if all(_only_sends(cluster, node) for node in nodes):
         return []
     return by_name(node for node in cluster.core if node.is_server)
@@ -33,7 +36,7 @@ def _seeds(cluster: Cluster) -> list[str]:
 
 
 class Copy(Obstacle):
-    """It has the node ID of another node. The assumptions place this themselves."""
+    """The node has the ID of another node. Only `assumptions.py` assigns this obstacle."""
 
     kind = "copy"
     layer = Layer.GOSSIP
@@ -44,7 +47,7 @@ class Copy(Obstacle):
 
 
 class Displaced(Obstacle):
-    """Its copy has taken its place, and the leader adds it again only when it rejoins."""
+    """A copy of the node has taken its place. The leader adds the node again only if it rejoins."""
 
     kind = "displaced"
     layer = Layer.GOSSIP
@@ -52,7 +55,7 @@ class Displaced(Obstacle):
 
 
 class Clustering(Obstacle):
-    """It runs without gossip."""
+    """The node runs with gossip turned off."""
 
     kind = "clustering"
     layer = Layer.GOSSIP
@@ -73,7 +76,7 @@ class Clustering(Obstacle):
 
 
 class WrongPool(Obstacle):
-    """It has this cluster's data, but the name of another datacenter or region."""
+    """The node has this cluster's data, but the name of another datacenter or region."""
 
     kind = "pool"
     layer = Layer.GOSSIP
@@ -88,7 +91,7 @@ class WrongPool(Obstacle):
 
 
 class Encryption(Obstacle):
-    """Either it or the core encrypts its gossip, but not both."""
+    """Only one of the node and the core encrypts its gossip."""
 
     kind = "encryption"
     layer = Layer.GOSSIP
@@ -106,7 +109,7 @@ class Encryption(Obstacle):
 
 
 class TakenName(Obstacle):
-    """A live member has its name."""
+    """A live member already has the node's name."""
 
     kind = "name"
     layer = Layer.GOSSIP
@@ -124,7 +127,7 @@ class TakenName(Obstacle):
 
 
 class NotJoined(Obstacle):
-    """Nothing is in its way, but it does not try to join."""
+    """Nothing keeps the node from joining, but it does not try."""
 
     kind = "not-joined"
     layer = Layer.GOSSIP
@@ -138,7 +141,7 @@ class NotJoined(Obstacle):
                 entry.id in cluster.rings.get(entry.ring, ()) for entry in node.entries
             )
             return was_member and not _only_sends(cluster, node)
-        # A leave that it has missed is refuted when it joins, although it receives gossip.
+        # A node that receives gossip may have missed its own leave. A join makes it refute that.
         return not _only_sends(cluster, node) or node.receives_gossip is True
 
     def subjects(self, cluster: Cluster, nodes: Sequence[Node]) -> Sequence[Node]:
@@ -151,7 +154,7 @@ class NotJoined(Obstacle):
 
 
 class Advertise(Obstacle):
-    """It announces an address that is not its own."""
+    """The node announces an address that is not its own."""
 
     kind = "advertise"
     layer = Layer.GOSSIP
@@ -169,7 +172,7 @@ class Advertise(Obstacle):
 
 
 class JoinAddress(Obstacle):
-    """Its join list leads to no member."""
+    """No address in the node's join list belongs to a member."""
 
     kind = "join-address"
     layer = Layer.GOSSIP
@@ -199,7 +202,7 @@ class JoinAddress(Obstacle):
 
 
 class GossipPort(Obstacle):
-    """A firewall drops its gossip."""
+    """A firewall drops the node's gossip."""
 
     kind = "gossip-port"
     layer = Layer.GOSSIP
@@ -227,7 +230,7 @@ class GossipPort(Obstacle):
 
 
 class GossipKey(Obstacle):
-    """It has missed a key rotation."""
+    """The node has missed a key rotation."""
 
     kind = "gossip-key"
     layer = Layer.GOSSIP
@@ -248,7 +251,7 @@ class GossipKey(Obstacle):
 
 
 class Label(Obstacle):
-    """It has another cluster label than the core."""
+    """The node's cluster label differs from that of the core."""
 
     kind = "label"
     layer = Layer.GOSSIP
@@ -267,7 +270,7 @@ class Label(Obstacle):
 
 
 class WanPort(Obstacle):
-    """Its WAN gossip does not reach the other datacenters."""
+    """The node's WAN gossip does not reach the other datacenters."""
 
     kind = "wan-port"
     layer = Layer.WAN

@@ -22,16 +22,16 @@ class Obstacle(Hypothesis):
     layer: ClassVar[Layer]
     needs_restart: ClassVar[bool] = True
     is_manual: ClassVar[bool] = True
-    """False if it has an action of its own, and no `instruction`."""
+    """Whether the user removes the obstacle by following `instruction`, instead of an action."""
     is_shared: ClassVar[bool] = False
-    """Whether one instruction covers all nodes that have it."""
+    """Whether one instruction covers all nodes that have the obstacle."""
     risk: ClassVar[str] = ""
 
     def __init_subclass__(cls) -> None:
         OBSTACLES[cls.kind] = cls()
 
     def fits(self, cluster: Cluster, node: Node) -> bool:
-        """Return whether it can explain the state of a running node."""
+        """Return whether this obstacle can explain the state of a running node."""
         return False
 
     def assume(self, cluster: Cluster, nodes: Sequence[Node]) -> Cluster:
@@ -42,19 +42,19 @@ class Obstacle(Hypothesis):
         return replace(node, obstacles={**node.obstacles, self.layer: self.kind})
 
     def removed_from(self, cluster: Cluster, node: Node) -> Node:
-        """Return a node without it. Settling derives the effects on gossip, Raft and rings."""
+        """Return the node without this obstacle. `settle` derives the effects of that."""
         others = {layer: kind for layer, kind in node.obstacles.items() if layer is not self.layer}
         return replace(node, obstacles=others)
 
     def is_on(self, node: Node) -> bool:
-        """Return whether a node is assumed to have it."""
+        """Return whether a node is assumed to have this obstacle."""
         return node.obstacles.get(self.layer) == self.kind
 
     def clause(self, cluster: Cluster, nodes: Sequence[Node]) -> str:
         return f"{subject(nodes, 'belongs', 'belong')} to this cluster"
 
     def instruction(self, cluster: Cluster, nodes: Sequence[Node]) -> str:
-        """Say how to remove it from one node or, if it `is_shared`, from all."""
+        """Say how to remove the obstacle from one node, or from all nodes if it `is_shared`."""
         raise NotImplementedError
 
 

@@ -31,7 +31,7 @@ def _lacks_raft_contact(cluster: Cluster, node: Node) -> bool:
 
 
 class ClientRole(Obstacle):
-    """It is a voter, but runs as a client."""
+    """The node is a voter, but runs as a client."""
 
     kind = "client-role"
     layer = Layer.RAFT
@@ -52,7 +52,7 @@ class ClientRole(Obstacle):
 
 
 class Disk(Obstacle):
-    """It cannot store log entries."""
+    """The server cannot store log entries."""
 
     kind = "disk"
     layer = Layer.RAFT
@@ -71,7 +71,7 @@ class Disk(Obstacle):
 
 
 class RaftPort(Obstacle):
-    """A firewall drops connections to its RPC port."""
+    """A firewall drops connections to the server's RPC port."""
 
     kind = "raft-port"
     layer = Layer.RAFT
@@ -91,7 +91,7 @@ class RaftPort(Obstacle):
 
 
 class Tls(Obstacle):
-    """Its TLS settings or certificates are not accepted."""
+    """The server's TLS settings or certificates are not accepted."""
 
     kind = "tls"
     layer = Layer.RAFT
@@ -134,7 +134,7 @@ class BootstrapExpect(Obstacle):
 
 
 class BootstrapDisabled(Obstacle):
-    """It has met a server with data, and so does not start a new cluster until it restarts."""
+    """The server has met a server with data, so it does not bootstrap until it restarts."""
 
     kind = "bootstrap-disabled"
     layer = Layer.SIZE

@@ -13,7 +13,7 @@ from swimnomad.tools.diagnose.state.wording import subject
 
 
 class RingId(Obstacle):
-    """It writes the ring entry of another instance."""
+    """The instance writes to the ring entry of another instance."""
 
     kind = "ring-id"
     layer = Layer.RING
@@ -37,7 +37,7 @@ class RingId(Obstacle):
 
 
 class RingPrefix(Obstacle):
-    """It stores its ring under another key."""
+    """The instance stores its ring under another key than its peers."""
 
     kind = "ring-prefix"
     layer = Layer.RING
@@ -56,7 +56,7 @@ class RingPrefix(Obstacle):
 
 
 class SlowHeartbeat(Obstacle):
-    """It renews its ring entry less often than the others expect."""
+    """The instance renews its ring entry less often than its peers expect."""
 
     kind = "heartbeat"
     layer = Layer.RING
@@ -72,7 +72,7 @@ class SlowHeartbeat(Obstacle):
 
 
 class ReplicationFactor(Obstacle):
-    """It asks for more replicas than there are ingesters."""
+    """The instance asks for more replicas than there are ingesters."""
 
     kind = "replication-factor"
     layer = Layer.SIZE

@@ -21,7 +21,7 @@ def main_alternatives(repairs: Sequence[Repair]) -> list[Repair]:
 
 
 def advice_for(finding: Finding, shown: Sequence[Repair]) -> list[str]:
-    """Return a finding's advice, without that on the steps of repairs that are not shown."""
+    """Return a finding's general advice, followed by the advice of the repairs in `shown`."""
     on_steps = {sentence for repair in finding.repairs for sentence in repair.advice}
     general = [sentence for sentence in finding.advice if sentence not in on_steps]
     specific = [sentence for repair in shown for sentence in repair.advice]
@@ -29,7 +29,11 @@ def advice_for(finding: Finding, shown: Sequence[Repair]) -> list[str]:
 
 
 def _with_merged_starts(repairs: Sequence[Repair]) -> list[Repair]:
-    """Merge the repairs for each subset of some stopped servers, if all begin by starting it."""
+    """Merge the repairs that differ only in which of the stopped servers they start.
+
+    The planner makes one repair for each subset of the stopped servers. If each of those starts its
+    subset first, a single repair that says "start whichever you can" replaces them.
+    """
     first = repairs[0]
     names = _started_first(first)
     alike = [repair for repair in repairs if _started_first(repair) and repair.risk == first.risk]
@@ -46,7 +50,11 @@ def _with_merged_starts(repairs: Sequence[Repair]) -> list[Repair]:
 
 
 def _started_first(repair: Repair) -> tuple[str, ...]:
-    """Return the nodes that a repair assumes to be stopped, if it starts them before all else."""
+    """Return the stopped nodes that a repair starts in its first steps.
+
+    The result is empty if the repair does something else first, or if it assumes anything other
+    than that nodes are stopped or gone.
+    """
     premises = {premise.kind: premise.nodes for premise in repair.premises}
     names = premises.get("stopped", ())
     starts = {RepairStep(name, "start") for name in names}

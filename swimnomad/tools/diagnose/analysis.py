@@ -50,7 +50,8 @@ def examine(
 ) -> tuple[tuple[Finding, ...], tuple[Unexplained, ...]]:
     """Return the incidents, most important first, and the warnings that support none of them.
 
-    Unless the diagnosis `has_state`, an open question gets the command that reads the state.
+    `has_state` says whether the cluster's current state has been read too. If it has not, a finding
+    whose cause or repair is still open suggests the command that reads the state.
     """
     cases = [PoolCase(logs, pool) for pool in sorted({event.pool for event in logs.events})]
     ranked: list[tuple[Finding, int]] = []
@@ -85,7 +86,10 @@ def _address_changes(cases: Sequence[PoolCase]) -> list[Explanation]:
 
 
 def _with_next_step(findings: list[Finding], logs: Logs) -> list[Finding]:
-    """Add the command that reads the current state, if the cause or the repair is still open."""
+    """Add the command that reads the cluster's state to the findings that need it.
+
+    A finding needs it if its cause is uncertain, if the quorum was lost, or if its outage lasts.
+    """
     step = next_step(logs, {node for finding in findings for node in finding.nodes})
     for index, finding in enumerate(findings):
         if not step or finding.is_harmless:
@@ -98,7 +102,11 @@ def _with_next_step(findings: list[Finding], logs: Logs) -> list[Finding]:
 
 
 def _with_checks(findings: list[Finding], logs: Logs) -> list[Finding]:
-    """Add what the nodes' own statements show, and let that decide between causes."""
+    """Add the findings of the consistency checks to the findings from log lines.
+
+    The checks use what the nodes state about themselves, such as their settings. A check can also
+    select another of a finding's possible causes, or rule a finding out.
+    """
     stated, doubts = check_nodes(logs.nodes)
     for doubt in doubts:
         for index, finding in enumerate(findings):
@@ -139,7 +147,7 @@ def _search(case: PoolCase, lan: PoolCase) -> Costs:
     if case is not lan:
         _set_aside_wan_duplicates(case, lan)
     rules, costs = list(RULES.values()), Costs(case)
-    settled = 0  # The number of explanations whose consequences have been taken.
+    settled = 0  # The number of explanations already passed to `take_consequences`.
     for stage in SearchStage:
         searches = [search for rule in rules for when, search in rule.searches if when is stage]
         if stage is SearchStage.INJECTED and case is lan:
@@ -165,8 +173,8 @@ def _search(case: PoolCase, lan: PoolCase) -> Costs:
 def _set_aside_wan_duplicates(wan: PoolCase, lan: PoolCase) -> None:
     """Set aside the lines of Consul's WAN pool that belong to an incident of the LAN pool.
 
-    The WAN pool has slower timers, so it notices later. Trouble with a server of another
-    datacenter is never part of such an incident, unless a node at fault is the other end.
+    The WAN pool has slower timers, so it logs the same incident later. A line that involves a
+    server of another datacenter belongs to the incident only if it also involves a node at fault.
     """
     local = {"", *lan.members, *lan.writers, *lan.nodes}
     for incident in lan.explanations:
@@ -218,7 +226,10 @@ def _finding(case: PoolCase, explanation: Explanation, impact: Impact | None) ->
 
 
 def _advice(case: PoolCase, explanation: Explanation) -> tuple[str, ...]:
-    """Return the remedies for a cause. They may do harm unless the cause is established."""
+    """Return the remedies for a cause. Show them only if the cause is established.
+
+    A remedy for the wrong cause may do harm.
+    """
     rule = RULES[explanation.cause]
     advice = explanation.advice or [
         fill_template(case, text, explanation.nodes) for text in rule.advice
@@ -229,13 +240,16 @@ def _advice(case: PoolCase, explanation: Explanation) -> tuple[str, ...]:
 
 
 def _has_led(case: PoolCase, explanation: Explanation) -> bool:
-    """Return whether a node that is kept out has been a leader, and so may have its own data."""
+    """Return whether a node that cannot join has been a leader, and so may have its own data."""
     outsiders = explanation.nodes or by_writer(explanation.events)
     return any(event.writer in outsiders for event in case.of_kind(MessageKind.LEADER_WON))
 
 
 def _representative(events: Sequence[LogEvent]) -> Iterator[LogEvent]:
-    """Yield the first line of each kind, then the first of each kind from other logs."""
+    """Yield the lines to cite as evidence, with as much variety as possible.
+
+    The first line of each kind comes first. Lines of the same kinds from other logs follow.
+    """
     by_kind: dict[MessageKind, dict[tuple[int, str], LogEvent]] = defaultdict(dict)
     for event in events:
         voter = event.address if has_id(event, "raft-vote-failed") else ""
@@ -255,7 +269,8 @@ def _unexplained(cases: Sequence[PoolCase], *, is_timed: bool) -> list[Unexplain
     for case in cases:
         for event, is_transient in case.remaining():
             groups[event.topic, event.meaning, is_transient and not event.harmless].append(event)
-            is_other = event.kind is MessageKind.OTHER  # Its address need not be a node's.
+            # The address in such a line may not belong to a node.
+            is_other = event.kind is MessageKind.OTHER
             peers[id(event)] = event.subject if is_other else case.peer_of(event)
     unexplained = [
         Unexplained(

@@ -1,4 +1,7 @@
-"""The table of consistency checks. Each one uses only what the records state."""
+"""The consistency checks, which find mistakes in what the nodes state about themselves.
+
+A check reads only `NodeFacts`, such as settings and member tables. It does not use symptoms.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ from swimnomad.tools.diagnose.reasoning.events import grouped
 
 Nodes = Sequence[NodeFacts]
 Problems = Iterator[tuple[Nodes, str]]
-"""The nodes concerned, and the rest of a sentence that starts with their names."""
+"""The results of a check: pairs of some nodes, and a sentence about them without its subject."""
 _DOCKER = re.compile(r"172\.(?:1[6-9]|2\d|3[01])\.")
 _DOWN = ("down", "disconnected")
 _DECIDE = "Check that these settings are in effect, and that the nodes are meant to be one cluster."
@@ -38,7 +41,10 @@ class Check(NamedTuple):
     advice: str
     """A sentence that may use the fields of `ProductHints`."""
     confidence: Confidence | None = "medium"
-    """None if a working cluster may look the same. The result is then a doubt, not a finding."""
+    """The confidence of the finding. With None, the check gives a doubt instead of a finding.
+
+    Use None if a working cluster may look the same.
+    """
     cause: str = "misconfiguration"
     decide: str = _DECIDE
 
@@ -52,7 +58,11 @@ def _port(node: NodeFacts) -> int:
 
 
 def _live(nodes: Nodes) -> Nodes:
-    """Return the live nodes. A configuration without a name may be that of one of the others."""
+    """Return the nodes that are not listed with a status other than alive.
+
+    A configuration without a node name is left out if there are other nodes, because it may
+    describe one of them.
+    """
     named = [node for node in nodes if node.is_running or node.project or node.node_name]
     return [node for node in named or nodes if node.status in (None, MemberStatus.ALIVE)]
 
@@ -68,7 +78,7 @@ def _raft_clusters(nodes: Nodes) -> Iterable[Nodes]:
 
 
 def _bootstraps_alone(node: NodeFacts) -> bool:
-    # Of Weaviate's nodes that expect one voter, only the first in their list bootstraps.
+    # If several Weaviate nodes expect one voter, only the first in their voter list bootstraps.
     is_first = not node.voters or host_of(node.voters[0]) == node.node_name
     return is_first and (node.bootstrap or node.bootstrap_expect == 1)
 
@@ -118,7 +128,7 @@ def _unusable_address(nodes: Nodes) -> Problems:
         kind = address_kind(host)
         remote = [seed for seed in _seeds(node) if address_kind(seed) is AddressKind.ROUTED]
         is_never_routed = kind in (AddressKind.LINK_LOCAL, AddressKind.UNSPECIFIED)
-        # Real networks use Docker's range too, but then the ring has the same address.
+        # Real networks also use Docker's range. There, the ring address equals the gossip address.
         is_docker = _DOCKER.match(host) and node.ring_address not in ("", host)
         is_bridged = kind is AddressKind.CONTAINER_BRIDGE or is_docker
         if is_never_routed or (kind is AddressKind.LOOPBACK and remote):
@@ -129,8 +139,12 @@ def _unusable_address(nodes: Nodes) -> Problems:
 
 
 def _published(node: NodeFacts) -> set[str]:
-    """Return the protocols for which a container with peers elsewhere publishes its gossip port."""
-    advertised = list_items(node.statements.get(Fact.ADVERTISE, ()))  # A template is a clue too.
+    """Return the protocols for which a container publishes its gossip port.
+
+    The result is empty unless the container has peers on other hosts, and so needs that port.
+    """
+    # Read the raw statements, so that an address template counts too.
+    advertised = list_items(node.statements.get(Fact.ADVERTISE, ()))
     hosts = set(map(host_of, (*node.join, *advertised)))
     is_local = any(host in node.neighbours or _DOCKER.match(host) or "{{" in host for host in hosts)
     is_remote = AddressKind.ROUTED in map(address_kind, hosts) or (node.join and advertised)
@@ -361,7 +375,7 @@ def _clusters(nodes: Nodes) -> Iterator[Nodes]:
 
 
 def _distinct(findings: Sequence[Finding]) -> list[Finding]:
-    """Drop the copies of findings about services that run with every profile."""
+    """Remove duplicate findings, which arise if a Compose service runs with several profiles."""
     distinct = {}
     for finding in findings:
         distinct[finding.summary, frozenset(line.file for line in finding.evidence)] = finding

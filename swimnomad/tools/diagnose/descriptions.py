@@ -22,7 +22,10 @@ _NOT_ESTABLISHED = "not established"
 _DOUBTS_MAX = 5
 _RESTARTS_MAX = 5
 _QUIET_MIN = 60.0
-"""Seconds of logs in which a lasting fault would show, since joins are retried every 30 s."""
+"""Minimum length of a log, in seconds, in which a lasting fault is sure to appear.
+
+A failed join is retried every 30 s.
+"""
 
 
 def period(start: float, end: float) -> str:
@@ -110,19 +113,22 @@ def verdict_text(assessment: Assessment) -> str:
 
 
 def _first_step(assessment: Assessment) -> str:
-    """Return what to do about an unknown verdict, if one step explains what is missing."""
+    """Return the step that would decide an unknown verdict, or "" if no such step is known."""
     return "" if assessment.faults else assessment.access_hint
 
 
 def invariant_texts(assessment: Assessment) -> list[str]:
-    """Say how to find out more, which invariants lack data or have passed, and what is not visible.
+    """Return the sentences that say what was and was not checked in a cluster's state.
 
-    This is left out after a fault, which hides others until it is repaired.
+    They give the next step, the invariants that lack data, the invariants that passed, and what the
+    API never shows. There are no sentences if a fault was found, because one fault can hide others
+    until it is repaired.
     """
     if assessment.faults:
         return []
     sentences = [f"What to do: {step}" for step in [_first_step(assessment)] if step]
-    if assessment.overview and not assessment.is_healthy:  # A healthy verdict includes it.
+    # The text of a healthy verdict already includes the overview.
+    if assessment.overview and not assessment.is_healthy:
         sentences.append(" ".join(assessment.overview))
     if unchecked := [result for result in assessment.invariants if result.status == "unchecked"]:
         missing = dict.fromkeys(phrase for result in unchecked for phrase in result.missing)
@@ -246,13 +252,20 @@ def advice_title(finding: Finding) -> str:
 
 
 def meaning_of(finding: Finding) -> str:
-    """Return what the evidence means, if it is one message that the summary does not explain."""
+    """Return the catalog's explanation of a finding's evidence, or "".
+
+    The result is "" unless all lines of the evidence have the same meaning. It is also "" if the
+    lines state a cause, because the summary then explains them.
+    """
     meanings = {"" if event.cause else event.meaning for event in finding.evidence}
     return meanings.pop() if len(meanings) == 1 else ""
 
 
 def origin(group: Unexplained) -> str:
-    """Say how often and by whom a group of lines was logged, and about whom if that varies."""
+    """Say how many lines a group has, and which nodes logged them.
+
+    The peers that the lines are about are named only if there are several.
+    """
     writers = abbreviated(sorted(group.writers, key=natural_order), 4)
     when = " around a start or a planned stop" if group.is_transient else ""
     about = f" about {abbreviated(group.peers, 4)}" if len(group.peers) > 1 else ""

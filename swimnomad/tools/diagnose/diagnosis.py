@@ -184,7 +184,8 @@ def diagnose_logs(
 ) -> Diagnosis:
     """Like `diagnose`, but the cluster's state, if there is one, has already been read.
 
-    With the `history` of an attached cluster, even an empty one, the logs must be `NODE.log`.
+    `history` lists the faults that were injected into an attached cluster. If it is given, even as
+    an empty list, each log must be named `NODE.log`.
     """
     name = None if product is None else product_named(product).name
     # Both of Consul's pools are in one log.
@@ -233,7 +234,11 @@ def _examine_all(all_logs: Sequence[Logs], state: ClusterState | None, problem: 
 
 
 def _only_state(state: ClusterState | None, saved: Mapping[str, bytes]) -> ClusterState | None:
-    """Return the state that was read already, or else the one that was found among the logs."""
+    """Return `state`, or else the saved state that was found among the logs.
+
+    Raises:
+        UsageError: If there is more than one state.
+    """
     for name, data in saved.items():
         if state is not None:
             raise UsageError(f"{name} is a saved state; pass only one, and no addresses with it")
@@ -242,9 +247,10 @@ def _only_state(state: ClusterState | None, saved: Mapping[str, bytes]) -> Clust
 
 
 def _without_unwitnessed_outages(cluster: DiagnosedLogs, objects: NamespaceFacts) -> DiagnosedLogs:
-    """Drop the impact of incidents that began before a server's pod was replaced.
+    """Remove the impact from the incidents that started before a server's pod was replaced.
 
-    The log of the old pod is gone, and it may have been the leader that the others missed.
+    The log of the old pod is gone. That pod may have been the leader, so the remaining logs cannot
+    prove an outage.
     """
     servers = (pod for pod in objects.pods if objects.workload_of(pod).is_server)
     replaced_at = max((pod.created for pod in servers), default=0.0)

@@ -31,7 +31,7 @@ _PROBES_MAX: Final = 600
 _NODE_PROBES_MAX: Final = 30_000
 _DEFAULT_LOSS: Final = 0.3
 _LEAVE_SECONDS: Final = 4.0
-"""How long before it comes back misconfigured a node leaves; Consul takes 3 s to do so."""
+"""Seconds from a node's stop until it restarts misconfigured. Consul takes 3 s to leave."""
 _ELECTION_SECONDS: Final = 15.0
 """Time for the first election, which takes Consul 5 to 10 s."""
 _OTHER_KEY: Final = base64.b64encode(b"another key 16 B").decode()
@@ -143,7 +143,11 @@ def _servers(
 
 
 def _independent(findings: Sequence[Finding]) -> list[Finding]:
-    """Return the first finding, and the confident ones in its pool that affect other nodes."""
+    """Return the findings to reproduce together: the first, and others that are independent of it.
+
+    Each further finding must be in the same pool, concern other nodes, be reproducible, and have
+    more than low confidence.
+    """
     chosen = [findings[0]]
     for finding in findings[1:]:
         taken = {node for other in chosen for node in other.nodes}
@@ -177,7 +181,7 @@ def _members(logs: Logs, findings: Sequence[Finding], size: int | None) -> list[
     others = sorted(present, key=natural_order)
     names = list(dict.fromkeys([*needed, *writers, *others]))
     unnamed = [log.name for log in logs.logs if not log.named and not log.mixed]
-    # An unidentified writer is a further member only if no other log is missing.
+    # If a known member has no log, a log without a name may be that member's, and adds no member.
     count = size or len(names) + (len(unnamed) if present <= {*writers, *needed} else 0)
     count = max(min(count, MEMBERS_MAX), MEMBERS_MIN, len(set(needed)))
     names = sorted(names[:count], key=natural_order)
@@ -227,7 +231,7 @@ def _spans(
 
 
 def _elapsed(time: float, spans: Sequence[Span]) -> float:
-    """Return the scenario's time for a time in the logs; infinity after the last span."""
+    """Convert a time in the logs to the scenario's time. Return infinity after the last span."""
     if time >= spans[-1][1]:
         return math.inf
     return round(sum(max(0.0, min(time, end) - start) for start, end in spans), 1)
@@ -251,7 +255,10 @@ def _steps(
 def _fault(
     finding: Finding, names: Mapping[str, str], seconds: float | None, remaining: float
 ) -> list[tuple[float, Step]]:
-    """Return the steps of one occurrence, each with its delay. `seconds` is None if it lasts."""
+    """Return the steps that inject a finding's fault once, each with its delay.
+
+    `seconds` is the length of the fault, or None if the fault does not end.
+    """
     fault = finding.fault
     nodes = [names[node] for node in finding.nodes]
     sides = [[names[node] for node in side] for side in fault.sides]

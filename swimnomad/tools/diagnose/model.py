@@ -69,7 +69,7 @@ class LogEvent(msgspec.Struct, kw_only=True, gc=False):
 
     @property
     def _entries(self) -> list[CatalogEntry]:
-        """The entries, with a specific error first: it says more than the message around it."""
+        """The catalog entries of the message and of its error, the more specific one first."""
         entries = [entry for entry in (self.entry, self.error) if entry is not None]
         return entries[::-1] if self.error and not self.error.generic else entries
 
@@ -78,8 +78,9 @@ class LogEvent(msgspec.Struct, kw_only=True, gc=False):
         """The cause that the line suggests, or ""."""
         cause = next((entry.cause for entry in self._entries if entry.cause), "")
         if cause in ("resource-exhausted", "stalled-leader"):
-            return "" if "rpc error" in self.text else cause  # That is another node's error.
-        # Other errors in an unknown message may concern anything that the process connects to.
+            # An "rpc error" quotes the error of another node.
+            return "" if "rpc error" in self.text else cause
+        # In an unknown message, any other error may be about a connection outside the cluster.
         return "" if self.entry is None and self.kind is MessageKind.OTHER else cause
 
     @property
@@ -160,7 +161,7 @@ class Logs(msgspec.Struct, kw_only=True):
     notes: Sequence[str] = ()
     """Assumptions made and files skipped, as sentences for the user."""
     quiet_files: Sequence[str] = ()
-    """If `logs` is empty, the log files that were given but have no gossip messages."""
+    """The files that were given, but have no gossip messages. Set only if `logs` is empty."""
     injected: Sequence[PastFault] = ()
     """The faults that swimnomad has injected, oldest first. Their nodes wrote `NODE.log`."""
     has_node_names: bool = False

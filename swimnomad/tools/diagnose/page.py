@@ -53,10 +53,16 @@ def findings_page(
     aside: Sequence[Element] = (),
     verdict: str = "",
 ) -> str:
-    """Return a page with the outages or `all_clear`, findings, the notes `about` and `sections`.
+    """Return an HTML page that lists findings.
 
-    `aside` appears next to the findings, so that they cannot push it off the first screen. If
-    there are findings, `verdict` precedes them.
+    Args:
+        title: The title, to which the number of findings is appended.
+        about: Notes that follow the findings.
+        findings: The findings. The outages that they caused are stated first.
+        all_clear: The text to show if there are no findings.
+        sections: Further content for the end of the page.
+        aside: Content next to the findings, where they cannot push it off the first screen.
+        verdict: The text that precedes the findings, if there are any.
     """
     title += f": {plural(len(findings), 'finding') if findings else 'no findings'}"
     css = overview_style() + Path(__file__).with_name("page.css").read_text(encoding="utf-8")

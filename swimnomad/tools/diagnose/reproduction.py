@@ -119,7 +119,10 @@ def _faulty(incident: Incident) -> list[str]:
 
 
 def _writers(logs: Logs, incident: Incident) -> dict[str, str | None]:
-    """Map each log to the simulated node that stands for its writer; None stands for all."""
+    """Map the name of each log to the simulated node that corresponds to its writer.
+
+    A log that mixes the lines of several nodes maps to None, which means all nodes.
+    """
     taken = {*_faulty(incident), *(incident.names.get(log.name) for log in logs.logs)}
     spare = [name for name in incident.names.values() if name not in taken]
     writers: dict[str, str | None] = {}

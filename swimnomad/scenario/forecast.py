@@ -33,8 +33,10 @@ START_COST, STOP_COST = 8e-4, 4e-4
 """CPU seconds for each node that must learn of a process that a step starts, or stops."""
 MODEL_COST, MODEL_NODE_COST = 1e-3, 1e-7
 """CPU seconds for one simulated second on the model, and what each node adds to that."""
-MODEL_START_COST, MODEL_STOP_COST = 6e-6, 4e-6
+MODEL_START_COST, MODEL_STOP_COST = 1.5e-6, 1e-6
 """As `START_COST` and `STOP_COST`. `python -m bench storms` prints the estimates that they give."""
+MODEL_SILENCE_COST = 7e-6
+"""The same for a node that is paused or partitioned for long enough to be marked failed."""
 UNCOMPILED_FACTOR = 300
 """By how much the model is slower without Numba."""
 PROGRAM_COST = 0.3
@@ -62,7 +64,7 @@ def run_cost(scenario: Scenario, on: str) -> float:
     if on == "model":
         starts = storm.starts + nodes * (cluster.start == "empty" and not skips_joins(scenario))
         each = seconds * MODEL_NODE_COST + starts * MODEL_START_COST + storm.stops * MODEL_STOP_COST
-        each += storm.silenced * (MODEL_START_COST + MODEL_STOP_COST)
+        each += storm.silenced * MODEL_SILENCE_COST
         return seconds * MODEL_COST + each * nodes * (1 if is_compiled() else UNCOMPILED_FACTOR)
     loss = max((step.rate for step in steps if isinstance(step, LossStep)), default=0.0)
     has_writes = any(step.WRITES for step in steps)

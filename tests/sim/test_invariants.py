@@ -233,7 +233,7 @@ def test_queue_beyond_its_limit_is_reported() -> None:
 
     world, cluster, invariants = pool(make_core=small)
     queue = serf_of(cluster, "node-1")._context.queues.events
-    queue._items_max = 100  # Planted bug: the queue ignores its configured limit.
+    queue.items_max = 100  # Planted bug: the queue ignores its configured limit.
     for number in range(9):
         queue.queue(b"x" * (number + 1))
     world.run_for(1.5)

@@ -33,7 +33,7 @@ def incarnation(value):
 def overfill_queue(cluster):
     serf = serf_of(cluster, "node-1")
     queue, limit = serf._context.queues.events, serf.swim.config.broadcasts_max
-    queue._items_max = 2 * limit
+    queue.items_max = 2 * limit
     for number in range(limit + 1000):
         queue.queue(b"%d" % number)
 

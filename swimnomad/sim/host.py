@@ -43,13 +43,13 @@ from swimnomad.sim.clock import Clock
 from swimnomad.sim.cores import find_gossip_node
 from swimnomad.sim.network import Network
 from swimnomad.sim.schedule import Jump, Schedule
-from swimnomad.sim.starvation import Action, LateReader
 from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
 from swimnomad.sim.traffic import Traffic
 
 if TYPE_CHECKING:
     from swimnomad.journal.writer import Journal
     from swimnomad.sim.cpu_limit import LimitedProcess
+    from swimnomad.sim.starvation import Action, LateReader
 
 RECEIVE_BUFFER_BYTES = 425_984
 """Effective UDP buffer size when a socket requests more than Linux's default 208 KiB limit."""
@@ -341,6 +341,8 @@ class Host:
         self.feed()
         self._let_ticks_rest(False)
         self._note("starve", delay=delay)
+        from swimnomad.sim.starvation import LateReader
+
         self._late = LateReader(self._schedule, self._own_rng(), delay)
         self._late.is_held = self.is_paused
 

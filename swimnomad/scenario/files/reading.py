@@ -17,7 +17,7 @@ import re
 import types
 import typing
 from collections.abc import Callable, Iterable, Mapping
-from functools import cache, partial
+from functools import cache, cached_property, partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal, NoReturn
@@ -38,7 +38,6 @@ from swimnomad.protocol.gossip_keys import decode_key
 from swimnomad.protocol.gossip_settings import SET_ELSEWHERE
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.shipped import library_folder
-from swimnomad.scenario.files.traces import Traces
 from swimnomad.scenario.spec.problem import Problem, fields_of
 from swimnomad.scenario.spec.quantities import NODES_MAX, Share
 from swimnomad.scenario.spec.settings import SETTING_KINDS
@@ -51,6 +50,9 @@ from swimnomad.scenario.spec.units import (
     parse_share,
     parse_signed,
 )
+
+if typing.TYPE_CHECKING:
+    from swimnomad.scenario.files.traces import Traces
 
 _Node = yaml.Node
 LATENCIES: dict[str, tuple[str, str]] = {
@@ -100,8 +102,14 @@ class Reader:
         # With a built-in scenario, only the user can have named another file.
         is_built_in = folder is not None and folder.resolve().is_relative_to(library_folder())
         self.quotable = None if is_trusted or is_built_in else folder
-        self.traces = Traces(folder)
         self.product: Product | None = None
+
+    @cached_property
+    def traces(self) -> Traces:
+        """The traces of latencies that the file has named so far."""
+        from swimnomad.scenario.files.traces import Traces
+
+        return Traces(self.folder)
 
     def fail(self, node: _Node, key: str, text: str) -> NoReturn:
         """Raise an error at the line of a node."""

@@ -54,8 +54,8 @@ def run_modelled(trial: Trial, seed: int) -> Figures:
         while cluster.now < time:
             cluster.run_until(min(cluster.now + step, time))
             if (slot := cluster.peers["slot"][CRASHED]) != NO_SLOT:
-                cells = cluster.tables.cells[:, slot]
-                suspicious = where(cells["rank"] & STATE == SUSPECT)
+                cells, views = cluster.tables.cells[:, slot], cluster.tables.views[:, slot]
+                suspicious = where(views["rank"] & STATE == SUSPECT)
                 heard[suspicious] = np.minimum(heard[suspicious], cells["since"][suspicious])
 
     cluster.listeners.append(listen)

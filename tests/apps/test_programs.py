@@ -14,7 +14,7 @@ import psutil
 import pytest
 import yaml
 
-from swimnomad import ExpectationFailed, Simulation, checks
+from swimnomad import Cluster, ExpectationFailed, Simulation, checks
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.run import run_file
@@ -415,7 +415,7 @@ def test_requests_of_the_guide_succeed():
     shutil.copy(ROOT / "examples/shop/shop.py", ".")
     cluster = yaml.safe_load(guide_scenario("# Test my own program").read_text())["cluster"]
     page = (ROOT / "docs/how-to/app.md").read_text(encoding="utf-8")
-    names = {"Simulation": Simulation, "program": cluster["program"]}
+    names = {"Cluster": Cluster, "program": cluster["program"]}
     exec(page.split("```python")[1].partition("```")[0], names)
     assert names["sim"].now > 5
 

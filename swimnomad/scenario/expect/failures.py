@@ -128,8 +128,8 @@ class DetectedCheck(CheckKind, tag="detected"):
             return grouped_by_observers(missing, "{} did not mark {} failed{}")
         spans = ((outage, outage.failed.span(one.subject)) for outage, one in found)
         delays = [span.last - outage.time for outage, span in spans if span]
-        nobody = self.scene.facts.nodes.numbering.none()
-        peers = reduce(or_, (one.peers for _, one in found), nobody)
+        no_nodes = self.scene.facts.nodes.numbering.none()
+        peers = reduce(or_, (one.peers for _, one in found), no_nodes)
         if not delays:
             return ALREADY_FAILED if peers else NO_OBSERVER
         nodes, after = some_names([one.subject for _, one in found]), show_seconds(max(delays))

@@ -112,13 +112,13 @@ class Detections:
 
     def observers(self, outage: Outage, subjects: Iterable[str]) -> Iterator[Observers]:
         """Yield the observers for some of an outage's subjects."""
-        nodes, nobody = self._nodes, self._nodes.numbering.none()
+        nodes, no_nodes = self._nodes, self._nodes.numbering.none()
         running, new = nodes.with_life("running"), nodes.started_after(outage.boot_count)
         # A new process may never learn of a member that is gone.
         old = running - new if outage.far_side is None else (running - new) & outage.far_side
         for subject in subjects:
             knowing = outage.failed.observers(subject)
-            knowing |= outage.given_up.get(subject, {}).get("failed", nobody)
+            knowing |= outage.given_up.get(subject, {}).get("failed", no_nodes)
             newcomers = outage.alive.observers(subject) & new if new else new
             expected = nodes.same_cluster(subject, old) | newcomers & running
             if outage.far_side is None:

@@ -32,7 +32,7 @@ from swimnomad.protocol.cluster_events import ignore
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import find_scenario, shipped_scenarios
 from swimnomad.scenario.run import RunOptions, run_scenario
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.report.recorder import Recorder
 
 WANTED = 1.05

@@ -18,7 +18,7 @@ from reproduce.measurements import write_section
 from reproduce.tuned import FRESH_SEEDS
 from swimnomad.base.names import Value
 from swimnomad.scenario.facts.flaps import Flap
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.sweep.sweep import run_all

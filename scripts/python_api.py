@@ -26,7 +26,8 @@ from swimnomad.scenario.files.writing import written_value
 from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
 from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, StepKind, TimedStep
+from swimnomad.scenario.steps.base.check import CheckKind, Condition
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scripting.arguments import StepOptions, python_name, python_text
 
 ROOT = Path(__file__).resolve().parent.parent

@@ -13,7 +13,7 @@ from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.scenario.backends.model.sizes import message_sizes
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.crash import crash_one
 from swimnomad.sim.model.loops.layout import ALIVE_MESSAGE

@@ -16,7 +16,7 @@ from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.results.skipping import planned_seconds, skipping_hint
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.links import LossStep
 from swimnomad.scenario.steps.loops import all_steps, minimum_length
 from swimnomad.sim.model_limits import is_compiled

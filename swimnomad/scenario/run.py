@@ -39,7 +39,7 @@ from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import B_co, Run
 from swimnomad.scenario.running.unsimulated import without_unsimulated_figures
 from swimnomad.scenario.spec.capabilities import ATTACHED
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.collector import release_arrays
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from starlette.types import Message, Scope
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.agenda import EPSILON
-from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT
 from swimnomad.scripting.http import advance_until
 from swimnomad.scripting.script import PLACES, Script
 from swimnomad.tools.served.api.api import HTTP_PORT, SimApi

@@ -25,7 +25,7 @@ from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.problem import Problems
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, timed
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 Rate: TypeAlias = str | float
 """A probability, such as `"5%"` or `0.05`."""

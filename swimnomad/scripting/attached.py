@@ -25,7 +25,7 @@ from swimnomad.scenario.spec.capabilities import ATTACHED
 from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
 from swimnomad.scenario.spec.target_fields import targets_in
 from swimnomad.scenario.spec.targets import SERVERS, is_random
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.arguments import python_text, validate
 
 

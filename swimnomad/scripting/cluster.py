@@ -28,7 +28,8 @@ from swimnomad.scenario.files.masking import shareable_yaml
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, seconds_of
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT
 from swimnomad.scripting.arguments import CheckSpec, StepResult, StepSpec, given, reject_unknown
 from swimnomad.scripting.attached import detached
 from swimnomad.scripting.driver import MemberView

@@ -18,7 +18,9 @@ from swimnomad.scenario.files.role_names import role_names, uses_role_names
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.spec.target_fields import targets_in
-from swimnomad.scenario.steps.base.kinds import Expectation, Scenario, TimedStep
+from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import Script
 from swimnomad.tools.report.record import RecordLine

@@ -13,7 +13,7 @@ from typing import Any, Protocol, TypeVar
 import httpx
 
 from swimnomad.scenario.steps.base.agenda import POLL
-from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT
 
 T = TypeVar("T")
 TRANSPORT_OPTIONS = ("verify", "cert", "http1", "http2", "limits")

@@ -16,7 +16,7 @@ from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.role_names import with_role_names
 from swimnomad.scenario.spec.capabilities import ATTACHED, CAPABILITIES
 from swimnomad.scenario.spec.python_values import scalar_text
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.arguments import given, parse, validate
 from swimnomad.scripting.driver import Driver
 from swimnomad.scripting.sim_driver import SimDriver

@@ -22,7 +22,9 @@ from swimnomad.scenario.running.reporting import preview
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import DURATION_MAX
 from swimnomad.scenario.steps.base.backend import Backend
-from swimnomad.scenario.steps.base.kinds import Condition, Expectation, Scenario, TimedStep
+from swimnomad.scenario.steps.base.check import Condition, Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting.events import EventRecord, event_records
 from swimnomad.scripting.script import MOMENT, PLACES
 from swimnomad.tools.report.record import RecordLine

@@ -28,7 +28,9 @@ from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, real_agents
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.late_checker import PastNotKept
-from swimnomad.scenario.steps.base.kinds import Expectation, Scenario, TimedStep
+from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting import worker
 from swimnomad.scripting.arguments import python_name
 from swimnomad.scripting.attached import fitted_call, ignored_note

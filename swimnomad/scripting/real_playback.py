@@ -23,7 +23,7 @@ from swimnomad.scenario.backends.agents.backend import AgentsBackend, MakeBacken
 from swimnomad.scenario.files.programs import as_configured
 from swimnomad.scenario.run import RunOptions, real_run
 from swimnomad.scenario.running.runner import Run
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.playback import Playback
 

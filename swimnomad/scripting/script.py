@@ -10,13 +10,9 @@ from swimnomad.scenario.expect import CONDITIONS
 from swimnomad.scenario.expect.views import AgreeCheck
 from swimnomad.scenario.running.actions import Action, scenario_of_actions
 from swimnomad.scenario.spec.units import DURATION_MAX
-from swimnomad.scenario.steps.base.kinds import (
-    STEP_TIMEOUT,
-    Condition,
-    Expectation,
-    Scenario,
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.check import Condition, Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, TimedStep
 from swimnomad.scenario.steps.loops import all_steps
 
 PLACES = 9

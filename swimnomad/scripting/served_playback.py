@@ -12,7 +12,7 @@ from swimnomad.errors import UsageError
 from swimnomad.live.logs.log import LogLine, encoded
 from swimnomad.scenario.run import RunOptions
 from swimnomad.scenario.running.runner import Run
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.real_playback import RealTimePlayback, T
 from swimnomad.scripting.sim_playback import member_list

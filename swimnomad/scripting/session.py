@@ -25,7 +25,9 @@ from swimnomad.scenario.spec.targets import raft_role
 from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
-from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, Scenario
+from swimnomad.scenario.steps.base.check import CheckKind, Condition
+from swimnomad.scenario.steps.base.keywords import word_of
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scripting.arguments import (
     CheckSpec,
@@ -137,8 +139,9 @@ class Session:
         kind = expectation.args
         if within is not None and of and (kind.KIND == "state" or kind.FOLLOWS_FAULTS):
             step = self._validator.ids[of]
-            if step.args.recurs_until_the_end:
-                text = f"{step.word} recurs without end, and `within` counts from its end"
+            if step.recurs_until_the_end:
+                word = word_of(type(step))
+                text = f"{word} recurs without end, and `within` counts from its end"
                 raise ConfigError(f"within: {text}; pass `times` to the step")
         with self._driver.advancing():
             result = self._driver.expect(expectation, end)

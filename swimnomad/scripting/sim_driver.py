@@ -31,11 +31,9 @@ from swimnomad.scenario.run import RunOptions, expects_invariants
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.late_checker import PastNotKept
 from swimnomad.scenario.steps.base.backend import run_to_end
-from swimnomad.scenario.steps.base.kinds import (
-    Expectation,
-    Scenario,
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting.arguments import (
     python_name,
 )

@@ -9,7 +9,7 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.facts.events import AppMessagesCaptured
 from swimnomad.scenario.run import RunOptions, simulated_run
 from swimnomad.scenario.running.runner import Run
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.playback import Playback
 from swimnomad.tools.report.record import RecordLine

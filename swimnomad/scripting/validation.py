@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from swimnomad.scenario.files.validate import Validator
 from swimnomad.scenario.spec.targets import NodePlaces
-from swimnomad.scenario.steps.base.kinds import Expectation, TimedStep
+from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting.arguments import raise_first
 from swimnomad.scripting.script import Script
 

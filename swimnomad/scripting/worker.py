@@ -31,7 +31,7 @@ from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, real_agents, with_context
 from swimnomad.scenario.running.reporting import preview, result_so_far
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.attached import fitted_setup
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.real_playback import RealPlayback, RealTimePlayback

@@ -13,7 +13,7 @@ from swimnomad.base.outputs import is_output
 from swimnomad.cli.common.output import echo_table
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from tests.cli.cli_support import CommandLine
 
 STARTING = "Starting a new cluster on live; --attach uses one that is already running.\n"

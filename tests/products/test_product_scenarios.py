@@ -18,7 +18,7 @@ from swimnomad.scenario.files.schema import schema_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.sweep.grid import Grid, parse_setting
 
 INPUTS = Path(__file__).parent / "inputs"

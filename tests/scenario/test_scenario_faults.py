@@ -14,7 +14,7 @@ from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.spec.bounds import convergence_bound
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.world import World
 from tests.scenario.feed import Feed, Rule
 

@@ -23,7 +23,7 @@ from swimnomad.protocol.wire.serf_bodies import LeaveIntent, UserEvent
 from swimnomad.protocol.wire.serf_messages import encode_serf
 from swimnomad.scenario.backends.shared.message_texts import label_of
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import TimedStep
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.links import (
     BlockStep,

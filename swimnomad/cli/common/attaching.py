@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions, Use
     from swimnomad.scenario.files.like import Likeness
     from swimnomad.scenario.spec.cluster import AttachedCluster
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
 
 Command = Callable[..., Any]
 trust_members_option = option(

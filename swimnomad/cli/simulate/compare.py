@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from swimnomad.clusters.cluster import RunningCluster
     from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.scenario.results.result import Result
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
     from swimnomad.tools.batch.compare import Comparison
 
 SIM_RUNS_MAX = 100_000

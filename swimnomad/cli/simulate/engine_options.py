@@ -13,7 +13,7 @@ from swimnomad.cli.common.options import option, option_reader
 from swimnomad.errors import UsageError
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
     from swimnomad.tools.engines import Engine
     from swimnomad.tools.sweep.store import RunStore
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from rich.progress import TaskID
 
     from swimnomad.base.junit import Case
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
     from swimnomad.tools.explore.search import Found, OnProgress, OnShrink, SearchReport
     from swimnomad.tools.explore.shrink import Shrunk
 

@@ -13,7 +13,7 @@ from swimnomad.base.platforms import IS_WINDOWS
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
 
 
 def fix_hash_seed(scenarios: Iterable[Scenario], inputs: Iterable[Path]) -> None:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from swimnomad.clusters.places.place import AttachOptions
     from swimnomad.scenario.files.like import Likeness
     from swimnomad.scenario.spec.cluster import AttachedCluster
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
 
 PORT = 4700
 PORT_MAX = 65_535
@@ -164,7 +164,7 @@ def command(
 def _attached_scenario(file: ScenarioFile | None, found: AttachedCluster) -> Scenario:
     from swimnomad.scenario.files.loader import load_attached
     from swimnomad.scenario.spec.cluster import NetworkSpec
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
 
     if file is not None:
         return load_attached(file.path, found)
@@ -174,7 +174,7 @@ def _attached_scenario(file: ScenarioFile | None, found: AttachedCluster) -> Sce
 def _like_scenario(file: ScenarioFile | None, like: Likeness) -> Scenario:
     from swimnomad.scenario.files.loader import check_scenario
     from swimnomad.scenario.spec.cluster import NetworkSpec
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
 
     if file is not None:
         return ProgramChoice().load(file.path, "sim", like=like)

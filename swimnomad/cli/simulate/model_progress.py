@@ -12,7 +12,7 @@ import click
 from swimnomad.cli.common.progress import RunProgress, run_progress
 from swimnomad.cli.simulate.batch_progress import SILENCE_MAX
 from swimnomad.scenario.forecast import Pace, least_length, show_estimate
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 FIRST_ESTIMATE = 5.0
 """Seconds from the start of the simulation to the first estimate. A shorter run stays quiet."""

@@ -41,7 +41,7 @@ from swimnomad.scenario.facts.events import (
 )
 from swimnomad.scenario.results.check_text import check_lines
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.steps.base.kinds import word_of
+from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.nodes import ForceLeaveStep
 
 if TYPE_CHECKING:

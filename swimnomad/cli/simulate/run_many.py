@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from swimnomad.cli.simulate.scenario_file import ScenarioFile
     from swimnomad.scenario.facts.events import OnProgress
     from swimnomad.scenario.results.result import Result
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
 
 
 @dataclass

@@ -16,7 +16,7 @@ from swimnomad.scenario.spec.quantities import LARGE
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
     from swimnomad.tools.sweep.grid import Setting
 
 SEED_MAX = 2**63 - 1

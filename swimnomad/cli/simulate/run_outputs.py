@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.run_reports import RunReports
     from swimnomad.scenario.results.result import Result
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
 
 LARGE_JOURNAL_BYTES = 1_000_000
 """Total journal size above which `--report` prints a notice."""

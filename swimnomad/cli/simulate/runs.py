@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.files.like import Likeness
     from swimnomad.scenario.results.result import Result
     from swimnomad.scenario.run import RunOptions
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
     from swimnomad.tools.batch.many import Job
     from swimnomad.tools.engines import Engine
     from swimnomad.tools.sweep.grid import Setting

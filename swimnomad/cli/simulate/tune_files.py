@@ -16,7 +16,7 @@ from swimnomad.cli.common.failures import Unwritten, writing
 from swimnomad.cli.simulate.program_options import ProgramChoice
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
     from swimnomad.tools.tune.advice import Advice
     from swimnomad.tools.tune.targets import Targets
 

@@ -15,7 +15,7 @@ from swimnomad.cli.simulate.batch_progress import batch_progress
 from swimnomad.cli.simulate.tune_files import save_scenarios
 from swimnomad.scenario.files.like import RolledWorkload
 from swimnomad.scenario.forecast import run_cost, show_estimate
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.engines import Engine
 from swimnomad.tools.tune.rollout_advice import RolloutAdvice, advise, rollout_page, trial_rows
 from swimnomad.tools.tune.rollout_changes import WorkloadChanges

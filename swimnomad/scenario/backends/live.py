@@ -28,7 +28,7 @@ from swimnomad.scenario.backends.agents.kept_files import (
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 
 @contextmanager

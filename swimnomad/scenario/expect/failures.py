@@ -22,6 +22,7 @@ from swimnomad.scenario.spec.quantities import Duration, Target
 from swimnomad.scenario.spec.target_fields import targets_in
 from swimnomad.scenario.spec.targets import is_late
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import (
     Judgement,
     Scene,
@@ -30,7 +31,9 @@ from swimnomad.scenario.steps.base.check_context import (
     named,
     some,
 )
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.steps.base.keywords import word_of
+from swimnomad.scenario.steps.base.step_traits import StepTraits
+from swimnomad.scenario.steps.base.survey import Survey
 
 ALREADY_FAILED = "all peers had already marked it failed"
 NO_OBSERVER = "no peer was running to notice it; keep one running"
@@ -52,7 +55,7 @@ class DetectedCheck(CheckKind, tag="detected"):
     of: Targets = ()
 
     def problems_expected(
-        self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
+        self, expectation: Expectation, step: StepTraits | None, survey: Survey, key: str
     ) -> Problems:
         """Require a time limit, and a step that makes nodes unreachable."""
         if expectation.within is None:
@@ -60,14 +63,14 @@ class DetectedCheck(CheckKind, tag="detected"):
         elif step is None:
             text = "requires an earlier kill, pause or partition step"
             yield Problem(f"{key}.within", text)
-        elif not step.args.DETECTED_NODES:
+        elif not step.DETECTED_NODES:
             place = next(name for name, one in survey.steps.items() if one is step)
             allowed = "a kill, a pause or a partition; for other steps use `status`"
-            yield Problem(key, f"counts from {place} ({step.word}), but needs {allowed}")
-        elif (nodes := survey.matching(step.args.subjects)) and nodes <= survey.clients.keys():
+            yield Problem(key, f"counts from {place} ({word_of(type(step))}), but needs {allowed}")
+        elif (nodes := survey.matching(step.subjects)) and nodes <= survey.clients.keys():
             yield Problem(key, "its step acts only on Nomad clients, which no member list has")
         elif self.of and not any(map(is_late, self.of)):
-            hit = list(targets_in(step.args))
+            hit = list(targets_in(step))
             may_match = any(is_late(one) or "*" in one for one in hit)
             if not may_match and not survey.matching(hit) & survey.matching(self.of):
                 allowed = f"expected nodes affected by its step ({', '.join(hit)})"
@@ -263,7 +266,7 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
     max: Duration
 
     def problems_expected(
-        self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
+        self, expectation: Expectation, step: StepTraits | None, survey: Survey, key: str
     ) -> Problems:
         yield from one_node(self.of, survey, f"{key}.dissemination")
 

@@ -10,8 +10,10 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON
 from swimnomad.scenario.steps.base.backend import Usage
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, some
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.steps.base.step_traits import StepTraits
+from swimnomad.scenario.steps.base.survey import Survey
 
 _NOTHING = Usage(0, 0)
 Rates = Mapping[str, tuple[float, float]]
@@ -38,7 +40,7 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
     bytes_per_second: float | None = None
 
     def problems_expected(
-        self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
+        self, expectation: Expectation, step: StepTraits | None, survey: Survey, key: str
     ) -> Problems:
         if self.messages_per_second is None and self.bytes_per_second is None:
             allowed = "messages-per-second, bytes-per-second or both"

@@ -17,8 +17,11 @@ from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.check import CheckKind
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, TargetNodes, named, some
-from swimnomad.scenario.steps.base.kinds import CheckKind, Survey, TimedStep, word_of
+from swimnomad.scenario.steps.base.keywords import word_of
+from swimnomad.scenario.steps.base.step_traits import StepTraits
+from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.scenario.steps.requests import EventStep, QueryStep
 
 
@@ -47,8 +50,8 @@ class ArrivalCheck(CheckKind):
             text = f"no earlier step sends the {word} {self.name!r}; sent so far: {sent}"
             yield Problem(f"{key}.name", text)
 
-    def _names_sent(self, steps: Iterable[TimedStep]) -> Iterator[str]:
-        return (step.args.name for step in steps if type(step.args) is self.SENT_BY)
+    def _names_sent(self, steps: Iterable[StepTraits]) -> Iterator[str]:
+        return (step.name for step in steps if type(step) is self.SENT_BY)
 
     def waits_from(self, facts: Facts, now: float) -> float:
         """Return the send time, so that deliveries before the wait are also counted."""

@@ -11,8 +11,10 @@ from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.backend import Inspection, ability
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, some
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.steps.base.step_traits import StepTraits
+from swimnomad.scenario.steps.base.survey import Survey
 
 NEVER_DUE = "a fault or a lossy network lasted until the end; give it an end"
 """Why the invariants about an undisturbed cluster could not be evaluated, with the remedy."""
@@ -56,7 +58,7 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
     max: int = 0
 
     def problems_expected(
-        self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
+        self, expectation: Expectation, step: StepTraits | None, survey: Survey, key: str
     ) -> Problems:
         """Require a limit that a node can actually exceed."""
         cluster = survey.cluster

@@ -11,15 +11,12 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.targets import is_late, matching
 from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene
-from swimnomad.scenario.steps.base.kinds import (
-    STEP_TIMEOUT,
-    CheckKind,
-    Expectation,
-    Scenario,
-    Survey,
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT
+from swimnomad.scenario.steps.base.step_traits import StepTraits
+from swimnomad.scenario.steps.base.survey import Survey
 
 OUTPUT_WIDTH = 120
 """Characters that are shown of each of the last lines of a test."""
@@ -53,7 +50,7 @@ class FinishedCheck(CheckKind, tag="finished"):
                 yield Problem(key, f"{text}; give its program `test: true`")
 
     def problems_expected(
-        self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
+        self, expectation: Expectation, step: StepTraits | None, survey: Survey, key: str
     ) -> Problems:
         if expectation.always:
             yield Problem(f"{key}.always", "not supported by finished; use within or at")

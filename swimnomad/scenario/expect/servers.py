@@ -23,6 +23,7 @@ from swimnomad.scenario.spec.bounds import election_bound, peers_bound
 from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.steps.base.backend import RaftAccess, ability
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import (
     Judgement,
     Scene,
@@ -31,8 +32,9 @@ from swimnomad.scenario.steps.base.check_context import (
     named,
     some,
 )
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.steps.base.step_context import leading
+from swimnomad.scenario.steps.base.step_traits import StepTraits
+from swimnomad.scenario.steps.base.survey import Survey
 
 LOOK_INTERVAL = 0.1
 RECONCILE_TIME = 0.1
@@ -228,13 +230,13 @@ class WritesCheck(CheckKind):
     NEEDS_RAFT: ClassVar[bool] = True
 
     def problems_expected(
-        self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
+        self, expectation: Expectation, step: StepTraits | None, survey: Survey, key: str
     ) -> Problems:
         """Require a `write` step, and a single time at which to check its history."""
         if expectation.always or expectation.within is not None:
             text = "checks the whole history; use `at`, or omit the timing to check at the end"
             yield Problem(key, text)
-        if not any(step.args.WRITES for step in reversed(survey.steps.values())):
+        if not any(step.WRITES for step in reversed(survey.steps.values())):
             yield Problem(f"{key}.{expectation.word}", "requires a `write` step")
 
     def begin(self, scene: Scene) -> None:

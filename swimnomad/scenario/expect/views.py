@@ -23,6 +23,7 @@ from swimnomad.scenario.spec.quantities import Target
 from swimnomad.scenario.spec.targets import is_late, of_step
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.backend import Inspection
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import (
     Judgement,
     Scene,
@@ -33,7 +34,8 @@ from swimnomad.scenario.steps.base.check_context import (
     some,
     wrong_views,
 )
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.steps.base.step_traits import StepTraits
+from swimnomad.scenario.steps.base.survey import Survey
 
 View = Literal["alive", "failed", "left", "none"]
 Status = Literal["alive", "leaving", "failed", "left", "none"]
@@ -256,7 +258,7 @@ class TransitionsCheck(CheckKind, tag="transitions"):
     by: Targets = ("*",)
 
     def problems_expected(
-        self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
+        self, expectation: Expectation, step: StepTraits | None, survey: Survey, key: str
     ) -> Problems:
         """Require a single node and at least one change of status."""
         where = f"{key}.transitions"

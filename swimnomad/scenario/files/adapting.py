@@ -29,7 +29,8 @@ from swimnomad.scenario.files.written_fields import (
 from swimnomad.scenario.spec.cluster import JOINS_SKIPPED, Adaptation, Targets
 from swimnomad.scenario.spec.target_fields import target_fields
 from swimnomad.scenario.spec.units import write_duration
-from swimnomad.scenario.steps.base.kinds import Expectation, Scenario
+from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.loops import RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
 

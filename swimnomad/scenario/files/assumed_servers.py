@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from swimnomad.base.prose import plural
 from swimnomad.scenario.files.validate import problems
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 USUAL_SERVERS = 3
 

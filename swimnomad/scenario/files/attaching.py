@@ -20,8 +20,10 @@ from swimnomad.scenario.spec.targets import (
     matching,
     random_pick,
 )
-from swimnomad.scenario.steps.base.kinds import CheckKind, Scenario, StepKind
+from swimnomad.scenario.steps.base.check import CheckKind
 from swimnomad.scenario.steps.base.links import needs_carrier, standing_rules
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.loops import all_steps
 
 _SHAPE = ("nodes", "zones", "start", "raft", "program", "programs", "clients")

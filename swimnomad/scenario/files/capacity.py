@@ -24,7 +24,7 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.model_limits import CELL_BYTES, MEMBER_BYTES, MEMBERS_MAX, SLOTS_MAX
 from swimnomad.sim.world import World
 

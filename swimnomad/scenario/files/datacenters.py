@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from swimnomad.products.consul import LAN_ONLY
 from swimnomad.scenario.spec.target_fields import target_lists
 from swimnomad.scenario.spec.targets import Places, matching
-from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.loops import all_steps
 
 

@@ -15,7 +15,9 @@ from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.attaching import renamed
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
-from swimnomad.scenario.steps.base.kinds import Scenario, TimedStep, word_of
+from swimnomad.scenario.steps.base.keywords import word_of
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.rollout import RolloutStep, rollout_of
 
 _SHAPES = ("zones", "regions", "labels", "app")

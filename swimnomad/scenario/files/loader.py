@@ -48,15 +48,9 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import NODES_MAX, Duration, Settings
 from swimnomad.scenario.spec.units import parse_duration
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import (
-    STEP_TIMEOUT,
-    CheckKind,
-    Condition,
-    Expectation,
-    Scenario,
-    StepKind,
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.check import CheckKind, Condition, Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, TimedStep
 from swimnomad.scenario.steps.links import ALL_NODES, LossStep, PartitionStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.sim.model_limits import MEMBERS_MAX

@@ -17,7 +17,7 @@ from swimnomad.products.launch import NodeRequest
 from swimnomad.products.program import Program
 from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.scenario.files.writing import to_yaml
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.loops import map_steps
 
 _Request = TypeVar("_Request", bound=NodeRequest)

@@ -12,7 +12,9 @@ from swimnomad.products.agent_settings import RAFT_TYPES
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
-from swimnomad.scenario.steps.base.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.steps.base.check import Condition
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.boots import BootStep
 from swimnomad.scenario.steps.links import LatencyStep, LossStep
 from swimnomad.sim.model_limits import check_settings

@@ -14,7 +14,8 @@ from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.schema import schema_text
 from swimnomad.scenario.spec.capabilities import supports
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import CheckKind, StepKind
+from swimnomad.scenario.steps.base.check import CheckKind
+from swimnomad.scenario.steps.base.step import StepKind
 
 DOCS = Path(__file__).resolve().parents[3] / "docs"
 _TABLE = re.compile(r"(<!-- (steps|checks)(?: (\w+))? -->\n).*?(?=<!-- end -->)", re.DOTALL)

@@ -14,7 +14,7 @@ from swimnomad.scenario.files.role_names import role_names
 from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets, size_of
 from swimnomad.scenario.spec.quantities import Nodes
 from swimnomad.scenario.spec.targets import matching
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 
 def resized_nodes(cluster: ScenarioCluster, size: int) -> tuple[str, object]:

@@ -9,7 +9,7 @@ from swimnomad.base.node_names import is_numbered, short_names
 from swimnomad.scenario.files.attaching import renamed
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.target_fields import targets_in
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import all_steps
 

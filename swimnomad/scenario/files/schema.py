@@ -27,7 +27,8 @@ from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import BYTES_PATTERN, DURATION_PATTERN, NUMBER_PATTERN
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import CheckKind, Condition, StepKind, TimedStep
+from swimnomad.scenario.steps.base.check import CheckKind, Condition
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.links import PartitionStep
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"

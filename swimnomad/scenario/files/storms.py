@@ -8,7 +8,9 @@ from typing import NamedTuple
 
 from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck
 from swimnomad.scenario.spec.targets import NodePlaces, matching, of_step, random_pick
-from swimnomad.scenario.steps.base.kinds import Condition, Scenario, StepKind, TimedStep
+from swimnomad.scenario.steps.base.check import Condition
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.loops import EACH, all_steps
 
 JOINING_MAX = 1000

@@ -52,16 +52,9 @@ from swimnomad.scenario.spec.targets import (
 from swimnomad.scenario.spec.units import is_duration
 from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.spec.wiring import network_problems
-from swimnomad.scenario.steps.base.kinds import (
-    STEP_TIMEOUT,
-    CheckKind,
-    Condition,
-    Expectation,
-    Scenario,
-    StepKind,
-    Survey,
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.check import CheckKind, Condition, Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, StepSurvey, TimedStep
 from swimnomad.scenario.steps.loops import (
     EACH,
     all_steps,
@@ -93,15 +86,16 @@ def problems(scenario: Scenario, on: str) -> Problems:
     yield from Validator(scenario, on).all()
 
 
-class Validator(Survey):
+class Validator(StepSurvey):
     """The validation state of one scenario. A step must cost the same, however many precede it."""
 
     def __init__(self, scenario: Scenario, on: str) -> None:
-        super().__init__(scenario, on)
+        super().__init__(scenario.cluster, on, scenario.attached, scenario.has_outside)
+        self.scenario = scenario
         self._programs: list[Program] = []
         """The programs that nodes run, without the unknown ones."""
         self._add_programs(scenario)
-        self._last: TimedStep | None = None
+        self._last: StepKind | None = None
         """The latest step outside of loops."""
         self._executed = 0
         """The number of steps so far, including repetitions."""
@@ -146,7 +140,7 @@ class Validator(Survey):
 
     def _next_step(self, step: TimedStep, key: str) -> Problems:
         yield from self._step(step, key, is_repeated=False)
-        self._last = step
+        self._last = step.args
         self._executed += self._count((step,))
 
     def _too_many_steps(self) -> Problems:
@@ -172,14 +166,14 @@ class Validator(Survey):
             yield Problem(f"{key}.background", text)
         begin = self._earliest if is_repeated else earliest_start(step, self._earliest)
         yield from self._action(step.args, step.word, f"{key}.{step.word}")
-        self.steps[key] = step
+        self.steps[key] = step.args
         self._has_replaced |= step.args.replaces_nodes
         if not is_repeated:
             self._earliest = begin + (0.0 if step.background else step.args.minimum_length)
         if step.id:
             if step.id in self.ids:
                 yield Problem(f"{key}.id", f"duplicate step ID {step.id!r}")
-            self.ids.setdefault(step.id, step)
+            self.ids.setdefault(step.id, step.args)
             self._begins.setdefault(step.id, begin)
 
     def _action(self, args: StepKind, word: str, key: str) -> Problems:

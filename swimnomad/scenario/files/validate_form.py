@@ -20,7 +20,8 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.units import is_duration
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import CheckKind, StepKind
+from swimnomad.scenario.steps.base.check import CheckKind
+from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.links import PartitionStep
 
 TOP_KEYS = (

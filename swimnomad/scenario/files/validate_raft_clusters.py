@@ -6,7 +6,8 @@
 from __future__ import annotations
 
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.steps.base.kinds import StepKind, Survey
+from swimnomad.scenario.steps.base.step import StepKind
+from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.nodes import JoinStep
 from swimnomad.scenario.steps.raft_clusters import merge_text, second_cluster_text

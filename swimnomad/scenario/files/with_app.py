@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.files.programs import without_programs
 from swimnomad.scenario.spec.cluster import JOINS_SKIPPED
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 
 def with_app(scenario: Scenario, app: str, members: str) -> Scenario:

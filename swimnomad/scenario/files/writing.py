@@ -23,15 +23,9 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import write_bytes, write_duration, write_share, write_signed
-from swimnomad.scenario.steps.base.kinds import (
-    STEP_TIMEOUT,
-    CheckKind,
-    Condition,
-    Expectation,
-    Scenario,
-    StepKind,
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.check import CheckKind, Condition, Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind, TimedStep
 
 LINE_WIDTH = 100
 

@@ -15,7 +15,8 @@ import yaml
 
 from swimnomad.scenario.files.validate_form import arguments_of
 from swimnomad.scenario.spec.problem import fields_of
-from swimnomad.scenario.steps.base.kinds import Condition, Expectation, TimedStep
+from swimnomad.scenario.steps.base.check import Condition, Expectation
+from swimnomad.scenario.steps.base.step import TimedStep
 
 Node = TypeVar("Node", bound=yaml.Node)
 

@@ -6,7 +6,7 @@ from swimnomad.scenario.facts.applications import AppError
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 APP_PASSED = CheckResult(
     "app",

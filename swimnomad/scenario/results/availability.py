@@ -15,7 +15,7 @@ from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
 from swimnomad.scenario.results.result import MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.kinds import word_of
+from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.machines import DiskStep
 
 ITEMS_MAX = 3

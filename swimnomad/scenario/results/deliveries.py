@@ -17,7 +17,7 @@ from swimnomad.scenario.results.result import EventDelivery, Spread, spread_of
 from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 NAMES_MAX = 3
 """Maximum number of event and query names that a summary describes."""

@@ -26,7 +26,10 @@ from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, size_of
 from swimnomad.scenario.spec.settings import changed_settings
 from swimnomad.scenario.spec.units import show_seconds, write_share
-from swimnomad.scenario.steps.base.kinds import CheckKind, Scenario, StepKind, word_of
+from swimnomad.scenario.steps.base.check import CheckKind
+from swimnomad.scenario.steps.base.keywords import word_of
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.nodes import ForceLeaveStep, ResumeStep

@@ -12,7 +12,7 @@ from swimnomad.scenario.results.outages import with_availability
 from swimnomad.scenario.results.queues import deepest_queue, queue_results
 from swimnomad.scenario.results.result import Result, Spread, detection_of, spread_of
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 
 def figures_of(

@@ -13,7 +13,8 @@ from swimnomad.scenario.facts.faults import CRASH
 from swimnomad.scenario.results.result import Result, SkippedTime
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.spec.wiring import default_link, links_of
-from swimnomad.scenario.steps.base.kinds import Scenario, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import minimum_length
 from swimnomad.scenario.steps.nodes import ResumeStep

@@ -29,7 +29,7 @@ from swimnomad.scenario.results.result import SHORTENED_FAULT, LateStep, Result
 from swimnomad.scenario.results.topics import LABELS, Clauses, Topic
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import some
-from swimnomad.scenario.steps.base.kinds import word_of
+from swimnomad.scenario.steps.base.keywords import word_of
 
 HEADLINE_CLAUSES = 2
 SAFETY_CHECKS = (LinearizableCheck, NoLostWritesCheck, InvariantsCheck)

@@ -11,13 +11,10 @@ from msgspec.structs import replace
 
 from swimnomad.scenario.files.validate import can_overlap
 from swimnomad.scenario.steps.base.agenda import EPSILON, to_nanoseconds
-from swimnomad.scenario.steps.base.kinds import (
-    ROUNDING,
-    STEP_TIMEOUT,
-    Condition,
-    Scenario,
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.check import Condition
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, TimedStep
+from swimnomad.scenario.steps.base.step_traits import ROUNDING
 
 
 @dataclass(eq=False)

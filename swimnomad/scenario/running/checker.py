@@ -35,8 +35,10 @@ from swimnomad.scenario.running.pending import (
 )
 from swimnomad.scenario.steps.base.agenda import EPSILON, POLL
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import Counts, Scene
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Scenario, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 
 
 class _Unexpired(NamedTuple):

@@ -25,7 +25,8 @@ from swimnomad.scenario.running.runner import B_co, Run
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import POLL
 from swimnomad.scenario.steps.base.backend import Backend, RaftAccess, ability
-from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Scenario, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, TimedStep
 
 INTERVAL = 0.5
 """Seconds between two writes, and between two reads of the Raft state."""

@@ -32,7 +32,9 @@ from swimnomad.scenario.running.final_state import FinalState
 from swimnomad.scenario.spec.bounds import ConvergenceBound, heartbeat_bounds, peers_bound
 from swimnomad.scenario.spec.wiring import is_reliable
 from swimnomad.scenario.steps.base.agenda import EPSILON
-from swimnomad.scenario.steps.base.kinds import CheckKind, Scenario, StepKind
+from swimnomad.scenario.steps.base.check import CheckKind
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.loops import all_steps
 
 REAP_TIME_MAX = 600.0

@@ -8,7 +8,7 @@ from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.running.effects import Effect, Effects
 from swimnomad.scenario.running.pending import Pending
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.kinds import CheckKind
+from swimnomad.scenario.steps.base.check import CheckKind
 
 
 def at_the_end(result: CheckResult, pending: Pending, effects: Effects, remedy: str) -> CheckResult:

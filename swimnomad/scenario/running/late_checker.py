@@ -19,7 +19,8 @@ from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON
 from swimnomad.scenario.steps.base.backend import Usage
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, TimedStep
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
+from swimnomad.scenario.steps.base.step import TimedStep
 
 
 class PastNotKept(UsageError):

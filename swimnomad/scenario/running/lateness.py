@@ -15,7 +15,7 @@ from swimnomad.scenario.facts.faults import Fault
 from swimnomad.scenario.results.executed import ExecutedStep
 from swimnomad.scenario.results.result import SHORTENED_FAULT, LateStep
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.kinds import TimedStep
+from swimnomad.scenario.steps.base.step import TimedStep
 
 NOTABLE_DELAY = 0.1
 """Seconds from which a delay is reported even if it does not fail the run."""

@@ -12,7 +12,7 @@ from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.running.step_log import StepLog
 from swimnomad.scenario.steps.base.backend import Backend
-from swimnomad.scenario.steps.base.kinds import StepKind, TimedStep
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 

@@ -13,7 +13,8 @@ from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.spec.wiring import given_of
-from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT
 from swimnomad.scenario.steps.base.step_context import StepContext
 
 INTERVAL = 0.5

@@ -21,8 +21,10 @@ from swimnomad.scenario.facts.topic import Aspect, Change
 from swimnomad.scenario.running.unsimulated import as_far_as_simulated
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import Judgement, Scene, since_text
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Scenario, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 
 Phase = Literal["started", "returned", "failed", "ended"]
 SAMPLE_INTERVAL = 1.0

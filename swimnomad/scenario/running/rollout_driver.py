@@ -14,7 +14,7 @@ from swimnomad.scenario.running.loop_driver import StepRunner
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.backend import RaftAccess, ability
 from swimnomad.scenario.steps.base.clients import Clients
-from swimnomad.scenario.steps.base.kinds import StepKind, TimedStep
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext, leading
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.nodes import GracefulLeaveStep, KillStep, ReplaceStep

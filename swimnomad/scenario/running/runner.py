@@ -37,12 +37,9 @@ from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.active_faults import StepIdentity
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, IdleSkipping
-from swimnomad.scenario.steps.base.kinds import (
-    Condition,
-    Scenario,
-    StepKind,
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.check import Condition
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep

@@ -9,7 +9,8 @@ from swimnomad.protocol.cluster_events import FaultEnded, IsolationChanged, Step
 from swimnomad.scenario.facts.events import CheckDecided, CheckResult
 from swimnomad.scenario.facts.faults import Fault, MembersChanged
 from swimnomad.scenario.results.executed import ExecutedStep
-from swimnomad.scenario.steps.base.kinds import StepKind, TimedStep, word_of
+from swimnomad.scenario.steps.base.keywords import word_of
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.links import HealStep
 

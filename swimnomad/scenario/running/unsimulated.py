@@ -9,8 +9,9 @@ from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.storms import skips_joins
 from swimnomad.scenario.results.result import QueueResults, Result
 from swimnomad.scenario.spec.capabilities import ATTACHED
+from swimnomad.scenario.steps.base.check import Expectation
 from swimnomad.scenario.steps.base.check_context import Scene
-from swimnomad.scenario.steps.base.kinds import Expectation, Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.tcp_packets import tcp_settings
 
 

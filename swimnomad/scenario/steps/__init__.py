@@ -15,6 +15,7 @@ from swimnomad.scenario.steps import (
     rollout,
     servers,
 )
-from swimnomad.scenario.steps.base.kinds import StepKind, by_word
+from swimnomad.scenario.steps.base.keywords import by_word
+from swimnomad.scenario.steps.base.step import StepKind
 
 STEPS = by_word(StepKind, boots, nodes, machines, links, requests, loops, rollout, servers)

@@ -23,8 +23,10 @@ from swimnomad.scenario.spec.settings import setting_texts
 from swimnomad.scenario.spec.validate_cluster import setting_problems, text_problems
 from swimnomad.scenario.spec.validate_names import node_name_problems
 from swimnomad.scenario.steps.base.backend import Growth, ability
-from swimnomad.scenario.steps.base.kinds import NodeStep, Requirement, Survey
+from swimnomad.scenario.steps.base.step import NodeStep
 from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.base.step_traits import Requirement
+from swimnomad.scenario.steps.base.survey import Survey
 
 LEAVE_POLL = 0.01
 """Seconds between two checks whether a leaving node has stopped."""

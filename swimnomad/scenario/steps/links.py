@@ -21,9 +21,12 @@ from swimnomad.scenario.spec.quantities import Duration, Share
 from swimnomad.scenario.spec.targets import is_late
 from swimnomad.scenario.spec.units import show_latency, write_share
 from swimnomad.scenario.spec.wiring import burst_problems, bursts
-from swimnomad.scenario.steps.base.kinds import FaultLook, Requirement, StepKind, Survey, TimedStep
+from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.base.links import LinkRule, stall_rule, stall_text
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.base.step_traits import FaultLook, Requirement
+from swimnomad.scenario.steps.base.survey import Survey
 
 ALL_NODES = ("*",)
 SHIM = "fault shim"
@@ -403,18 +406,18 @@ class HealStep(StepKind, frozen=True, tag="heal"):
     def problems(self, survey: Survey, key: str) -> Problems:
         """Require the IDs of earlier steps that can be healed."""
         for one in self.step:
-            if one in survey.ids and survey.ids[one].args.is_ended_by(HealStep):
+            if one in survey.ids and survey.ids[one].is_ended_by(HealStep):
                 continue
             if one in survey.ids:
                 step = survey.ids[one]
-                ended_by = step.args.ENDED_BY
+                ended_by = step.ENDED_BY
                 instead = f"use {ended_by}" if ended_by else "it ends automatically"
-                text = f"{one!r} is a {step.word}, which cannot be healed; {instead}"
+                text = f"{one!r} is a {word_of(type(step))}, which cannot be healed; {instead}"
                 yield Problem(key, text)
             elif one in ("all", "*"):
                 yield Problem(key, f"unknown step ID {one!r}; leave this empty to heal everything")
             else:
-                known = [key for key, step in survey.ids.items() if step.args.is_ended_by(HealStep)]
+                known = [key for key, step in survey.ids.items() if step.is_ended_by(HealStep)]
                 allowed = choices(one, known, "(no step that can be healed has an ID)")
                 yield Problem(key, f"unknown step ID {one!r}; expected one of {allowed}")
 

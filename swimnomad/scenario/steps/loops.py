@@ -11,12 +11,12 @@ from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.target_fields import with_targets
-from swimnomad.scenario.steps.base.kinds import (
+from swimnomad.scenario.steps.base.check import Condition
+from swimnomad.scenario.steps.base.step import (
     STEP_TIMEOUT,
-    Condition,
     InnerRounds,
     StepKind,
-    Survey,
+    StepSurvey,
     TimedStep,
 )
 
@@ -50,7 +50,7 @@ class RepeatStep(StepKind, frozen=True, tag="repeat"):
     def minimum_length(self) -> float:
         return self.times * max(self.every, minimum_length(self.steps))
 
-    def problems(self, survey: Survey, key: str) -> Problems:
+    def problems(self, survey: StepSurvey, key: str) -> Problems:
         if 0 < self.every < (length := minimum_length(self.steps)):
             text = f"{self.every:g} s is shorter than one round, which takes {length:g} s"
             yield Problem(f"{key}.every", text)
@@ -102,13 +102,14 @@ class RollingStep(StepKind, frozen=True, tag="rolling"):
         """A step whose `after` is the wait between two batches."""
         return TimedStep(self, after=_for_batch(self.wait), timeout=self.timeout)
 
-    def problems(self, survey: Survey, key: str) -> Problems:
+    def problems(self, survey: StepSurvey, key: str) -> Problems:
         """Require a step that acts on the batch, reject nesting, and validate the inner steps."""
         if any(isinstance(step.args, RollingStep) for step in all_steps(self.steps)):
             yield Problem(f"{key}.steps", "rolling steps cannot be nested")
         elif self.steps and self.batch_steps == self.steps:
             yield Problem(f"{key}.steps", f"no step acts on the batch; write `kill: {EACH}`")
-        survey.ids[BATCH_ID] = between = self.between_batches
+        survey.ids[BATCH_ID] = self
+        between = self.between_batches
         yield from survey.inner_problems(self.batch_steps, key, is_once=False)
         if isinstance(between.after, Condition):
             yield from survey.condition_problems(between.after.args, f"{key}.wait")

@@ -18,8 +18,10 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share, SignedDuration
 from swimnomad.scenario.spec.units import show_latency, show_short
 from swimnomad.scenario.steps.base.backend import ability
-from swimnomad.scenario.steps.base.kinds import FaultLook, NodeStep, Requirement, Survey
+from swimnomad.scenario.steps.base.step import NodeStep
 from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.base.step_traits import FaultLook, Requirement
+from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.sim.clock import JUMP_MAX, RATE_MAX, RATE_MIN
 from swimnomad.sim.host import DRIFT_INTERVAL_MIN, DRIFT_MAX
 

@@ -19,8 +19,10 @@ from swimnomad.scenario.spec.targets import is_random
 from swimnomad.scenario.spec.units import show_short
 from swimnomad.scenario.steps.base.backend import Growth, SerfRequests, ability
 from swimnomad.scenario.steps.base.check_context import TargetNodes
-from swimnomad.scenario.steps.base.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
+from swimnomad.scenario.steps.base.step import NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.base.step_traits import ROUNDING, FaultLook
+from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.scenario.steps.boots import BootStep, RestartStep
 
 JOIN_WAIT, JOIN_POLL = 10.0, 0.01

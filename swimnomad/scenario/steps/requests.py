@@ -22,8 +22,10 @@ from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.targets import is_random
 from swimnomad.scenario.steps.base.agenda import to_nanoseconds
 from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, UserEvents, ability
-from swimnomad.scenario.steps.base.kinds import ROUNDING, FaultLook, NodeStep, StepKind, Survey
+from swimnomad.scenario.steps.base.step import NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.base.step_traits import ROUNDING, FaultLook
+from swimnomad.scenario.steps.base.survey import Survey
 
 KEY_ATTEMPTS_MAX = 20
 """Maximum attempts per keyring change, since a query can miss a node."""

@@ -10,7 +10,9 @@ from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.steps.base.backend import Inspection
-from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Scenario, StepKind, Survey
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT, StepKind
+from swimnomad.scenario.steps.base.survey import Survey
 from swimnomad.scenario.steps.loops import all_steps
 
 RESTART_SECONDS = 15.0

@@ -12,8 +12,9 @@ from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, ability
 from swimnomad.scenario.steps.base.check_context import wrong_views
-from swimnomad.scenario.steps.base.kinds import FaultLook, NodeStep, StepKind
+from swimnomad.scenario.steps.base.step import NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.base.step_traits import FaultLook
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.nodes import ResumeStep
 

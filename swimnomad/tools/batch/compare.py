@@ -35,7 +35,7 @@ import msgspec
 from swimnomad.base.names import Value
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 YARDSTICK = "sim"
 SIM_RUNS = 100

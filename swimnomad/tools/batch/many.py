@@ -21,7 +21,7 @@ from swimnomad.protocol.cluster_events import RunObserver, ignore
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario
 from swimnomad.scenario.running.isolation import isolated
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.engines.engine import Engine
 
 

@@ -18,7 +18,7 @@ from swimnomad.products.product import Product
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.targets import is_name, is_random
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.diagnose.descriptions import blame
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.model import Logs

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from swimnomad.tools.engines.engine import Engine, JobCrashed, WorkerDied, in_order
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.steps.base.kinds import Scenario
+    from swimnomad.scenario.steps.base.scenario import Scenario
 
 __all__ = ["Engine", "JobCrashed", "WorkerDied", "core_count", "in_order", "open_engine"]
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from swimnomad.base.prose import some_names
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.capacity import free_bytes, limit_memory, memory_problems
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.model_limits import is_compiler_disabled
 from swimnomad.tools.engines.dask_connection import Notify
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from swimnomad.base.faults import Latency
 from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster, Targets
 from swimnomad.scenario.steps import boots, links, machines, nodes, requests, servers
-from swimnomad.scenario.steps.base.kinds import StepKind
+from swimnomad.scenario.steps.base.step import StepKind
 
 T = TypeVar("T")
 LENGTHS = (0.3, 2.0, 6.0, 25.0)

@@ -16,7 +16,8 @@ from msgspec.structs import replace
 
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps import boots, links, nodes, requests, servers
-from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.tools.explore.recovery_faults import LENGTHS, Draft, random_fault
 from swimnomad.tools.explore.repertoire import Repertoire
 

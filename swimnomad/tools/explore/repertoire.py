@@ -10,7 +10,9 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.expect.programs import FinishedCheck, with_test_check
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import STEP_TIMEOUT, Expectation, Scenario
+from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import STEP_TIMEOUT
 
 EMPTY_DATA, NEW_ADDRESS = "empty-data", "new-address"
 """The variants of `restart` that count as faults of their own."""

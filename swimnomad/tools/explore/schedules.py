@@ -23,7 +23,9 @@ from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster, Targets
 from swimnomad.scenario.steps import boots, links, machines, nodes, requests
-from swimnomad.scenario.steps.base.kinds import Expectation, NodeStep, Scenario, StepKind, TimedStep
+from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import NodeStep, StepKind, TimedStep
 from swimnomad.tools.explore.repertoire import EMPTY_DATA, NEW_ADDRESS, Repertoire, repertoire_of
 
 STEPS_MAX = 10

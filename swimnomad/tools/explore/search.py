@@ -24,7 +24,8 @@ from msgspec.structs import replace
 from swimnomad.base.names import Value
 from swimnomad.scenario.running.repeatability import SENT_TCP, SENT_UDP
 from swimnomad.scenario.spec.cluster import ScenarioCluster
-from swimnomad.scenario.steps.base.kinds import Scenario, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.sim.invariants import INVARIANTS
 from swimnomad.tools.engines import Engine, in_order

@@ -23,7 +23,8 @@ from msgspec.structs import replace
 from swimnomad.scenario.expect.programs import FinishedCheck
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.steps import boots, links, nodes
-from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.tools.explore.repertoire import EMPTY_DATA, NEW_ADDRESS, Repertoire
 from swimnomad.tools.explore.schedules import (
     CONVERGES,

@@ -23,7 +23,8 @@ from swimnomad.errors import SwimnomadError
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.target_fields import target_fields
-from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.links import ShareStep
 from swimnomad.tools.explore.repertoire import finished_checks, requires_recovery
 from swimnomad.tools.explore.schedules import CONVERGES, INVARIANTS_HOLD

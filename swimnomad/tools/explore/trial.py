@@ -24,7 +24,8 @@ from swimnomad.scenario.running.repeatability import Trace
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.check_context import wrong_views
-from swimnomad.scenario.steps.base.kinds import Scenario, word_of
+from swimnomad.scenario.steps.base.keywords import word_of
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.loops import minimum_length
 from swimnomad.sim.invariants import KEPT_WRITES, RAFT_INVARIANTS
 

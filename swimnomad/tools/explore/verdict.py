@@ -12,7 +12,7 @@ from swimnomad.scenario.running.repeatability import USUAL_CAUSES
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.settings import profile_of
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.invariants import INVARIANTS, NEED_CALM, RAFT_INVARIANTS
 from swimnomad.tools.explore.repertoire import Repertoire
 from swimnomad.tools.explore.search import SearchReport

@@ -7,7 +7,7 @@ import math
 from dataclasses import dataclass
 from fnmatch import filter as matching
 
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.details import suspects_of
 from swimnomad.tools.lab.lessons import KeyMoment, Lesson, LessonStep
 from swimnomad.tools.lab.sim_stage import SimStage

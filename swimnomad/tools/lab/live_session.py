@@ -26,7 +26,7 @@ from swimnomad.scenario.files.validate import can_overlap
 from swimnomad.scenario.run import real_agents, real_run
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.spec.capabilities import ATTACHED
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.details import NodeDetails, RecordView, ask_agent, listed_by
 from swimnomad.tools.lab.session import TICK, LabSession
 from swimnomad.tools.lab.stage import Stage

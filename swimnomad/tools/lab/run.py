@@ -12,7 +12,7 @@ import trio
 from swimnomad.base.names import Address
 from swimnomad.live.http.serve import serve
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.guard import Guard
 from swimnomad.tools.lab.server import create_lab
 from swimnomad.tools.lab.session import LabSession

@@ -24,7 +24,8 @@ from swimnomad.scenario.results.app_failures import lacks_member_lists
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions, simulated_run
 from swimnomad.scenario.running.playing import Player
-from swimnomad.scenario.steps.base.kinds import Expectation, Scenario
+from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.sim_stage import MOMENT
 from swimnomad.tools.lab.stage import Stage
 from swimnomad.tools.pacing import SLICE

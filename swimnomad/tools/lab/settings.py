@@ -29,7 +29,8 @@ from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import write_duration, write_share
 from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind
 
 Json = dict[str, object]
 

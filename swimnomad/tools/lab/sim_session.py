@@ -17,7 +17,7 @@ from swimnomad.scenario.files.loader import read_overrides
 from swimnomad.scenario.results.result import detection_of
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.steps.base.backend import run_to_end
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.details import NodeDetails, RecordView, inspect_node
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.lessons import Lesson

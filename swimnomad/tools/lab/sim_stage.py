@@ -12,7 +12,7 @@ from swimnomad.scenario.run import simulated_run
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.backend import run_to_end
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.stage import Stage
 from swimnomad.tools.pacing import time_budget
 

@@ -20,7 +20,8 @@ from swimnomad.scenario.running.playing import Player
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.step_log import StepFailed
 from swimnomad.scenario.steps.base.backend import Backend
-from swimnomad.scenario.steps.base.kinds import Scenario, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.tools.lab.cuts import Cuts, find_cuts
 from swimnomad.tools.report.record import RecordLine
 from swimnomad.tools.report.recorder import LineMaker, header_of

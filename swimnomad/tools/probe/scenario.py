@@ -20,7 +20,7 @@ from swimnomad.scenario.spec.cluster import (
     ScenarioCluster,
     StallSpec,
 )
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.diagnose.descriptions import period
 from swimnomad.tools.diagnose.incident import scenario_names
 from swimnomad.tools.measure.measurement import distribution, loss_bound, one_way, rounded

@@ -23,7 +23,7 @@ from swimnomad.scenario.facts.faults import (
 from swimnomad.scenario.facts.flaps import Flap
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import word_of
+from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.links import PartitionStep
 from swimnomad.tools.report.record import (
     LifeLine,

@@ -36,7 +36,7 @@ from swimnomad.live.http.serve import serve
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.blocks import AclConfig, GossipConfig
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.collector import collect_in_short_pauses
 from swimnomad.tools.pacing import SLICE
 from swimnomad.tools.served.api.agent import SimAgent

@@ -21,7 +21,8 @@ from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.run import DEFAULTS, RunOptions, build_run
 from swimnomad.scenario.running.actions import Action
-from swimnomad.scenario.steps.base.kinds import Scenario, StepKind, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep
 from swimnomad.sim.collector import collected_rarely

@@ -29,7 +29,7 @@ from swimnomad.scenario.spec.validate_names import (
     duplicate_problems,
     keyed_names,
 )
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 CLIENT_BYTES = 60_000
 """The memory of a simulated client, with its records on five servers."""

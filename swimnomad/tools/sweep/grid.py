@@ -34,7 +34,7 @@ from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import comma_advice, duration_seconds
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.model_limits import MEMBERS_MAX
 
 if TYPE_CHECKING:

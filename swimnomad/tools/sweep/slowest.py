@@ -16,7 +16,7 @@ from swimnomad.errors import OperationError, error_text
 from swimnomad.scenario.files.masking import shareable_yaml
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.running.isolation import isolated
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.engines import Engine
 from swimnomad.tools.report.page import write_page
 from swimnomad.tools.report.recorder import Recorder

@@ -19,7 +19,7 @@ import msgspec
 from swimnomad.base.cache_directory import cache_directory
 from swimnomad.errors import UsageError, error_text
 from swimnomad.scenario.results.result import Result
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.engines.simulation_code import simulation_version
 
 FILE_NAME = "runs.sqlite"

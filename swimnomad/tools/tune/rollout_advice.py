@@ -17,7 +17,7 @@ from swimnomad.products.product import Product
 from swimnomad.products.syntax import hcl_lines
 from swimnomad.scenario.spec.settings import setting_texts
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.report.markup import document, table, tag, with_code
 from swimnomad.tools.sweep.tradeoff import sweep_style
 from swimnomad.tools.tune.rollout_changes import WorkloadChanges

@@ -22,7 +22,8 @@ from swimnomad.base.names import Value
 from swimnomad.errors import OperationError
 from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import RunOptions
-from swimnomad.scenario.steps.base.kinds import Scenario, StepKind
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind
 from swimnomad.scenario.steps.loops import map_steps
 from swimnomad.scenario.steps.rollout import Readiness, RolloutStep, rollout_of
 from swimnomad.tools.batch.many import Job, run_jobs

@@ -20,7 +20,9 @@ from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.expect.servers import LeaderChangesCheck
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
 from swimnomad.scenario.spec.cluster import StallSpec
-from swimnomad.scenario.steps.base.kinds import CheckKind, Expectation, Scenario, TimedStep
+from swimnomad.scenario.steps.base.check import CheckKind, Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.links import StallStep
 from swimnomad.scenario.steps.loops import minimum_length
 from swimnomad.scenario.steps.nodes import KillStep

@@ -30,7 +30,7 @@ from swimnomad.scenario.results.result import Result
 from swimnomad.scenario.run import NO_JOURNAL, RunOptions, run_scenario, simulated_run
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.playing import Player
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.cores import gossip_node
 from swimnomad.tools.batch.sample import failed_checks

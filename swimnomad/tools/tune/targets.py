@@ -34,7 +34,7 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallS
 from swimnomad.scenario.spec.quantities import LARGE, Share
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration
 from swimnomad.scenario.spec.wiring import network_problems
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.timings import TUNED, Timings
 

@@ -24,13 +24,9 @@ from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.spec.wiring import nodes_at, places_of
-from swimnomad.scenario.steps.base.kinds import (
-    Condition,
-    Expectation,
-    Scenario,
-    StepKind,
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.check import Condition, Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.links import CorruptStep, HealStep, StallStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep

@@ -16,7 +16,9 @@ from swimnomad.scenario.expect.servers import LeaderCheck, PeersCheck
 from swimnomad.scenario.facts.events import CheckResult
 from swimnomad.scenario.files.loader import check_scenario, load_scenario
 from swimnomad.scenario.run import NO_JOURNAL, run_scenario
-from swimnomad.scenario.steps.base.kinds import Expectation, Scenario, TimedStep
+from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.links import HealStep
 from tests.scenario.builtin.test_shipped_scenarios import FILES, failure_message
 

@@ -13,7 +13,7 @@ from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.expect.views import StatusCheck
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import Condition
+from swimnomad.scenario.steps.base.check import Condition
 from swimnomad.scenario.steps.links import LossStep
 from swimnomad.scenario.steps.loops import RepeatStep
 from swimnomad.scenario.steps.nodes import KillStep

@@ -17,8 +17,8 @@ from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.traces import read_trace
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_file
-from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scenario.steps.base.links import LinkRule
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.links import LatencyStep
 from swimnomad.scenario.steps.machines import StarveStep
 

@@ -18,12 +18,9 @@ from swimnomad.scenario.spec.units import (
     write_duration,
     write_share,
 )
-from swimnomad.scenario.steps.base.kinds import (
-    Condition,
-    Expectation,
-    Scenario,
-    TimedStep,
-)
+from swimnomad.scenario.steps.base.check import Condition, Expectation
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.links import HealStep, LatencyStep
 from swimnomad.scenario.steps.loops import RepeatStep
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep

@@ -10,7 +10,7 @@ from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.spec.quantities import Target
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import NodeStep
+from swimnomad.scenario.steps.base.step import NodeStep
 
 DONE = []
 

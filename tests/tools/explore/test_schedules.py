@@ -9,7 +9,8 @@ import pytest
 from swimnomad.scenario.files.loader import check_scenario, load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.base.kinds import Scenario, TimedStep
+from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.nodes import PauseStep

@@ -12,7 +12,7 @@ from swimnomad.scenario.backends.sim import backend as sim_backend
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.explore.search import schedule_of, search
 from swimnomad.tools.explore.trial import BUG, run_trial

@@ -9,7 +9,7 @@ from swimnomad.base.faults import Latency
 from swimnomad.scenario.files.loader import check_scenario, load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.steps.base.kinds import TimedStep
+from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.boots import RestartStep
 from swimnomad.scenario.steps.links import HealStep, LossStep
 from swimnomad.scenario.steps.machines import SkewStep, StarveStep

@@ -13,7 +13,7 @@ import httpx
 import trio
 
 from swimnomad.base.names import Address
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.run import run_lab
 from swimnomad.tools.lab.settings import plain_scenario
 from tests.interop.browser import Tab, open_tab

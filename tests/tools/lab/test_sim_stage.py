@@ -13,7 +13,7 @@ from swimnomad.scenario.files.shipped import find_scenario
 from swimnomad.scenario.run import RunOptions, run_scenario
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.reporting import result_so_far
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.tools.lab.settings import plain_scenario
 from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.report.record import LifeLine, RecordLine, RefutesLine, SeesLine, SuspicionLine

@@ -27,7 +27,7 @@ from swimnomad.scenario.facts.faults import (
     RestartFinished,
 )
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.steps.base.kinds import word_of
+from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.links import BlockStep, PartitionStep
 from swimnomad.scenario.steps.machines import StarveStep
 

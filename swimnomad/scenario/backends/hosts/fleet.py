@@ -35,7 +35,8 @@ from swimnomad.scenario.backends.hosts.node import HostNode
 from swimnomad.scenario.files.programs import may_leave, programs_of, requirements_of
 from swimnomad.scenario.spec.agent_config import agent_settings
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
-from swimnomad.scenario.steps.base.kinds import Condition, Scenario
+from swimnomad.scenario.steps.base.check import Condition
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.loops import all_steps
 
 START_TIME, START_TIME_EACH = 60.0, 3.0

@@ -28,8 +28,8 @@ from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
-from swimnomad.scenario.steps.base.kinds import Scenario
 from swimnomad.scenario.steps.base.links import LinkRule
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.cluster import BOOT_SPACING
 from swimnomad.sim.model.loops import layout
 

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.scenario.backends.model.sizes import message_sizes
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.network import ModelLink, Topology
 from swimnomad.sim.model.settings import JoinRules

@@ -7,7 +7,7 @@ from itertools import chain, islice
 from typing import NamedTuple, TypeVar
 
 from swimnomad.scenario.spec.targets import matching, of_step, random_pick
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import EACH, all_steps
 

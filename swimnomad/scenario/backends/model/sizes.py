@@ -25,7 +25,7 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.steps.base.backend import run_to_end
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.model.settings import MessageSizes
 

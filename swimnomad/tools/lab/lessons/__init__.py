@@ -13,7 +13,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import find_scenario
-from swimnomad.scenario.steps.base.kinds import Scenario
+from swimnomad.scenario.steps.base.scenario import Scenario
 
 
 class KeyMoment(Value, frozen=True, forbid_unknown_fields=True, rename="kebab"):

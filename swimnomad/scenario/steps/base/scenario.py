@@ -1,0 +1,38 @@
+"""A whole scenario: its cluster, its steps and its expectations."""
+
+from __future__ import annotations
+
+from swimnomad.scenario.spec.cluster import AttachedCluster, Setup
+from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.step import (
+    TimedStep,
+)
+
+
+class Scenario(Setup, frozen=True):
+    """A complete scenario file."""
+
+    steps: tuple[TimedStep, ...]
+    expect: tuple[Expectation, ...]
+    duration: float = 0.0
+    """Minimum length of the run in seconds. With 0, it lasts until its effects are over."""
+    settle: float = 0.0
+    """Seconds before the scenario's time starts and its traffic is measured; 0 disables both."""
+    skip_idle: bool = False
+    """Whether the simulator skips the time in which nothing can change."""
+    exact_timing: bool = False
+    """Whether the run is like a script's: its time starts with the first node, it continues after
+    a failed step, and its `duration` does not wait for faults to expire."""
+    attached: AttachedCluster | None = None
+    """The running cluster that it was loaded for. Scenario files cannot set this."""
+    notes: tuple[str, ...] = ()
+    """What `--like` has read and assumed. Scenario files cannot set this either."""
+    drill: bool = False
+    """Whether each kill, pause and partition waits for a healthy cluster, and is measured."""
+    has_outside: bool = False
+    """Whether real programs can join its simulated nodes. Scenario files cannot set this."""
+
+    @property
+    def lists_unfinished_steps(self) -> bool:
+        """Whether the record has the background steps that the end of the run has interrupted."""
+        return not self.exact_timing

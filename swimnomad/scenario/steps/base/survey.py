@@ -1,0 +1,67 @@
+"""What a step or check can know about its scenario while it validates its arguments."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain
+
+from swimnomad.base.names import OUTSIDE
+from swimnomad.scenario.spec.cluster import AttachedCluster, ScenarioCluster
+from swimnomad.scenario.spec.limits import exceeded_limit
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.targets import is_random, matching
+from swimnomad.scenario.steps.base.step_traits import StepTraits
+
+
+class Survey:
+    """The state of a scenario's validation: what the file has defined so far."""
+
+    def __init__(
+        self, cluster: ScenarioCluster, on: str, attached: AttachedCluster | None, has_outside: bool
+    ) -> None:
+        self.cluster = cluster
+        self._has_outside = has_outside
+        self.on = on
+        """The backend."""
+        self.names = dict(cluster.node_regions)
+        """The region of each node defined so far."""
+        self.clients = cluster.client_places
+        """Nomad's clients, which are not in `names`."""
+        self.places = cluster.all_places
+        """The zone of each node, or its region if it has no zone."""
+        for name in attached.followed if attached else ():
+            self.names[name] = self.places[name] = next(iter(self.cluster.groups))
+        self.steps: dict[str, StepTraits] = {}
+        """The steps so far by dotted name, including those inside loops."""
+        self.ids: dict[str, StepTraits] = {}
+        """The steps so far by ID."""
+        self.stopped: set[str] = set()
+        """The nodes that the steps so far may have stopped. They do not count towards a limit."""
+
+    def program_problems(
+        self, settings: Mapping[str, object], key: str, label: str = ""
+    ) -> Problems:
+        """Yield errors for a step's `overrides` and `label` that the nodes' programs lack."""
+        raise NotImplementedError
+
+    def matching(self, targets: Sequence[str]) -> set[str]:
+        """Return the known nodes that match these names, globs, zones and regions."""
+        names = {**self.names, **self.clients}
+        if self._has_outside:
+            names[OUTSIDE] = ""
+        certain = (one for one in targets if not is_random(one))
+        return {name for one in certain for name in matching(one, names, self.places)}
+
+    def limit_problems(self, key: str, added: int, server_regions: Iterable[str]) -> Problems:
+        """Yield an error if further nodes are certain to exceed a limit; see `exceeded_limit`.
+
+        `StepContext.check_limits` decides the cases that depend on the run.
+        """
+        nodes = len(self.places) - len(self.stopped) + added
+        regions = chain(self.server_regions(self.places.servers - self.stopped), server_regions)
+        if text := exceeded_limit(self.cluster, self.on, nodes, regions):
+            yield Problem(key, text)
+
+    def server_regions(self, names: set[str]) -> list[str]:
+        """Return the region of each server among some nodes, in alphabetical order."""
+        return sorted(self.names[name] for name in names & self.places.servers)

@@ -11,7 +11,6 @@ from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.launch import Launch, Launcher, MemberSource, NodeSetup
 from swimnomad.products.log_format import LogFormat
 from swimnomad.products.product import ConfigLayout, Product, ProductHints, Profile
-from swimnomad.products.state.alertmanager import ALERTMANAGER_API
 from swimnomad.products.syntax import bare
 
 _FLAGS = {
@@ -109,7 +108,7 @@ ALERTMANAGER = Product(
     syntax=_syntax,
     launcher=_LAUNCHER,
     logs=_LOGS,
-    api=ALERTMANAGER_API,
+    api_name="alertmanager:ALERTMANAGER_API",
     hints=ProductHints(
         port="port 9094",
         members="`amtool cluster show`",

@@ -42,7 +42,6 @@ from swimnomad.products.product import (
     Shutdown,
     VersionHints,
 )
-from swimnomad.products.state.consul import CONSUL_API, parse_members
 from swimnomad.products.syntax import hcl_blocks
 
 _IN_BLOCK = (
@@ -97,7 +96,7 @@ _LAUNCHER = Launcher(
     port=8301,
     pool="consul",
     members=MemberSource(url=f"{_API}/members"),
-    parse_members=parse_members,
+    parser_name="consul:parse_members",
     leader=LeaderSource(
         url=f"{_API}/self",
         path="Stats.consul.leader_addr",
@@ -272,7 +271,7 @@ CONSUL = Product(
     syntax=_syntax,
     launcher=_LAUNCHER,
     logs=_LOGS,
-    api=CONSUL_API,
+    api_name="consul:CONSUL_API",
     hints=ProductHints(
         port="port 8301",
         members="`consul members`",

@@ -24,7 +24,6 @@ from swimnomad.products.product import (
     ProductHints,
     Profile,
 )
-from swimnomad.products.state.dskit import LOKI_API, MIMIR_API, TEMPO_API
 from swimnomad.products.syntax import bare
 from swimnomad.protocol.swim.config import DATAGRAM_BYTES_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES, TcpSettings
@@ -126,7 +125,7 @@ DSKIT = Product(
     syntax=_syntax,
     layout=_LAYOUT,
     logs=_LOGS,
-    api=LOKI_API,
+    api_name="dskit:LOKI_API",
     joining=Joining(
         addresses_at=("join_members", "-memberlist.join"),
         port_at=("memberlist.bind_port", "-memberlist.bind-port"),
@@ -197,7 +196,7 @@ MIMIR = msgspec.structs.replace(
         ),
         flush_path="/ingester/flush",
     ),
-    api=MIMIR_API,
+    api_name="dskit:MIMIR_API",
 )
 
 TEMPO = msgspec.structs.replace(
@@ -229,5 +228,5 @@ TEMPO = msgspec.structs.replace(
         directory_at=(("storage.trace.wal.path", "-storage.trace.wal.path"),),
         flush_on_stop_at=("ingester.flush_all_on_shutdown",),
     ),
-    api=TEMPO_API,
+    api_name="dskit:TEMPO_API",
 )

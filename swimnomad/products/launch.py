@@ -8,12 +8,16 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.products.state.views import Member
+from swimnomad.products.state import load_definition
 from swimnomad.protocol.cluster_events import QueueName
+
+if TYPE_CHECKING:
+    from swimnomad.products.state.views import Member
 
 SERF_QUEUE_STATS: Mapping[QueueName, str] = {"intents": "intent_queue", "events": "event_queue"}
 """The key of each queue's depth in Serf's statistics."""
@@ -132,8 +136,8 @@ class Launcher(Value, frozen=True, kw_only=True, eq=False):
     pool: str
     """The kind of pool. Only products with the same kind accept each other as members."""
     members: MemberSource
-    parse_members: Callable[[bytes], Sequence[Member]] | None = None
-    """The product's own parser for that reply, in place of JSON paths."""
+    parser_name: str = ""
+    """The name of `parse_members` in the package `state`, such as `consul:parse_members`."""
     leader: LeaderSource | None = None
     queues: tuple[QueueSource, ...] = ()
     requests: Mapping[str, NodeRequest] = msgspec.field(default_factory=dict)
@@ -150,6 +154,11 @@ class Launcher(Value, frozen=True, kw_only=True, eq=False):
     """The JSON path of the version in the reply of `leader`. `BINARY version` prints it too."""
     key_values: str = ""
     """The URL of Consul's key-value API, which `write` then uses in place of ACL tokens."""
+
+    @property
+    def parse_members(self) -> Callable[[bytes], Sequence[Member]] | None:
+        """The product's own parser for the reply of `members`, in place of JSON paths."""
+        return load_definition(self.parser_name) if self.parser_name else None
 
 
 Placeholders = Mapping[str, str | Sequence[str]]

@@ -36,7 +36,6 @@ from swimnomad.products.product import (
     Shutdown,
     VersionHints,
 )
-from swimnomad.products.state.nomad import NOMAD_API, parse_members
 from swimnomad.products.syntax import hcl_blocks
 
 NOMAD_BLOCKS = {
@@ -95,7 +94,7 @@ NOMAD_LAUNCHER = Launcher(
     port=4648,
     pool="nomad",
     members=MemberSource(url=f"{_API}/members"),
-    parse_members=parse_members,
+    parser_name="nomad:parse_members",
     leader=LeaderSource(
         url=f"{_API}/self",
         path="stats.nomad.leader_addr",
@@ -206,7 +205,7 @@ NOMAD = Product(
     serf=True,
     launcher=NOMAD_LAUNCHER,
     logs=_LOGS,
-    api=NOMAD_API,
+    api_name="nomad:NOMAD_API",
     hints=ProductHints(
         port="port 4648",
         members="`nomad server members`",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Mapping
 from types import MappingProxyType
-from typing import Literal, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import msgspec
 
@@ -16,7 +16,7 @@ from swimnomad.products.agent_settings import AgentDefaults
 from swimnomad.products.joining import Joining, Places
 from swimnomad.products.launch import Launcher
 from swimnomad.products.log_format import LogFormat
-from swimnomad.products.state.api import StateApi
+from swimnomad.products.state import load_definition
 from swimnomad.protocol.gossip_settings import (
     LIFEGUARD,
     LIFEGUARD_PARTS,
@@ -28,6 +28,9 @@ from swimnomad.protocol.gossip_settings import (
 )
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
+
+if TYPE_CHECKING:
+    from swimnomad.products.state.api import StateApi
 
 Profile = Literal["lan", "wan", "local", "nomad", "paper"]
 
@@ -297,8 +300,13 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     version_hints: tuple[VersionHints, ...] = ()
     launcher: Launcher | None = None
     """How to run the product on the `hosts` backend; None if that is not supported."""
-    api: StateApi | None = None
-    """How to read the state of its cluster over HTTP; None if that is not supported."""
+    api_name: str = ""
+    """The name of its `api` in the package `state`, such as `consul:CONSUL_API`."""
+
+    @property
+    def api(self) -> StateApi | None:
+        """How to read the state of its cluster over HTTP; None if that is not supported."""
+        return load_definition(self.api_name) if self.api_name else None
 
     @property
     def profile(self) -> Profile:

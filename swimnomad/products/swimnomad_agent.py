@@ -18,7 +18,6 @@ from swimnomad.products.nomad import (
     nomad_syntax,
 )
 from swimnomad.products.product import ConfigLayout, Product, Profile
-from swimnomad.products.state.nomad import OWN_API
 from swimnomad.products.syntax import hcl_block
 from swimnomad.protocol.gossip_settings import SERF_TYPES, SWIM_TYPES
 
@@ -86,7 +85,7 @@ SWIMNOMAD = Product(
     compat="safe",
     syntax=_syntax,
     launcher=_LAUNCHER,
-    api=OWN_API,
+    api_name="nomad:OWN_API",
     hints=NOMAD.hints._replace(
         members="`swimnomad members`",
         keys="`server.encrypt` and the output of `swimnomad keyring list`",

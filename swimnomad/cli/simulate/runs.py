@@ -97,7 +97,6 @@ class Runs:
     def run_one(self, seed: int) -> int:
         """Run one scenario with one seed and return the exit status."""
         from swimnomad.cli.common.output import console
-        from swimnomad.cli.common.progress import run_progress
         from swimnomad.scenario.forecast import advice_before_run, is_quick_on_sim
         from swimnomad.scenario.results.terminal import print_report
 
@@ -116,6 +115,7 @@ class Runs:
         elif is_quick or is_streamed:
             result = self._run(file, scenario, seed, directory)
         else:
+            from swimnomad.cli.common.progress import run_progress
             from swimnomad.cli.simulate.model_progress import model_progress
 
             is_model = self.backend == "model"

@@ -55,7 +55,7 @@ class ClusterBase(ABC, Generic[A]):
         """Start an agent that is not running, and join it to the others."""
 
     def _roles(self) -> dict[str, RaftRoles]:
-        if (leader := self.leader) is None:
+        if not (leader := self.leader):
             return {}
         return {"global": RaftRoles(leader, [name for name in self._servers if name != leader])}
 
@@ -77,8 +77,8 @@ class ClusterBase(ABC, Generic[A]):
         """Do some work with an agent's facade."""
 
     @abstractmethod
-    async def _gather(self) -> None:
-        """Join the servers to each other, and wait for membership to converge."""
+    async def _reconnect(self) -> None:
+        """Join the servers to each other, without waiting for membership to converge."""
 
     def __getitem__(self, name: str) -> A:
         """Return the running agent with this name, which may also be `node-3` or `leader`.
@@ -106,14 +106,14 @@ class ClusterBase(ABC, Generic[A]):
         return {one.name.rpartition(".")[0]: one.status.text for one in members}
 
     @property
-    def leader(self) -> str | None:
-        """The name of the leader that all running servers agree on, or None."""
+    def leader(self) -> str:
+        """The name of the leader that all running servers agree on. Empty if there is none."""
         rafts = {name: agent.raft for name, agent in self._agents.items()}
         leaders = {raft.consensus.leader for raft in rafts.values() if raft is not None}
         if len(leaders) != 1 or None in leaders:
-            return None
+            return ""
         leading = (name for name, raft in rafts.items() if raft and raft.consensus.leads)
-        return next(leading, None)
+        return next(leading, "")
 
     def token(self, policy: str | None = None) -> str:
         """Return the token secret for a policy in `acl`, or the management token by default.
@@ -172,18 +172,15 @@ class ClusterBase(ABC, Generic[A]):
         self._is_partitioned = True
 
     async def heal(self) -> None:
-        """Remove the partition, rejoin the agents and wait for membership to converge.
+        """End the partition. To wait for the recovery, call `wait_converged`.
 
-        Left alone, agents try to reconnect only every 30 s. To observe that, call
-        `facade.faults.clear_faults()` on each agent instead.
-
-        Raises:
-            OperationError: If membership did not converge in time.
+        The servers reconnect at once. Left alone, they would try that only every 30 s. To observe
+        that delay, call `facade.faults.clear_faults()` on each agent instead.
         """
         for agent in map(self.__getitem__, self._servers):
             agent.facade.faults.clear_faults(_PARTITION)
         self._is_partitioned = False
-        await self._gather()
+        await self._reconnect()
 
     async def wait_converged(self, timeout: float | None = None) -> None:
         """Wait until each running server lists all running servers, and no others, as alive."""

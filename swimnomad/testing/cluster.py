@@ -97,19 +97,24 @@ class InProcessCluster(ClusterBase[LiveAgent]):
             if config.server.enabled:
                 # Not `start_join`: on a busy machine its one attempt can exceed the scaled timeout.
                 await self._start(name, ())
-        await self._gather()
-
-    async def _gather(self) -> None:
-        """Retry joining each server to the first one until membership converges."""
         with trio.move_on_after(READY_TIME):
             while not self._is_converged():
-                first = self._gossip_addresses()[:1]
                 # Joining forces a push/pull. Gossip alone is retransmitted only a few times and
                 # can miss a node, which would then wait for the periodic push/pull.
-                for name in self._servers[1:]:
-                    await self[name].facade.join(first)
+                await self._join_first_server()
             return
         raise OperationError("cluster membership did not converge", may_have_happened=True)
+
+    async def _reconnect(self) -> None:
+        # In the first round, each server learns that it was marked failed, and refutes that. The
+        # second round delivers the refutations, which gossip may not send to failed members.
+        await self._join_first_server()
+        await self._join_first_server()
+
+    async def _join_first_server(self) -> None:
+        first = self._gossip_addresses()[:1]
+        for name in self._servers[1:]:
+            await self[name].facade.join(first)
 
     def _gossip_addresses(self) -> list[str]:
         return [str(agent.endpoint.address) for agent in self._agents.values() if agent.endpoint]
@@ -309,7 +314,7 @@ async def local_cluster(
             cluster = InProcessCluster(configs, nursery)
             await cluster.start_all()
             if elects:
-                await cluster.wait_until(lambda: cluster.leader is not None)
+                await cluster.wait_until(lambda: bool(cluster.leader))
             if acl is not None:
                 await cluster._load_acl(acl)
             await cluster._start_clients()

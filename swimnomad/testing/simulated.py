@@ -108,13 +108,12 @@ class InProcessSimulation(ClusterBase[SimAgent]):
         await self.wait_until(lambda: task not in agent.tasks)
         return results[0].unwrap()
 
-    async def _gather(self) -> None:
-        """Join each server that misses another to the first, and wait for convergence."""
+    async def _reconnect(self) -> None:
+        """Join each server that misses the first server to it."""
         first, *others = self._servers
         for name in others:
             if self.statuses(name).get(first) != "alive":
                 await self._join(name, [first])
-        await self.wait_converged()
 
     async def _join(self, name: str, others: list[str]) -> None:
         await self._call(name, lambda facade: facade.join(others))

@@ -39,8 +39,8 @@ class RunningCluster:
         return self._do(lambda: self.in_loop.names)
 
     @property
-    def leader(self) -> str | None:
-        """The name of the leader that all running servers agree on, or None."""
+    def leader(self) -> str:
+        """The name of the leader that all running servers agree on. Empty if there is none."""
         return self._do(lambda: self.in_loop.leader)
 
     def http_address(self, name: str = "s1") -> Address:
@@ -76,7 +76,7 @@ class RunningCluster:
         self._do(lambda: self.in_loop.partition(side, against))
 
     def heal(self) -> None:
-        """Remove the partition, rejoin the agents and wait for membership to converge."""
+        """End the partition. To wait for the recovery, call `wait_converged`."""
         self._wait_for(self.in_loop.heal)
 
     def wait_converged(self, timeout: float | None = None) -> None:

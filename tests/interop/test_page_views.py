@@ -200,7 +200,7 @@ async def test_history_includes_events_before_page_load(tmp_path: Path) -> None:
             before = cluster.leader
             assert before is not None
             await cluster.kill(before)
-            await cluster.wait_until(lambda: cluster.leader is not None)
+            await cluster.wait_until(lambda: bool(cluster.leader))
             after = cluster.leader
             assert after is not None
             witness = next(name for name in cluster.names if name != after)

@@ -132,7 +132,7 @@ def test_job_streams_events_refuses_exec_and_is_rescheduled_after_failover():
         check_exec_closes_websocket_with_reason(http)
         nodes = {one["Name"]: one["ID"] for one in http.get("/nodes").json()}
         cluster.kill(cluster.leader)
-        cluster.wait_until(lambda: cluster.leader is not None)
+        cluster.wait_until(lambda: bool(cluster.leader))
         leader = f"{cluster.http_url(cluster.leader)}/v1"
         http.put(f"{leader}/node/{nodes['c2']}/drain?enable=true").raise_for_status()
 

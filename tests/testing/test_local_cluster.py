@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 import msgspec
 import pytest
 import trio
@@ -55,8 +57,20 @@ async def test_partition_separates_agents_until_healed() -> None:
             )
             assert cluster.statuses("s1")["s2"] == "alive"
             await cluster.heal()
+            await cluster.wait_converged()
             assert cluster.statuses("s1") == {"s1": "alive", "s2": "alive", "s3": "alive"}
-            await cluster.wait_until(lambda: cluster.leader is not None)
+            await cluster.wait_until(lambda: bool(cluster.leader))
+
+
+@pytest.mark.parametrize("on", ["live", "sim"])
+async def test_heal_does_not_wait_for_convergence(on: Literal["live", "sim"]) -> None:
+    """At this scale, convergence would need minutes to detect the crash."""
+    with trio.fail_after(LIMIT):
+        async with local_cluster(3, scale=60.0, elects=False, on=on) as cluster:
+            cluster.partition("s2")
+            await cluster.kill("s3")
+            await cluster.heal()
+            assert cluster.statuses("s1")["s3"] == "alive"
 
 
 async def test_cluster_starts_converged_with_overridden_configuration() -> None:

@@ -27,14 +27,14 @@ def test_three_servers_have_a_leader(nomad_cluster):
 @pytest.mark.nomad_cluster(2, elects=False)
 def test_two_have_none(nomad_cluster):
     assert nomad_cluster.names == ["s1", "s2"]
-    assert nomad_cluster.leader is None
+    assert nomad_cluster.leader == ""
 """
 
 
 def test_blocking_client_sees_leader_failover() -> None:
     with running_cluster(3, scale=0.2) as cluster:
         dead = cluster.leader
-        assert dead is not None
+        assert dead in cluster.names
         others = [name for name in cluster.names if name != dead]
         client = nomad.Nomad(address=cluster.http_url(others[0]))
         before = client.status.leader.get_leader()

@@ -173,7 +173,7 @@ def assert_same_reads(live, sim, *nodes, reads=READS):
             lines = [line for key, pair in pending.items() for line in differing_fields(key, *pair)]
             pytest.fail("\n".join(lines))
         for side in (live, sim):  # A server that returns can cause an election.
-            if side.cluster.leader not in (None, "s1"):
+            if side.cluster.leader not in ("", "s1"):
                 side.make_s1_lead()
 
 

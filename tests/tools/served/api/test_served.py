@@ -54,6 +54,7 @@ def test_partition_heal_leave_and_timeout(nomad_cluster):
     cluster.partition(["s1", "s2"])
     cluster.wait_until(lambda: cluster.statuses("s1")["s4"] == "failed")
     cluster.heal()
+    cluster.wait_converged()
     cluster.leave("s4")
     assert cluster.names == ["s1", "s2", "s3"]
     cluster.wait_until(lambda: cluster.statuses("s1")["s4"] == "left")

@@ -29,8 +29,9 @@ from swimnomad.scenario.files.written_fields import (
 from swimnomad.scenario.spec.cluster import JOINS_SKIPPED, Adaptation, Targets
 from swimnomad.scenario.spec.target_fields import target_fields
 from swimnomad.scenario.spec.units import write_duration
-from swimnomad.scenario.steps.base.check import Expectation
+from swimnomad.scenario.steps.base.check import Condition, Expectation
 from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.loops import RollingStep
 from swimnomad.scenario.steps.rollout import RolloutStep
 
@@ -137,9 +138,8 @@ class AdaptedFile:
         factors = {"gossip": self._gossip_factor(), "raft": self._raft_factor()}
         used: dict[str, None] = {}
         for field in self._fields:
-            owner, seconds = field.owner, field.value
-            is_election = isinstance(owner, Expectation) and isinstance(owner.args, LeaderCheck)
-            if field.name in _LIMITS and is_election:
+            seconds = field.value
+            if field.name in _LIMITS and _awaits_leader(field.owner):
                 subject, factor = "election limits", factors["raft"]
             elif field.name in _LIMITS:
                 subject, factor = "time limits", factors["gossip"]
@@ -223,6 +223,15 @@ class AdaptedFile:
     def _refusal(self, need: str) -> UsageError:
         reason = f", because {self._rules.because}" if self._rules.because else ""
         return UsageError(f"this scenario needs {need}{reason}")
+
+
+def _awaits_leader(owner: object) -> bool:
+    """Return whether the time limit of an expectation, a step or a loop is for an election."""
+    if isinstance(owner, TimedStep):
+        owner = owner.after
+    elif isinstance(owner, StepKind):
+        owner = owner.inner_wait
+    return isinstance(owner, Expectation | Condition) and isinstance(owner.args, LeaderCheck)
 
 
 def _without_cluster(root: yaml.MappingNode) -> yaml.MappingNode:

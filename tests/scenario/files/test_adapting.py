@@ -36,6 +36,21 @@ def test_value_shared_by_a_limit_and_a_wait_is_extended_only_as_the_limit(adapte
     assert (scenario.steps[0].at, scenario.expect[0].within) == (10, 90)
 
 
+@pytest.mark.parametrize(("change", "election"), [({"product": "consul"}, 75), ({"nodes": 30}, 10)])
+def test_timeout_of_a_wait_for_a_leader_follows_raft(adapted, change, election):
+    steps = (
+        "{after: leader, timeout: 10s, kill: node-2}",
+        "{after: converged, timeout: 10s, restart: node-2}",
+        "rolling: {steps: [restart: each], wait: leader, timeout: 10s}",
+    )
+    text = f"cluster: {{nodes: 5, raft: true}}, steps: [{', '.join(steps)}]"
+    checks = "[{leader: , within: 10s}, {converged: , within: 10s}]"
+    scenario = adapted(f"{text}, expect: {checks}", **change)
+    kill, restart, rolling = scenario.steps
+    assert kill.timeout == rolling.args.timeout == scenario.expect[0].within == election
+    assert restart.timeout == scenario.expect[1].within != election
+
+
 def test_text_that_looks_like_a_limit_or_a_node_is_kept(adapted):
     step = "{tags: {target: node-6, set: {timeout: 5s, peer: node-6}}, id: node-6}"
     check = "{converged: , within: 10s, of: node-6}"

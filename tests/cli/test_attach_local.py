@@ -88,6 +88,24 @@ def test_scenarios_act_on_the_running_agents_and_undo_their_faults(cluster_at, t
         assert after["faults"] == []
 
 
+@pytest.mark.parametrize(("on", "base"), [("live", "127.62.41.1"), ("sim", "127.62.42.1")])
+def test_status_with_datacenter_shows_only_that_region(cluster_at, tmp_path, on, base):
+    path = tmp_path / "regions.yaml"
+    path.write_text("cluster: {regions: {eu: 2, us: 1}, raft: true}\n")
+    with cluster_at(base, path, "--on", on):
+        wait_for("both leaders", lambda: len(cluster_status()["leaders"]) == 2)
+        assert cluster_status()["datacenters"] == {"eu": ["eu-1", "eu-2"], "us": ["us-1"]}
+
+        status_of = ("cluster", "status", "--attach", "local", "--datacenter")
+        selected = json.loads(run(*status_of, "us", "--json"))
+        assert [node["name"] for node in selected["nodes"]] == selected["leaders"] == ["us-1"]
+        text = run(*status_of, "us")
+        assert "Leader: us-1" in text
+        assert "eu-1" not in text
+        refusal = run(*status_of, "asia", status=2)
+        assert "no member is running in 'asia'; running: eu, us" in refusal
+
+
 def test_step_waits_for_the_election_of_its_leader(cluster_at, tmp_path):
     steps = "steps: [{after: leader, kill: leader}, {kill: leader}]\n"
     (tmp_path / "twice.yaml").write_text(f"cluster: {{nodes: 5, raft: true}}\n{steps}")

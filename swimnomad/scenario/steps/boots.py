@@ -172,17 +172,27 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     """Restarts dead nodes. A running or paused node is killed first.
 
     Globs and random picks select only dead nodes, unless some target then has no match.
-    `data` is `same` or `empty`, and `address` is `same` or `new`. With `join: false` a node gets no
-    join address, but may still find the members in its data. `label` moves it to another cluster
-    (`''` for no label), and `program` switches to another program or version.
 
-    On `sim`, `address-of: node-2` takes the address of that stopped node, which gets this one's, or
-    an unused one with `address: new`. `data: empty-log` keeps a server's node ID, and with
-    `data: older` its Raft log is as it was at its previous start.
+    `data` is what the node has on its disk: `same` (default) or `empty`. On `sim`, a server has two
+    more choices. With `data: empty-log`, it keeps its node ID. With `data: older`, its Raft log is
+    as it was at its previous start.
 
-    `overrides` changes settings, which then stay changed; `encrypt` is short for that setting.
-    Consul and Nomad keep using a stored keyring, whatever their new key is. Any other node whose
-    key changes loses its keyring. On `live` and `compose`, settings are fixed.
+    `address` is `same` (default) or `new`.
+
+    `address-of` names a stopped node whose address this node takes, on `sim` only. The stopped node
+    gets this node's address in exchange, or an unused one with `address: new`.
+
+    `join: false` gives the node no join address. It may still find the members in its data.
+
+    `label` moves the node to another cluster. Write `''` for no label.
+
+    `program` switches the node to another program or version.
+
+    `overrides` changes the node's settings, which then stay changed. On `live` and `compose`,
+    settings are fixed.
+
+    `encrypt` is short for the setting of that name in `overrides`. Consul and Nomad keep using a
+    stored keyring, whatever their new key is. Any other node whose key changes loses its keyring.
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True

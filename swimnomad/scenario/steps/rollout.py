@@ -23,16 +23,28 @@ Readiness = Literal["running", "leader", "voter"]
 class RolloutStep(StepKind, frozen=True, tag="rollout"):
     """Restarts the nodes of `target` (default: all) in order, as an orchestrator does.
 
-    It takes `batch` nodes at a time. Each stops (`how`: `kill` or `leave`, which may take up to
-    `grace`), and starts again after `downtime`. Its `address` and its `name` are `same` or `new`,
-    and its `data` is `same` or `empty`. A node with a new name has a new address and no data; with
-    `surge: true`, it starts before the old one stops.
+    With Raft, clients write through every server meanwhile. `--like` sets all arguments.
 
-    A node is `ready` when it is `running`, knows a `leader`, or is also a `voter`, but not before
-    `ready-after`. The next batch follows once this one has been ready for `pause`; with `poll`,
-    that is noticed only at this interval. The step fails if a batch is not ready within `timeout`,
-    and waits that long for the cluster to recover at the end. With Raft, clients write through
-    every server meanwhile. `--like` sets all arguments.
+    `batch` is the number of nodes that restart together (default: 1).
+
+    `how` is the way in which a node stops: `kill` (default) or `leave`. A leave may take up to
+    `grace` (default: 30 s).
+
+    `downtime` is the time until a stopped node starts again (default: 2 s).
+
+    `address` and `name` are `same` (default) or `new`, and `data` is `same` (default) or `empty`. A
+    node with a new name always has a new address and no data.
+
+    `surge: true` starts a node with a new name before the old node stops.
+
+    `ready` says when a node is ready: as soon as it is `running` (default), when it knows a
+    `leader`, or when it is also a `voter`. No node is ready before `ready-after` has passed.
+
+    `pause` is the time for which a batch must stay ready before the next one follows (default: 0).
+    With `poll`, the orchestrator notices the end of that time only at this interval.
+
+    `timeout` is the time within which each batch must be ready, or else the step fails (default:
+    5 min). At the end, the step waits at most that long for the cluster to recover.
     """
 
     NEEDS: ClassVar = Inspection

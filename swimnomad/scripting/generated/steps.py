@@ -46,18 +46,29 @@ class StepMethods(Generic[T]):
     ) -> T:
         """Restarts dead nodes. A running or paused node is killed first.
 
-        Globs and random picks select only dead nodes, unless some target then has no match. `data`
-        is `same` or `empty`, and `address` is `same` or `new`. With `join=False` a node gets no
-        join address, but may still find the members in its data. `label` moves it to another
-        cluster (`''` for no label), and `program` switches to another program or version.
+        Globs and random picks select only dead nodes, unless some target then has no match.
 
-        On `sim`, `address_of="node-2"` takes the address of that stopped node, which gets this
-        one's, or an unused one with `address="new"`. `data="empty-log"` keeps a server's node ID,
-        and with `data="older"` its Raft log is as it was at its previous start.
+        `data` is what the node has on its disk: `same` (default) or `empty`. On `sim`, a server has
+        two more choices. With `data="empty-log"`, it keeps its node ID. With `data="older"`, its
+        Raft log is as it was at its previous start.
 
-        `overrides` changes settings, which then stay changed; `encrypt` is short for that setting.
-        Consul and Nomad keep using a stored keyring, whatever their new key is. Any other node
-        whose key changes loses its keyring. On `live` and `compose`, settings are fixed.
+        `address` is `same` (default) or `new`.
+
+        `address_of` names a stopped node whose address this node takes, on `sim` only. The stopped
+        node gets this node's address in exchange, or an unused one with `address="new"`.
+
+        `join=False` gives the node no join address. It may still find the members in its data.
+
+        `label` moves the node to another cluster. Write `''` for no label.
+
+        `program` switches the node to another program or version.
+
+        `overrides` changes the node's settings, which then stay changed. On `live` and `compose`,
+        settings are fixed.
+
+        `encrypt` is short for the setting of that name in `overrides`. Consul and Nomad keep using
+        a stored keyring, whatever their new key is. Any other node whose key changes loses its
+        keyring.
         """
         return self._step(StepSpec("restart", {
             "target": target, "data": data, "address": address, "join": join, "label": label,
@@ -433,16 +444,28 @@ class StepMethods(Generic[T]):
     ) -> T:
         """Restarts the nodes of `target` (default: all) in order, as an orchestrator does.
 
-        It takes `batch` nodes at a time. Each stops (`how`: `kill` or `leave`, which may take up to
-        `grace`), and starts again after `downtime`. Its `address` and its `name` are `same` or
-        `new`, and its `data` is `same` or `empty`. A node with a new name has a new address and no
-        data; with `surge=True`, it starts before the old one stops.
+        With Raft, clients write through every server meanwhile. `--like` sets all arguments.
 
-        A node is `ready` when it is `running`, knows a `leader`, or is also a `voter`, but not
-        before `ready_after`. The next batch follows once this one has been ready for `pause`; with
-        `poll`, that is noticed only at this interval. The step fails if a batch is not ready within
-        `rollout_timeout`, and waits that long for the cluster to recover at the end. With Raft,
-        clients write through every server meanwhile. `--like` sets all arguments.
+        `batch` is the number of nodes that restart together (default: 1).
+
+        `how` is the way in which a node stops: `kill` (default) or `leave`. A leave may take up to
+        `grace` (default: 30 s).
+
+        `downtime` is the time until a stopped node starts again (default: 2 s).
+
+        `address` and `name` are `same` (default) or `new`, and `data` is `same` (default) or
+        `empty`. A node with a new name always has a new address and no data.
+
+        `surge=True` starts a node with a new name before the old node stops.
+
+        `ready` says when a node is ready: as soon as it is `running` (default), when it knows a
+        `leader`, or when it is also a `voter`. No node is ready before `ready_after` has passed.
+
+        `pause` is the time for which a batch must stay ready before the next one follows (default:
+        0). With `poll`, the orchestrator notices the end of that time only at this interval.
+
+        `rollout_timeout` is the time within which each batch must be ready, or else the step fails
+        (default: 5 min). At the end, the step waits at most that long for the cluster to recover.
         """
         return self._step(StepSpec("rollout", {
             "target": target, "batch": batch, "how": how, "grace": timed(grace),

@@ -42,6 +42,13 @@ def test_every_step_and_check_argument_is_documented(word: str) -> None:
         assert key in usual or f"`{key}" in (kind.__doc__ or "")
 
 
+@pytest.mark.parametrize("word", WORDS)
+def test_page_has_every_paragraph_of_a_step_or_check(word: str) -> None:
+    page = " ".join(TEXT.split())
+    for paragraph in WORDS[word].__doc__.split("\n\n"):
+        assert " ".join(paragraph.split()) in page
+
+
 def test_every_key_is_documented() -> None:
     keys = [
         *TOP_KEYS,

@@ -20,6 +20,7 @@ from swimnomad.base.names import Address, Stream, Value
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.idle import ROUTINE_TIMERS
+from swimnomad.protocol.serf.timers import ReconnectTick
 from swimnomad.protocol.swim.effects import (
     CloseStream,
     Core,
@@ -39,6 +40,7 @@ from swimnomad.protocol.swim.inputs import (
     Timer,
     TimerSkipped,
 )
+from swimnomad.protocol.swim.timers import PushPullTick
 from swimnomad.sim.clock import Clock
 from swimnomad.sim.cores import find_gossip_node
 from swimnomad.sim.network import Network
@@ -61,6 +63,10 @@ BACKLOG_MAX = 128
 """Size of the accept backlog of a paused process."""
 _ASIDE_STREAMS = 1 << 40
 """A stream number that no core reaches."""
+_DIAL_TIMERS = (PushPullTick, ReconnectTick)
+"""The timers that fire after the queued input on resume. memberlist reads the state for a push/pull
+only once it is connected (v0.7.0, net.go, sendAndReceiveState), and has handled that input by then.
+The state from before the pause could revive a member that has left since."""
 
 Observer = Callable[[float, str, Event], None]
 """Event callback, given the time, node name and event. Must not call back into the world."""
@@ -318,14 +324,18 @@ class Host:
             read()
         if self._late is not None:
             self._late.resume()
-        for setting, changes in overdue:
-            if self._is_set(setting) and changes == self._timers.changes:
-                self._fire(setting)
+        self._fire_overdue([one for one in overdue if not isinstance(one[0].timer, _DIAL_TIMERS)])
         for incoming in inbox:
             self._read_in_time(incoming)
+        self._fire_overdue([one for one in overdue if isinstance(one[0].timer, _DIAL_TIMERS)])
         for companion in self.companions:
             companion.resume()
         self._let_ticks_rest(True)
+
+    def _fire_overdue(self, overdue: list[tuple[SetTimer[Timer], int]]) -> None:
+        for setting, changes in overdue:
+            if self._is_set(setting) and changes == self._timers.changes:
+                self._fire(setting)
 
     def starve(self, delay: Latency) -> None:
         """Delay the handling of each datagram, stream event and timer by a random time.

@@ -175,11 +175,7 @@ class StreamNetwork:
         listener = self._listener(end)
         network = self.network
         to = end.remote if listener is None else listener.address
-        # The SYN-ACK has to get back, too.
-        is_blocked = network.blocks_stream(end.host, listener, to) or (
-            listener is not None and network.blocks_stream(listener, end.host, end.host.address)
-        )
-        if is_blocked:
+        if self._blocks_handshake(end, listener):
             if attempt == 1 and network.log is not None:
                 # Without data, the attempt itself is logged.
                 for _, data in list(end.queue)[1:] or end.queue:
@@ -188,6 +184,14 @@ class StreamNetwork:
             return
         delay = network.stream_delay(end.host, listener, to, timeout=SYN_TIMEOUT)
         self._schedule.at(self._schedule.now + delay, self._syn_arrived, end, attempt)
+
+    def _blocks_handshake(self, end: StreamEnd, listener: StreamHost | None) -> bool:
+        """Return whether a fault drops the SYN, or the SYN-ACK on its way back."""
+        network, caller = self.network, end.host
+        if listener is None:
+            return network.blocks_stream(caller, None, end.remote)
+        is_syn_blocked = network.blocks_stream(caller, listener, listener.address)
+        return is_syn_blocked or network.blocks_stream(listener, caller, caller.address)
 
     def _send_syn_again(self, end: StreamEnd, attempt: int) -> None:
         wait = SYN_TIMEOUT * 2.0 ** (attempt - 1)
@@ -199,8 +203,11 @@ class StreamNetwork:
 
     def _syn_arrived(self, end: StreamEnd, attempt: int) -> None:
         listener = self._listener(end)
-        if listener is not None and listener.is_listening() and not listener.can_accept():
-            self._send_syn_again(end, attempt)  # a full backlog silently drops the SYN
+        # A full backlog silently drops the SYN. So does a fault that has started since it was sent,
+        # such as a partition that is extended to a node just after its boot.
+        is_full = listener is not None and listener.is_listening() and not listener.can_accept()
+        if is_full or self._blocks_handshake(end, listener):
+            self._send_syn_again(end, attempt)
             return
         back = end.host.address
         delay = self.network.stream_delay(listener or end.host, end.host, back, timeout=SYN_TIMEOUT)

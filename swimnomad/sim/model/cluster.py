@@ -86,6 +86,7 @@ class ModelCluster:
         self.peers: Records = tables.allocate("peers", capacity)
         self.members: Records = tables.allocate("members", capacity)
         tables.allocate("settled", capacity)
+        tables.allocate("parked", 2 * capacity)
         self.lists = ModelLists(tables)
         self.listeners: list[Callable[[Records], None]] = []
         compiled = compiled_loops()
@@ -168,8 +169,14 @@ class ModelCluster:
         have_left: Mask = self.members["leave_phase"][members] == layout.HAS_LEFT
         return have_left
 
-    def send_event(self, member: int, number: int, size: int) -> None:
-        """Broadcast the user event with this number, which takes `size` bytes of a packet."""
+    def send_event(
+        self, member: int, number: int, size: int, savings: tuple[float, float] = (0, 0)
+    ) -> None:
+        """Broadcast the user event with this number, which takes `size` bytes of a packet.
+
+        `savings` are the bytes that compression saves if it is alone, and if it follows others.
+        """
+        self.state.event_savings[:] = savings
         self._command(layout.SEND_EVENT, [member], size, number)
 
     def _command(self, kind: int, members: Iterable[int], value: int = 0, target: int = 0) -> None:
@@ -187,7 +194,7 @@ class ModelCluster:
         state.random = int(rng.integers(1, MULTIPLIER * WORD - 1))
         state.samples[:] = rng.integers(WORD, size=layout.SAMPLES_AHEAD).tolist()
         state.unused_event = state.latest.event = layout.NO_EVENT
-        state.flights_due = layout.NEVER
+        state.flights_due, state.cut_ended = layout.NEVER, -layout.NEVER
         self.peers["slot"] = layout.NO_SLOT
         tables.allocate("alarms", self.capacity)["time"] = layout.NEVER
         for kind, ticker in enumerate(state.tickers):

@@ -74,7 +74,7 @@ class ModelFault:
     is_cut: bool = False
     """Whether it excuses failure events, as a partition does. A stall or loss does not."""
     is_held: bool = False
-    """Whether datagrams are held until the fault ends; TCP is blocked meanwhile."""
+    """Whether UDP packets are held until the fault is removed. TCP is blocked meanwhile."""
 
 
 class ModelNetwork:
@@ -120,6 +120,10 @@ class ModelNetwork:
 
     def remove(self, faults: Sequence[ModelFault]) -> None:
         """End some faults."""
+        state = self._pool.state
+        state.must_release |= any(fault.is_held for fault in faults)
+        if any(fault.is_cut for fault in faults):
+            state.cut_ended = state.now
         self._faults = [one for one in self._faults if one not in faults]
         self.update()
 

@@ -118,12 +118,10 @@ class Tables:
         self._reserve_flights(longest_packet)
         per_event = 2 * settings.capacity + 8 * state.slots + 16
         self._extend("log", LOG_ROWS + per_event, state.log_length)
-        state.parked_mark = max(state.parked_mark, 2 * state.parked_length + 1)
-        self._extend("parked", state.parked_mark + 1, state.parked_length)
         if state.events_end >= state.events_mark:
             state.events_mark = max(2 * state.events_end, EVENTS_MIN)
         news = (packets + FLIGHTS) * (longest_packet + 4)
-        events = state.events_mark + per_event + state.parked_mark + news
+        events = state.events_mark + per_event + news
         self._extend("events", events, state.events_end)
         for heap, length in enumerate(state.heap_lengths):
             self._extend("heaps", events, length, heap)

@@ -47,3 +47,18 @@ def test_tracing_does_not_depend_on_where_the_batches_end() -> None:
     plain, watched = run_on("model", text, 1), run_watched(text, 1)
     assert plain.false_positives >= 4
     assert replace(watched, wall_seconds=0) == replace(plain, wall_seconds=0)
+
+
+@pytest.mark.slow
+def test_suspicion_that_starts_after_a_partition_is_traced_to_the_next_fault() -> None:
+    text = """\
+cluster: {zones: {east: 8, west: 8}, start: converged, product: weaviate}
+steps:
+  - {after: 100ms, partition: {side: west, one-way: true, for: 2s}}
+  - {after: 1s, block: {target: west, direction: in}}
+duration: 120s
+"""
+    exact, modelled = (
+        fmean(run_on(on, text, seed).flaps for seed in range(1, 5)) for on in ("sim", "model")
+    )
+    assert modelled == pytest.approx(exact, rel=0.15)

@@ -142,7 +142,7 @@ def test_packet_arrival_time_depends_on_regions_and_stalls() -> None:
     assert arrivals(network.packet_arrival) == pytest.approx([0.001, 0.1])
     far = np.array([False, False, True])
     cluster.network.add(ModelFault(far, ~far, until=2.0, is_held=True))
-    assert arrivals(network.packet_arrival) == pytest.approx([0.001, 2.1])
+    assert arrivals(network.packet_arrival) == pytest.approx([0.001, layout.HELD])
     # The third SYN gets through, then the rest of the handshake and the request follow.
     assert arrivals(network.request_arrival) == pytest.approx([0.003, 3.3])
 

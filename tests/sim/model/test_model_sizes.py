@@ -87,3 +87,13 @@ def test_replacements_in_a_pool_above_the_sample_size_send_as_many_bytes_as_on_s
     steps = "{repeat: {times: 3, every: 5s, steps: [{replace: {target: random 8, how: leave}}]}}"
     exact, modelled = bytes_on_both(cluster, steps, "40s")
     assert modelled == pytest.approx(exact, rel=0.07)
+
+
+@pytest.mark.parametrize("payload", ["x" * 300, "v1.2.3"], ids=["long", "short"])
+@pytest.mark.parametrize("every", ["2s", "20ms"], ids=["alone", "together"])
+def test_user_events_are_compressed_as_on_sim(payload, every) -> None:
+    event = f"{{event: {{name: deploy, target: node-1, payload: {payload}}}}}"
+    steps = f"{{repeat: {{times: 8, every: {every}, steps: [{event}]}}}}"
+    cluster = "nodes: 6, profile: wan, overrides: {push_pull_interval: 0s}"
+    exact, modelled = bytes_on_both(cluster, steps, "16s")
+    assert modelled == pytest.approx(exact, rel=0.1)

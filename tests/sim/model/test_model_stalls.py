@@ -1,4 +1,4 @@
-"""TCP connections that are dialled during a stall, on the model and on `sim`."""
+"""Packets and TCP connections that a stall holds up, on the model and on `sim`."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import pytest
 
 from tests.sim.model.differences import run_on
 
+BOTH = pytest.mark.parametrize("on", ["sim", "model"])
 STALL = """\
 cluster: {nodes: 6, profile: lan, start: converged}
 steps: [{at: 1s, stall: {target: node-2, packets: lost, for: 2s}}]
@@ -14,7 +15,36 @@ duration: 20s
 """
 
 
-@pytest.mark.parametrize("on", ["sim", "model"])
+@BOTH
 def test_tcp_ping_gets_through_once_a_stall_has_ended(on) -> None:
     # One probe fails. The next has a longer deadline, within which its SYN is repeated.
     assert all(run_on(on, STALL, seed).passed for seed in range(1, 7))
+
+
+def time_to_spread(on, *steps):
+    """Return when half of the nodes have an event that is sent during a stall."""
+    lines = [
+        "cluster: {nodes: 4, start: converged, overrides: {push_pull_interval: 0s}}",
+        "steps:",
+        "  - {at: 0s, stall: {packets: late, for: 8s}, id: first}",
+        "  - {at: 0s, event: {name: deploy, target: node-1}}",
+        *(f"  - {step}" for step in steps),
+        "duration: 9s",
+    ]
+    return run_on(on, "\n".join(lines), 1).event_spread.half_s
+
+
+@BOTH
+def test_held_packets_arrive_when_the_stall_ends(on) -> None:
+    assert 8 < time_to_spread(on) < 8.5
+
+
+@BOTH
+def test_heal_releases_held_packets(on) -> None:
+    assert 2 < time_to_spread(on, "{at: 2s, heal: {step: first}}") < 2.5
+
+
+@BOTH
+def test_packets_stay_held_until_the_last_stall_has_ended(on) -> None:
+    steps = "{at: 1s, stall: {packets: late, for: 2s}}", "{at: 2s, heal: {step: first}}"
+    assert 3 < time_to_spread(on, *steps) < 3.5

@@ -8,11 +8,6 @@ import numpy as np
 
 from swimnomad.base.names import OPERATION_TIMEOUT
 from swimnomad.errors import OperationError
-from swimnomad.protocol.serf.user_events import why_too_large
-from swimnomad.protocol.swim.datagrams import USER_PREFIX
-from swimnomad.protocol.wire.compound import PART_OVERHEAD_BYTES
-from swimnomad.protocol.wire.serf_bodies import UserEvent
-from swimnomad.protocol.wire.serf_messages import encode_serf
 from swimnomad.scenario.backends.model.building import build_cluster
 from swimnomad.scenario.backends.model.leaves import LeaveWaits
 from swimnomad.scenario.backends.model.links import ModelLinks
@@ -20,6 +15,7 @@ from swimnomad.scenario.backends.model.network import ModelPlaces
 from swimnomad.scenario.backends.model.nodes import NodeArrays
 from swimnomad.scenario.backends.model.observer import ModelObserver
 from swimnomad.scenario.backends.model.samples import PoolSampler
+from swimnomad.scenario.backends.model.user_events import ModelUserEvents
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
 from swimnomad.scenario.facts.nodes import NodeAdded
 from swimnomad.scenario.facts.stream import EventStream
@@ -52,14 +48,15 @@ class ModelBackend(Backend):
         )
         cluster.tables.check_memory = check_model_memory
         cluster.tables.reserve(storm.in_flux)
-        self._observer = ModelObserver(cluster, nodes, stream, has_serf=has_serf)
+        self._user_events = ModelUserEvents(cluster)
+        sent = self._user_events.sent
+        self._observer = ModelObserver(cluster, nodes, sent, stream, has_serf=has_serf)
         self._links = ModelLinks(cluster.network, nodes)
         self._leaves = LeaveWaits(cluster)
         self._actions = Agenda()
         if stream.is_watched:
             self._sampler = PoolSampler(cluster, nodes, has_serf=has_serf)
             self.do_at(0.0, self._sample)
-        self._event_numbers: dict[tuple[str, bytes, int], int] = {}
         self._node_seconds = 0.0
         """Total running time of all nodes, in seconds."""
         self.tasks = VirtualTasks(self)
@@ -182,18 +179,7 @@ class ModelBackend(Backend):
         self._observer.update()
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        """Broadcast a user event. Serf identifies it by its name, payload and Lamport time."""
-        member, known = self._nodes.number_of(name), self._observer.user_events
-        ltime = int(self.cluster.members["event_clock"][member])
-        message = encode_serf(UserEvent(ltime, event, payload, False))
-        if error := why_too_large(
-            event, payload, message, self.cluster.config.user_event_bytes_max
-        ):
-            raise OperationError(f"event at {name}: {error}", may_have_happened=False)
-        number = self._event_numbers.setdefault((event, payload, ltime), len(known))
-        if number == len(known):
-            known.append((event, payload))
-        self.cluster.send_event(member, number, len(USER_PREFIX + message) + PART_OVERHEAD_BYTES)
+        self._user_events.send(name, self._nodes.number_of(name), event, payload)
         self._observer.update()
 
     async def total_usage(self) -> Usage:

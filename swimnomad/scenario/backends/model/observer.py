@@ -6,7 +6,7 @@ depths have an event each, as on every other backend.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from operator import attrgetter
 
 import numpy as np
@@ -32,18 +32,24 @@ _NO_CHANGES = StatusChanges._make([np.zeros(0, np.int8)] * len(StatusChanges._fi
 class ModelObserver:
     """The observations of a model run.
 
-    Attributes:
+    Args:
         user_events: The name and the payload of each user event, by its number.
     """
 
     def __init__(
-        self, cluster: ModelCluster, nodes: NodeArrays, stream: EventStream, *, has_serf: bool
+        self,
+        cluster: ModelCluster,
+        nodes: NodeArrays,
+        user_events: Sequence[tuple[str, bytes]],
+        stream: EventStream,
+        *,
+        has_serf: bool,
     ) -> None:
         self._cluster, self._nodes, self._stream = cluster, nodes, stream
         tables = ArrayTables(cluster, nodes)
         self._failures = ModelFailures(cluster, nodes, tables, stream)
         self.queues = ModelQueues(cluster, nodes, stream, has_serf=has_serf)
-        self.user_events: list[tuple[str, bytes]] = []
+        self._user_events = user_events
         self._is_outdated = False
         """Whether a process has changed since the last batch."""
         stream.note(TablesProvided(0.0, tables))
@@ -126,7 +132,7 @@ class ModelObserver:
         numbers, names = np.ascontiguousarray(rows["subject"]), self._nodes.names
         order = numbers.argsort(kind="stable")
         for its in np.split(order, where(np.diff(numbers[order])) + 1):
-            name, payload = self.user_events[numbers[its[0]]]
+            name, payload = self._user_events[numbers[its[0]]]
             nodes = list(map(names.__getitem__, rows["observer"][its].tolist()))
             times, ltime = rows["time"][its].tolist(), int(rows["value"][its[0]])
             yield EventSpread(times[-1], name, ltime, payload, nodes, times)

@@ -22,7 +22,7 @@ from swimnomad.scenario.spec.target_fields import target_lists
 from swimnomad.scenario.spec.targets import is_random, of_step, raft_role, resolve
 from swimnomad.scenario.steps.base.active_faults import LastingFaults, StepIdentity
 from swimnomad.scenario.steps.base.agenda import Agenda
-from swimnomad.scenario.steps.base.backend import Backend, Growth, RaftAccess, ability
+from swimnomad.scenario.steps.base.backend import Backend, Growth, LinkRules, RaftAccess, ability
 
 Args = TypeVar("Args", bound=msgspec.Struct)
 ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
@@ -187,7 +187,7 @@ class StepContext:
         self.stream.emit(NodeAdded(self.backend.now, name, region, settings.is_server, replaces))
         seeds = self.seeds(name) if joins else []
         self.set_life(name, "running")
-        if not capabilities(self.backend.name).is_simulated:
+        if isinstance(self.backend, LinkRules) or not capabilities(self.backend.name).is_simulated:
             await self.lasting.install(starting=name)  # Otherwise its join could cross a partition.
         await ability(self.backend, Growth).start(name, settings, region, seeds, copy_of)
         await self.lasting.install()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swimnomad.sim.model.loops import lifecycle, probes, pushpull, serf
+from swimnomad.sim.model.loops import lifecycle, probes, pushpull, serf, waiting
 from swimnomad.sim.model.loops.claims import apply_claim, expire_if_due, review_suspicions
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
@@ -10,7 +10,7 @@ from swimnomad.sim.model.loops.layout import (
     ALARM,
     GOSSIP_TICKER,
     INDIRECT_PING,
-    JOIN_STEP,
+    JOIN_TIMER,
     LEAVE,
     LEAVE_STEP,
     NACK,
@@ -20,6 +20,7 @@ from swimnomad.sim.model.loops.layout import (
     PAUSE,
     PAUSED,
     PING,
+    PINGS,
     PROBE_DEADLINE,
     PROBE_TICK,
     PROBE_TICKER,
@@ -29,6 +30,7 @@ from swimnomad.sim.model.loops.layout import (
     QUEUE_CHECK_TIMER,
     REAP_TIMER,
     RECONNECT_TIMER,
+    REJOIN_TIMER,
     RELAY_ACK,
     RELAY_NACK,
     RESUME,
@@ -40,6 +42,7 @@ from swimnomad.sim.model.loops.layout import (
     STOPPED,
     SUSPICION_TIMEOUT,
     SWEEP,
+    SYN_AGAIN,
     TIMERS,
     USER_EVENT,
     Event,
@@ -69,8 +72,8 @@ def advance(pool: Pool, until: float) -> bool:
     Where the loop stops has no effect on the run.
     """
     state = pool.state
-    if state.must_unpark and until > state.now:
-        lifecycle.unpark(pool)
+    if state.must_release:
+        waiting.release_packets(pool)
     while not state.must_return:
         heap = next_heap(pool)
         event_time = pool.heaps[heap][0].time
@@ -120,11 +123,13 @@ def handle(pool: Pool, event: Event) -> None:
         return
     life = pool.peers[event.member].life
     if life == PAUSED:
-        lifecycle.park(pool, event)
+        waiting.park(pool, event)
     elif event.kind <= USER_EVENT:
         pool.subjects[event.slot].uses -= 1
         if life == RUNNING:
             handle_message(pool, event)
+    elif event.kind == PUSH_PULL:
+        pushpull.on_request(pool, event)
     elif life == RUNNING:
         if event.kind < ALARM:
             handle_input(pool, event)
@@ -152,13 +157,11 @@ def is_open_round(pool: Pool, event: Event) -> bool:
 
 @loop
 def handle_input(pool: Pool, event: Event) -> None:
-    """Handle a packet of the failure detector, or a push/pull."""
+    """Handle a packet of the failure detector."""
     if event.kind == PING:
         probes.on_ping(pool, event)
     elif event.kind == INDIRECT_PING:
         probes.relay(pool, event)
-    elif event.kind == PUSH_PULL:
-        pushpull.exchange(pool, event.sender, event.member, event.value, event.target != 0)
     elif is_open_round(pool, event):
         if event.kind == ACK:
             probes.end_round(pool, event.member, True)
@@ -182,10 +185,21 @@ def handle_timer(pool: Pool, event: Event) -> None:
         probes.end_round(pool, member, pool.members[member].round.has_contact)
     elif kind in (RELAY_ACK, RELAY_NACK):
         probes.reply(pool, event, ACK if kind == RELAY_ACK else NACK)
-    elif kind == JOIN_STEP:
-        lifecycle.continue_join(pool, member, event.value)
+    elif kind == SYN_AGAIN:
+        repeat_syn(pool, event)
     elif kind == LEAVE_STEP:
         lifecycle.advance_leave(pool, member, event.value)
+
+
+@loop
+def repeat_syn(pool: Pool, event: Event) -> None:
+    """Try again to open a TCP connection that a fault has blocked."""
+    member, purpose, attempt = event.member, event.value, event.accuser
+    its = pool.members[member]
+    if purpose != PINGS:
+        pushpull.send_request(pool, member, event.target, purpose, attempt, event.deadline)
+    elif its.is_probing and its.round.deadline == event.deadline:
+        probes.ping_over_tcp(pool, member, attempt)
 
 
 @loop
@@ -205,6 +219,10 @@ def handle_alarm(pool: Pool, member: int) -> None:
                 serf.reap(pool, member)
             elif timer == QUEUE_CHECK_TIMER:
                 serf.check_queues(pool, member)
+            elif timer == JOIN_TIMER:
+                lifecycle.continue_join(pool, member)
+            elif timer == REJOIN_TIMER:
+                lifecycle.rejoin(pool, member)
             else:
                 review_suspicions(pool, member)
     alarm = NEVER
@@ -221,13 +239,15 @@ def handle_command(pool: Pool, event: Event) -> None:
     kind, member = event.kind, event.member
     check_flights(pool, NEVER)  # `Subject.uses` does not count their messages.
     if pool.peers[member].life == PAUSED and kind in (STOP, RESUME):
-        pool.state.must_unpark = True
+        waiting.unpark(pool, member)
     if kind == START:
         lifecycle.start(pool, member, event.value)
     elif kind == STOP:
         lifecycle.stop(pool, member)
-    elif kind in (PAUSE, RESUME):
-        pool.peers[member].life = PAUSED if kind == PAUSE else RUNNING
+    elif kind == PAUSE:
+        waiting.pause(pool, member)
+    elif kind == RESUME:
+        pool.peers[member].life = RUNNING
     elif kind == LEAVE:
         lifecycle.advance_leave(pool, member, NOT_LEAVING)
     elif kind == SEND_EVENT:

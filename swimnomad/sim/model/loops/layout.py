@@ -19,6 +19,8 @@ from swimnomad.sim.model.loops.structs import Int8, Int16, Int32, Struct, UInt16
 from swimnomad.sim.model_limits import CONFIRMATIONS_MAX, PEERS_MAX
 
 NEVER = math.inf
+HELD = 1e18
+"""The arrival time of a packet that a stall holds. Adding a delay does not change it."""
 NO_SLOT = NO_MEMBER = NO_EVENT = -1
 
 # The process of a member.
@@ -45,16 +47,21 @@ INTENT_BITS = 2
 # The types of event, after those of the messages. They are inputs, timers and commands.
 PING, INDIRECT_PING, ACK, NACK, PUSH_PULL = range(5, 10)
 ALARM, SUSPICION_TIMEOUT, PROBE_TICK, PROBE_TIMEOUT, PROBE_DEADLINE = range(10, 15)
-RELAY_ACK, RELAY_NACK, JOIN_STEP, LEAVE_STEP = range(15, 19)
+RELAY_ACK, RELAY_NACK, SYN_AGAIN, LEAVE_STEP = range(15, 19)
 START, STOP, PAUSE, RESUME, LEAVE, SEND_EVENT, SWEEP, REVISIT, CONVERGE = range(19, 28)
 
 # The timers of a member that are usually far away.
 PUSH_PULL_TIMER, RECONNECT_TIMER, REAP_TIMER, QUEUE_CHECK_TIMER, SUSPICION_TIMER = range(5)
-TIMERS = 5
+JOIN_TIMER, REJOIN_TIMER = range(5, 7)
+TIMERS = 7
+
+# The purposes of a TCP connection. A rejoin is with a member from a snapshot.
+PERIODIC, JOINS_SEED, REJOINS, RECONNECTS, PINGS = range(5)
 
 GOSSIP_TICKER, PROBE_TICKER = range(2)
-INPUT_HEAP, TIMER_HEAP = range(2)
-"""Inputs are due soon, so their heap stays small however many timers are set."""
+INPUT_HEAP, TIMER_HEAP, HELD_HEAP = range(3)
+"""Inputs are due soon, so their heap stays small however many timers are set. The third heap has
+the inputs that are `HELD`, in the order in which they were sent."""
 BLOCK_SLOTS = 16
 """The number of slots that share a `Block`."""
 UDP, TCP = range(2)
@@ -130,6 +137,10 @@ class Subject(Struct):
     """When its views were last compared."""
     first_gone: float
     """When it was first listed as failed or left."""
+    accused_since: float
+    """The earliest start of the probe to which its suspicions at the rank `accused` are traced."""
+    savings: Annotated[list[float], 2]
+    """The bytes of a user event that compression saves: alone in a packet, and after others."""
     listed: Annotated[list[Int32], 5]
     """The number of live members that list it with each status."""
     number: Int32
@@ -218,6 +229,7 @@ class Flight(Struct):
     """A `Part` that has been sent, but not compared with its receiver's views; see `news.py`."""
 
     arrival: float
+    sender: int
     receiver: int
     kind: int
     count: int
@@ -327,7 +339,9 @@ class Member(Struct):
     backlog: Backlog
     ignores_old_events: bool
     """Whether it is joining its seeds, and discards the user events that were sent before."""
-    spare: Annotated[list[Int32], 4]
+    seeds_tried: Int8
+    rejoins_left: Int16
+    """The number of members from its snapshot that it may still try to contact."""
     event_floor: Int32
     """The Lamport time before which it ignores user events."""
     newest_event: Int32
@@ -349,6 +363,8 @@ class Alarm(Struct):
 class Event(Struct):
     """Something that happens to `member`. The use of the other fields depends on its kind."""
 
+    deadline: float
+    """The time at which the caller of a TCP connection gives up."""
     next: Int32
     """The event that follows it at the same time, or the next unused one; else `NO_EVENT`."""
     member: Int32
@@ -359,6 +375,14 @@ class Event(Struct):
     slot: Int16
     kind: Int8
     accuser: Int8
+
+
+@struct
+class Chain(Struct):
+    """Some events that are linked by `Event.next`. If `first` is `NO_EVENT`, there are none."""
+
+    first: Int32
+    last: Int32
 
 
 @struct
@@ -541,7 +565,8 @@ class State(Struct):
     next_sample: int
     must_return: bool
     """Whether the caller has to enlarge a table, read the log or continue a step."""
-    must_unpark: bool
+    must_release: bool
+    """Whether a stall has ended since the held packets were last looked at."""
     next_sweep: float
     event: Event
     """The event that is being handled."""
@@ -555,6 +580,8 @@ class State(Struct):
     with_news: int
     boots: int
     newest_event: int
+    event_savings: Annotated[list[float], 2]
+    """The `Subject.savings` of the user event that the caller is sending."""
     slots: int
     slots_used: int
     slots_end: int
@@ -563,18 +590,18 @@ class State(Struct):
     """The number of `Pool.blocks` of each member."""
     entry_space: Annotated[list[Space], MESSAGE_TYPES]
     run_space: Annotated[list[Space], MESSAGE_TYPES]
-    heap_lengths: Annotated[list[int], 2]
+    heap_lengths: Annotated[list[int], 3]
     events_end: int
     """The index after the highest event that was ever used."""
     events_mark: int
     unused_event: int
     latest: Due
     """The event that was scheduled last, or `NO_EVENT` if one has been taken since."""
-    parked_length: int
-    parked_mark: int
     log_length: int
     fault_count: int
     faults_until: float
+    cut_ended: float
+    """When a partition or a block last ended."""
     queues: Annotated[list[QueueTotals], 3]
     datagrams: int
     streams: int
@@ -621,9 +648,9 @@ class Pool(Struct):
     """Where each entry of the lane that is being compacted has moved."""
     ticks: Annotated[list[list[Tick]], 2]
     events: list[Event]
-    heaps: Annotated[list[list[Due]], 2]
-    parked: list[Event]
-    """The events of paused members."""
+    heaps: Annotated[list[list[Due]], 3]
+    parked: list[Chain]
+    """For each paused member, the events that it has missed: first the inputs, then the timers."""
     log: list[Row]
     rules: list[Rules]
     rules_by_size: list[Int16]

@@ -1,4 +1,4 @@
-"""Starts, joins, graceful leaves, stops and pauses of members.
+"""Starts, joins, graceful leaves and stops of members.
 
 Joins follow `protocol/serf/joins.py`, and leaves follow `protocol/serf/departures.py`.
 """
@@ -8,12 +8,12 @@ from __future__ import annotations
 from swimnomad.sim.model.loops.claims import HEARSAY, broadcast, mark_dead
 from swimnomad.sim.model.loops.lanes import entry_at
 from swimnomad.sim.model.loops.layout import (
-    ALARM,
     BROADCASTS,
     EVENTS,
     FULL_SNAPSHOT,
     HAS_LEFT,
-    JOIN_STEP,
+    JOIN_TIMER,
+    JOINS_SEED,
     LEAVE_INTENT,
     LEAVE_STEP,
     LEFT,
@@ -25,9 +25,9 @@ from swimnomad.sim.model.loops.layout import (
     NO_SNAPSHOT,
     NOT_LEAVING,
     NOT_LISTED,
-    PAUSED,
     PROPAGATING,
     PUSH_PULL_TIMER,
+    REJOINS,
     RUNNING,
     SENDING_DEAD,
     SENDING_INTENT,
@@ -35,16 +35,14 @@ from swimnomad.sim.model.loops.layout import (
     STATE_BITS,
     STOPPED,
     TIMERS,
-    Event,
     Pool,
 )
 from swimnomad.sim.model.loops.probes import shuffle
-from swimnomad.sim.model.loops.pushpull import JOINS_SEED, REJOINS, dial
+from swimnomad.sim.model.loops.pushpull import dial
 from swimnomad.sim.model.loops.queues import enqueue, note_if_empty, remove
 from swimnomad.sim.model.loops.schedule import (
     random_below,
     random_fraction,
-    schedule,
     schedule_timer,
     set_timer,
 )
@@ -55,6 +53,7 @@ from swimnomad.sim.model.loops.views import cell_of, clear_slot, set_status, tra
 FIRST_RANK = 1 << STATE_BITS
 """Alive at incarnation 1, with which every process starts."""
 REJOIN_DRAWS = 100
+REJOINS_MAX = 2**15 - 1
 
 
 @loop
@@ -77,10 +76,11 @@ def start(pool: Pool, member: int, snapshot: int) -> None:
     if pool.settings.push_pull_interval > 0:
         first_tick = state.now + random_fraction(pool) * pool.settings.push_pull_interval
         set_timer(pool, member, PUSH_PULL_TIMER, first_tick)
-    if snapshot == FULL_SNAPSHOT:
-        rejoin(pool, member)
+    its.rejoins_left = min(state.live - 1, REJOINS_MAX) if snapshot == FULL_SNAPSHOT else 0
+    rejoin(pool, member)
     if its.seed_count:
-        schedule_timer(pool, state.now, JOIN_STEP, member, 0)
+        its.seeds_tried = 0
+        set_timer(pool, member, JOIN_TIMER, state.now)
 
 
 @loop
@@ -105,30 +105,35 @@ def reset(pool: Pool, member: int, snapshot: int) -> None:
 
 @loop
 def rejoin(pool: Pool, member: int) -> None:
-    """Contact a running member, as Serf does with the members in its snapshot."""
+    """Contact a live member. Serf tries the members in its snapshot until one has answered."""
+    its = pool.members[member]
+    if its.rejoins_left == 0 or its.leave_phase != NOT_LEAVING:
+        return
+    its.rejoins_left -= 1
     for _ in range(REJOIN_DRAWS):
         other = random_below(pool, pool.state.count)
-        if other != member and pool.peers[other].life == RUNNING:
+        if other != member and pool.peers[other].life != STOPPED:
             dial(pool, member, other, REJOINS)
             return
 
 
 @loop
-def continue_join(pool: Pool, member: int, tried: int) -> None:
+def continue_join(pool: Pool, member: int) -> None:
     """Join the next seed. After the last, send the join intent or, if none answered, try again."""
     its, settings = pool.members[member], pool.settings
-    is_alive = its.leave_phase == NOT_LEAVING
+    tried, is_alive = its.seeds_tried, its.leave_phase == NOT_LEAVING
     if tried == 0:
         if_alone = settings.ignores_old_events_if_alone and its.listed == 1
         its.ignores_old_events = settings.ignores_old_events or if_alone
     elif tried == its.seed_count:
         its.ignores_old_events = False
     if tried < its.seed_count:
-        done = dial(pool, member, its.seeds[tried], JOINS_SEED)
-        schedule_timer(pool, done, JOIN_STEP, member, tried + 1)
+        its.seeds_tried += 1
+        dial(pool, member, its.seeds[tried], JOINS_SEED)
     elif not its.has_joined:
         if is_alive:
-            schedule_timer(pool, pool.state.now + settings.join_retry, JOIN_STEP, member, 0)
+            its.seeds_tried = 0
+            set_timer(pool, member, JOIN_TIMER, pool.state.now + settings.join_retry)
     elif settings.has_serf and (is_alive or not settings.is_safe):
         broadcast_join(pool, member, track(pool, member))
 
@@ -187,32 +192,3 @@ def stop(pool: Pool, member: int) -> None:
     its.backlog.depth = 0
     for queue in range(BROADCASTS, EVENTS + 1):
         note_if_empty(pool, member, queue)
-
-
-@loop
-def park(pool: Pool, event: Event) -> None:
-    """Keep an event of a paused member until it resumes."""
-    state = pool.state
-    pool.parked[state.parked_length] = event
-    state.parked_length += 1
-    if state.parked_length >= state.parked_mark:
-        state.must_return = True
-
-
-@loop
-def unpark(pool: Pool) -> None:
-    """Schedule the events of the members that are no longer paused: first timers, then input."""
-    state, kept = pool.state, 0
-    for turn in range(2):
-        for place in range(state.parked_length):
-            parked = pool.parked[place]
-            is_turn = (parked.kind >= ALARM) == (turn == 0)
-            if is_turn and pool.peers[parked.member].life != PAUSED:
-                event = schedule(pool, state.now, parked.kind, parked.member)
-                event.boot, event.sender, event.target = parked.boot, parked.sender, parked.target
-                event.value, event.slot, event.accuser = parked.value, parked.slot, parked.accuser
-    for place in range(state.parked_length):
-        if pool.peers[pool.parked[place].member].life == PAUSED:
-            pool.parked[kept] = pool.parked[place]
-            kept += 1
-    state.parked_length, state.must_unpark = kept, False

@@ -11,12 +11,14 @@ import math
 from swimnomad.base.faults import DELAY_MAX, LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
 from swimnomad.sim.model.loops.layout import (
     CONSTANT,
+    HELD,
     LOGNORMAL,
     NEVER,
     NORMAL,
     PARETO,
     RECEIVES,
     SENDS,
+    SYN_AGAIN,
     TCP,
     TRACE,
     UDP,
@@ -25,7 +27,7 @@ from swimnomad.sim.model.loops.layout import (
     Link,
     Pool,
 )
-from swimnomad.sim.model.loops.schedule import random_below, random_fraction
+from swimnomad.sim.model.loops.schedule import random_below, random_fraction, schedule_timer
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.streams import SYN_TIMEOUT
 
@@ -120,16 +122,28 @@ def is_cut(pool: Pool, one: int, other: int) -> bool:
 
 @loop
 def packet_arrival(pool: Pool, sent: float, sender: int, receiver: int) -> float:
-    """Return the arrival time of a packet, or `NEVER` if it is lost."""
+    """Return the arrival time of a packet, which is `HELD` in a stall, or `NEVER` if it is lost."""
     if pool.settings.dial_timeout > 0:
         return tcp_packet_arrival(pool, sent, sender, receiver)
+    has_faults = sent < pool.state.faults_until
+    if has_faults and is_held(pool, sent, sender, receiver):
+        return HELD
     link = link_between(pool, UDP, sender, receiver)
     if link.loss > 0 and random_fraction(pool) < link.loss:
         return NEVER
     arrival = sent + sample_delay(pool, link.delay)
-    if sent < pool.state.faults_until:
+    if has_faults:
         arrival += fault_delay(pool, sent, sender, receiver)
     return arrival
+
+
+@loop
+def is_held(pool: Pool, sent: float, sender: int, receiver: int) -> bool:
+    """Return whether a stall holds a UDP packet. Any other fault applies once it is released."""
+    for number in range(pool.state.fault_count):
+        if pool.faults[number].is_held and is_hit(pool, number, UDP, sent, sender, receiver):
+            return True
+    return False
 
 
 @loop
@@ -141,7 +155,7 @@ def fault_delay(pool: Pool, sent: float, sender: int, receiver: int) -> float:
             fault = pool.faults[number]
             if fault.is_blocked or (fault.loss > 0 and random_fraction(pool) < fault.loss):
                 return NEVER
-            delay += fault.until - sent if fault.is_held else sample_delay(pool, fault.delay)
+            delay += sample_delay(pool, fault.delay)
     return delay
 
 
@@ -171,13 +185,27 @@ def response_arrival(pool: Pool, sent: float, callee: int, caller: int) -> float
 
 @loop
 def connect(pool: Pool, dialled: float, caller: int, callee: int) -> float:
-    """Return when a TCP connection is established."""
+    """Return when a TCP connection is established, if the faults end as they are planned."""
     for attempt in range(SYN_RETRIES + 1):
         if not is_tcp_blocked(pool, dialled, caller, callee):
             syn = segment_arrival(pool, dialled, caller, callee, SYN_TIMEOUT)
             return segment_arrival(pool, syn, callee, caller, SYN_TIMEOUT)
         dialled += SYN_TIMEOUT * (1 << attempt)
     return NEVER
+
+
+@loop
+def send_syn(
+    pool: Pool, caller: int, callee: int, purpose: int, attempt: int, deadline: float
+) -> bool:
+    """Return whether a SYN gets through now. If a fault blocks it, schedule the next attempt."""
+    if not is_tcp_blocked(pool, pool.state.now, caller, callee):
+        return True
+    retry = pool.state.now + SYN_TIMEOUT * (1 << attempt)
+    if attempt < SYN_RETRIES and retry < deadline:
+        event = schedule_timer(pool, retry, SYN_AGAIN, caller, purpose)
+        event.target, event.accuser, event.deadline = callee, attempt + 1, deadline
+    return False
 
 
 @loop

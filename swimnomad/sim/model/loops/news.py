@@ -22,10 +22,11 @@ from swimnomad.sim.model.loops.layout import (
     SUSPECT,
     USER_EVENT,
     Entry,
+    Event,
     Pool,
 )
 from swimnomad.sim.model.loops.network import packet_arrival
-from swimnomad.sim.model.loops.schedule import schedule
+from swimnomad.sim.model.loops.schedule import schedule_input
 from swimnomad.sim.model.loops.structs import loop, prefetch
 from swimnomad.sim.model.loops.views import cell_of, intent_of, ltime_of, stamp_of, view_of
 
@@ -64,12 +65,13 @@ def may_be_news(pool: Pool, member: int, kind: int, entry: Entry) -> bool:
 
 @loop
 def deliver(
-    pool: Pool, arrival: float, receiver: int, kind: int, slot: int, value: int, accuser: int
-) -> None:
-    """Schedule the arrival of a message."""
-    event = schedule(pool, arrival, kind, receiver)
-    event.slot, event.value, event.accuser = slot, value, accuser
+    pool: Pool, arrival: float, sender: int, receiver: int, kind: int, slot: int, value: int
+) -> Event:
+    """Schedule the arrival of a message that names no accuser."""
+    event = schedule_input(pool, arrival, kind, sender, receiver)
+    event.slot, event.value, event.accuser = slot, value, 0
     pool.subjects[slot].uses += 1
+    return event
 
 
 @loop
@@ -87,7 +89,7 @@ def send_message(
     count_packet(pool, pool.settings.message_bytes[kind])
     arrival = packet_arrival(pool, sent, sender, receiver)
     if arrival < NEVER:
-        deliver(pool, arrival, receiver, kind, slot, value, 0)
+        deliver(pool, arrival, sender, receiver, kind, slot, value)
 
 
 @loop
@@ -99,7 +101,7 @@ def remind(pool: Pool, sent: float, member: int, slot: int) -> None:
 
 
 @loop
-def send_part(pool: Pool, receiver: int, kind: int, arrival: float) -> None:
+def send_part(pool: Pool, sender: int, receiver: int, kind: int, arrival: float) -> None:
     """Add the packet's messages of one type to those that wait for the comparison."""
     state, sent = pool.state, pool.sent[kind]
     if state.flights_end - state.flights_start == FLIGHTS:
@@ -108,7 +110,8 @@ def send_part(pool: Pool, receiver: int, kind: int, arrival: float) -> None:
     state.flights_end += 1
     state.flights_due = min(state.flights_due, arrival)
     flight, count = state.flights[number], state.parts[kind].count
-    flight.arrival, flight.receiver, flight.kind, flight.count = arrival, receiver, kind, count
+    flight.arrival, flight.sender, flight.receiver = arrival, sender, receiver
+    flight.kind, flight.count = kind, count
     for place in range(count):
         pool.in_flight[number * state.flight_size + place] = sent[place]
         if kind <= ACCUSATION:
@@ -148,7 +151,8 @@ def check_oldest_flight(pool: Pool) -> None:
     for place in range(first + flight.count - 1, first - 1, -1):
         entry = pool.in_flight[place]
         if may_be_news(pool, receiver, kind, entry):
-            deliver(pool, arrival, receiver, kind, entry.slot, entry.value, entry.accuser)
+            event = deliver(pool, arrival, flight.sender, receiver, kind, entry.slot, entry.value)
+            event.accuser = entry.accuser
         elif may_remind and view_of(pool, receiver, entry.slot).rank & STATE != ALIVE:
             may_remind = False
             remind(pool, arrival, receiver, entry.slot)

@@ -70,16 +70,20 @@ def compressed_size(pool: Pool, size: int) -> float:
             count, plain = count + state.backlog_part.count, plain + state.backlog_part.bytes
         if count > 1:
             saved += plain * (count - 1) / count * settings.savings[kind]
+    count = state.parts[USER_EVENT].count
+    for place in range(count):
+        # The last one is usually the oldest, which was measured without the others.
+        saved += pool.subjects[pool.sent[USER_EVENT][place].slot].savings[int(place < count - 1)]
     return size - max(saved - settings.compression_overhead, 0.0)
 
 
 @loop
-def transmit(pool: Pool, receiver: int, arrival: float) -> None:
+def transmit(pool: Pool, sender: int, receiver: int, arrival: float) -> None:
     """Send the packet to a member, where it arrives at `arrival`."""
     if arrival < NEVER and pool.peers[receiver].life != STOPPED:
         for turn in range(MESSAGE_TYPES):
             if pool.state.parts[HANDLING_ORDER[turn]].count:
-                send_part(pool, receiver, HANDLING_ORDER[turn], arrival)
+                send_part(pool, sender, receiver, HANDLING_ORDER[turn], arrival)
 
 
 @loop
@@ -129,7 +133,7 @@ def send_piggybacked(pool: Pool, sent: float, sender: int, receiver: int, size: 
         return arrival
     size += fill_packet(pool, sender, pool.settings.packet_space - size)
     count_packet(pool, compressed_size(pool, size))
-    transmit(pool, receiver, arrival)
+    transmit(pool, sender, receiver, arrival)
     count_transmissions(pool, sender, 1)
     return arrival
 
@@ -151,6 +155,6 @@ def gossip(pool: Pool, sender: int) -> None:
         for _ in range(packets):
             receiver = state.picked[turn]
             count_packet(pool, sent)
-            transmit(pool, receiver, packet_arrival(pool, state.now, sender, receiver))
+            transmit(pool, sender, receiver, packet_arrival(pool, state.now, sender, receiver))
             turn += 1
         count_transmissions(pool, sender, packets)

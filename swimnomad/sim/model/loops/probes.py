@@ -20,6 +20,7 @@ from swimnomad.sim.model.loops.layout import (
     NEVER,
     NO_MEMBER,
     PING,
+    PINGS,
     PROBE_DEADLINE,
     PROBE_TIMEOUT,
     RELAY_ACK,
@@ -37,10 +38,11 @@ from swimnomad.sim.model.loops.network import (
     packet_arrival,
     request_arrival,
     response_arrival,
+    send_syn,
 )
 from swimnomad.sim.model.loops.news import count_packet, deliver
 from swimnomad.sim.model.loops.packets import send_piggybacked
-from swimnomad.sim.model.loops.schedule import log, random_below, schedule, schedule_timer
+from swimnomad.sim.model.loops.schedule import log, random_below, schedule_input, schedule_timer
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.views import (
     cell_of,
@@ -145,7 +147,7 @@ def start_round(pool: Pool, member: int, target: int) -> None:
     its.is_probing, round_.has_contact, round_.helpers, round_.nacks = True, False, 0, 0
     round_.is_cut = is_cut(pool, member, target)
     if ack < NEVER:
-        schedule(pool, ack, ACK, member).value = round_.sequence
+        schedule_input(pool, ack, ACK, target, member).value = round_.sequence
     if ack < limit:
         return
     if timeout < deadline:
@@ -160,7 +162,7 @@ def ping_suspect(pool: Pool, member: int, target: int) -> float:
     count_packet(pool, settings.ping_bytes + settings.message_bytes[ACCUSATION])
     arrival = packet_arrival(pool, pool.state.now, member, target)
     if arrival < NEVER:
-        deliver(pool, arrival, target, ACCUSATION, slot, view_of(pool, member, slot).rank, 0)
+        deliver(pool, arrival, member, target, ACCUSATION, slot, view_of(pool, member, slot).rank)
     return arrival
 
 
@@ -177,8 +179,7 @@ def answer_ping(
         pool.state.bytes += pool.settings.ack_payload
         return send_piggybacked(pool, arrival, target, sender, pool.settings.ack_bytes)
     if arrival < NEVER and life != STOPPED:
-        event = schedule(pool, arrival, PING, target)
-        event.sender, event.value = sender, sequence
+        schedule_input(pool, arrival, PING, sender, target).value = sequence
     return NEVER
 
 
@@ -195,7 +196,7 @@ def reply(pool: Pool, event: Event, kind: int) -> None:
     size = pool.settings.ack_bytes
     arrival = send_piggybacked(pool, pool.state.now, event.member, event.sender, size)
     if arrival < NEVER and event.value != NO_ROUND:
-        schedule(pool, arrival, kind, event.sender).value = event.value
+        schedule_input(pool, arrival, kind, event.member, event.sender).value = event.value
 
 
 @loop
@@ -207,14 +208,23 @@ def ask_helpers(pool: Pool, member: int) -> None:
         helper = pool.state.picked[turn]
         arrival = send_piggybacked(pool, now, member, helper, settings.indirect_ping_bytes)
         if arrival < NEVER:
-            event = schedule(pool, arrival, INDIRECT_PING, helper)
-            event.sender, event.target, event.value = member, round_.target, round_.sequence
+            event = schedule_input(pool, arrival, INDIRECT_PING, member, helper)
+            event.target, event.value = round_.target, round_.sequence
     if settings.stream_pings:
-        request = request_arrival(pool, now, member, round_.target)
+        pool.state.streams += 1
+        pool.state.bytes += settings.ping_bytes
+        ping_over_tcp(pool, member, 0)
+
+
+@loop
+def ping_over_tcp(pool: Pool, member: int, attempt: int) -> None:
+    """Try to connect to the target of a member's open round, and to ping it."""
+    round_ = pool.members[member].round
+    if send_syn(pool, member, round_.target, PINGS, attempt, round_.deadline):
+        request = request_arrival(pool, pool.state.now, member, round_.target)
         is_in_time = response_arrival(pool, request, round_.target, member) < round_.deadline
         round_.has_contact = is_in_time and pool.peers[round_.target].life == RUNNING
-        pool.state.streams += 1
-        pool.state.bytes += settings.ping_bytes + settings.ack_bytes * round_.has_contact
+        pool.state.bytes += pool.settings.ack_bytes * round_.has_contact
 
 
 @loop
@@ -236,19 +246,23 @@ def log_accusation(pool: Pool, member: int, slot: int, rank: int) -> None:
     """Log a failed probe.
 
     The caller traces all suspicions at one incarnation to the first accusation. If a partition has
-    caused that one, it does not explain a suspicion that starts on the subject's own side, which is
-    therefore logged as `ACCUSED_AGAIN`.
+    caused that one, it does not explain a suspicion that starts on the subject's own side, or after
+    the partition has ended. Such a suspicion is therefore logged as `ACCUSED_AGAIN`.
     """
     its, subject, incarnation = pool.members[member], pool.subjects[slot], rank >> STATE_BITS
+    state, settings = pool.state, pool.settings
     log(pool, ACCUSED, member, subject.number, incarnation).detail = its.health
+    since = state.now - (its.health + 1) * settings.probe_interval - settings.probe_timeout
     was_cut = its.round.is_cut or is_cut(pool, member, subject.number)
-    is_independent = not was_cut and view_of(pool, member, slot).rank == rank & ~STATE | ALIVE
-    if rank > subject.accused:
-        subject.accused, subject.has_only_cut_accusers = rank, was_cut
-    elif rank == subject.accused and subject.has_only_cut_accusers and is_independent:
-        subject.has_only_cut_accusers = False
+    if rank <= subject.accused:
+        is_new_suspicion = view_of(pool, member, slot).rank == rank & ~STATE | ALIVE
+        is_explained = was_cut and not subject.accused_since <= state.cut_ended < since
+        is_traced_to_cut = rank == subject.accused and subject.has_only_cut_accusers
+        if is_explained or not (is_new_suspicion and is_traced_to_cut):
+            return
         log(pool, ACCUSED_AGAIN, member, subject.number, incarnation).detail = its.health
-        pool.state.must_return = True  # It applies only to the rows of later batches.
+        state.must_return = True  # It applies only to the rows of later batches.
+    subject.accused, subject.accused_since, subject.has_only_cut_accusers = rank, since, was_cut
 
 
 @loop

@@ -13,6 +13,8 @@ from swimnomad.sim.model.loops.layout import (
     ALIVE_MESSAGE,
     BROADCASTS,
     DEAD,
+    JOIN_TIMER,
+    JOINS_SEED,
     LEFT,
     LISTED_ALIVE,
     LISTED_FAILED,
@@ -21,23 +23,32 @@ from swimnomad.sim.model.loops.layout import (
     NO_SLOT,
     NOT_LEAVING,
     NOT_LISTED,
-    PAUSED,
+    PERIODIC,
     PUSH_PULL,
     PUSH_PULL_TIMER,
     RECEIVED,
     RECONNECT_TIMER,
+    RECONNECTS,
+    REJOIN_TIMER,
+    REJOINS,
     RUNNING,
     STATE,
     STOPPED,
     SUSPECT,
+    Event,
     Pool,
 )
-from swimnomad.sim.model.loops.network import request_arrival, response_arrival
+from swimnomad.sim.model.loops.network import (
+    is_tcp_blocked,
+    request_arrival,
+    response_arrival,
+    send_syn,
+)
 from swimnomad.sim.model.loops.queues import note_growth
 from swimnomad.sim.model.loops.schedule import (
     random_below,
     random_fraction,
-    schedule,
+    schedule_input,
     set_tick,
     set_timer,
 )
@@ -54,32 +65,68 @@ from swimnomad.sim.model.loops.views import (
     view_of,
 )
 
-PERIODIC, REJOINS, JOINS_SEED = range(3)
-"""The purpose of an exchange. A rejoin is with a member from a snapshot, or one that has failed."""
+
+@loop
+def dial(pool: Pool, caller: int, peer: int, purpose: int) -> None:
+    """Start a push/pull. It ends at its deadline, unless the peer ends it before that."""
+    deadline = pool.state.now + pool.settings.tcp_timeout
+    pool.state.streams += 1
+    end_dial(pool, caller, purpose, deadline)
+    send_request(pool, caller, peer, purpose, 0, deadline)
 
 
 @loop
-def dial(pool: Pool, caller: int, peer: int, purpose: int) -> float:
-    """Start a push/pull, and return the time at which it succeeds or fails.
+def end_dial(pool: Pool, caller: int, purpose: int, time: float) -> None:
+    """Let a member that waits for a push/pull continue at `time` at the latest."""
+    if purpose == JOINS_SEED:
+        set_timer(pool, caller, JOIN_TIMER, time)
+    elif purpose == REJOINS:
+        set_timer(pool, caller, REJOIN_TIMER, time)
+    elif purpose == RECONNECTS and waits_for_reconnect(pool):
+        set_timer(pool, caller, RECONNECT_TIMER, time + pool.settings.reconnect_interval)
 
-    A request that is too large gets no reply. A reply that is too large is discarded, although its
-    sender has merged the request.
+
+@loop
+def waits_for_reconnect(pool: Pool) -> bool:
+    """Return whether the reconnect interval starts when an attempt has ended."""
+    return pool.settings.has_serf and not pool.settings.is_safe
+
+
+@loop
+def send_request(
+    pool: Pool, caller: int, peer: int, purpose: int, attempt: int, deadline: float
+) -> None:
+    """Try to connect to a peer, and to send the caller's state."""
+    if not send_syn(pool, caller, peer, purpose, attempt, deadline):
+        return
+    arrival = request_arrival(pool, pool.state.now, caller, peer)
+    if arrival < deadline:
+        event = schedule_input(pool, arrival, PUSH_PULL, caller, peer)
+        event.boot, event.value, event.deadline = pool.members[caller].boot, purpose, deadline
+
+
+@loop
+def on_request(pool: Pool, request: Event) -> None:
+    """Handle a push/pull that has reached a member, or that has waited for it to resume.
+
+    A stopped member resets the connection. So does one that finds the request too large. A reply
+    that is too large is discarded, although its sender has merged the request.
     """
-    state, settings, life = pool.state, pool.settings, pool.peers[peer].life
-    request = request_arrival(pool, state.now, caller, peer)
-    response = response_arrival(pool, request, peer, caller)
-    deadline = state.now + settings.tcp_timeout
+    state, settings, caller, peer = pool.state, pool.settings, request.sender, request.member
+    if pool.peers[caller].life == STOPPED or pool.members[caller].boot != request.boot:
+        return
+    response = response_arrival(pool, state.now, peer, caller)
+    is_in_time = response < request.deadline and not is_tcp_blocked(pool, state.now, caller, peer)
+    if is_in_time:
+        end_dial(pool, caller, request.value, response)
+    if pool.peers[peer].life == STOPPED:
+        return
     pushed, pulled = pool.members[caller].known, pool.members[peer].known
-    is_accepted = pushed <= settings.records_max
-    has_reply = is_accepted and life == RUNNING and response < deadline
-    state.streams += 1
-    if life != STOPPED and request < deadline:
-        state.bytes += (pushed + pulled * has_reply) * settings.record_bytes
-        if is_accepted:
-            event = schedule(pool, request, PUSH_PULL, peer)
-            is_answered = has_reply and pulled <= settings.records_max
-            event.sender, event.value, event.target = caller, purpose, is_answered
-    return deadline if life == PAUSED else min(response, deadline)
+    state.bytes += pushed * settings.record_bytes
+    if pushed <= settings.records_max:
+        state.bytes += pulled * settings.record_bytes
+        is_read = is_in_time and pool.peers[caller].life == RUNNING
+        exchange(pool, caller, peer, request.value, is_read and pulled <= settings.records_max)
 
 
 @loop
@@ -102,9 +149,8 @@ def reconnect(pool: Pool, member: int) -> None:
         return
     present = its.statuses[LISTED_ALIVE] + its.statuses[LISTED_LEAVING]
     if random_fraction(pool) * present <= failed:
-        done = dial(pool, member, random_failed_member(pool, member), REJOINS)
-        if pool.settings.has_serf and not pool.settings.is_safe:  # The interval starts after it.
-            set_timer(pool, member, RECONNECT_TIMER, done + pool.settings.reconnect_interval)
+        dial(pool, member, random_failed_member(pool, member), RECONNECTS)
+        if waits_for_reconnect(pool):
             return
     set_tick(pool, member, RECONNECT_TIMER, pool.settings.reconnect_interval, after)
 
@@ -127,13 +173,12 @@ def random_failed_member(pool: Pool, observer: int) -> int:
 
 
 @loop
-def exchange(pool: Pool, caller: int, peer: int, purpose: int, is_answered: bool) -> None:
-    """Merge the caller's state into the peer's and, if it `is_answered`, the other way."""
-    if pool.peers[caller].life == STOPPED:
-        return
-    is_mutual = is_answered and pool.peers[caller].life == RUNNING
+def exchange(pool: Pool, caller: int, peer: int, purpose: int, is_mutual: bool) -> None:
+    """Merge the caller's state into the peer's and, if it `is_mutual`, the other way."""
     if is_mutual:
         pool.members[caller].has_joined |= purpose == JOINS_SEED
+        if purpose == REJOINS:
+            pool.members[caller].rejoins_left = 0
         witness_clocks(pool, caller, peer, purpose)
     witness_clocks(pool, peer, caller, purpose)
     # New members would otherwise all start to gossip the same alive messages.

@@ -6,6 +6,8 @@ import math
 
 from swimnomad.sim.model.loops.layout import (
     ALARM,
+    HELD,
+    HELD_HEAP,
     INPUT_HEAP,
     NEVER,
     NO_EVENT,
@@ -53,9 +55,23 @@ def schedule(pool: Pool, time: float, kind: int, member: int) -> Event:
     if latest.event != NO_EVENT and latest.time == time:  # A packet needs only one item in a heap.
         pool.events[latest.event].next = index
     else:
-        push(pool, INPUT_HEAP if kind < ALARM else TIMER_HEAP, time, index)
+        push(pool, HELD_HEAP if time == HELD else heap_for(kind), time, index)
     latest.time, latest.event = time, index
     return event
+
+
+@loop
+def schedule_input(pool: Pool, time: float, kind: int, sender: int, receiver: int) -> Event:
+    """Add the arrival of a packet or a request."""
+    event = schedule(pool, time, kind, receiver)
+    event.sender = sender
+    return event
+
+
+@loop
+def heap_for(kind: int) -> int:
+    """Return the heap for the events of one type."""
+    return INPUT_HEAP if kind < ALARM else TIMER_HEAP
 
 
 @loop

@@ -192,6 +192,7 @@ def send_user_event(pool: Pool, member: int, number: int, size: int) -> None:
             clear_slot(pool, observer, slot)
     subject = pool.subjects[slot]
     subject.size, subject.ltime = size, pool.members[member].event_clock
+    subject.savings[0], subject.savings[1] = state.event_savings[0], state.event_savings[1]
     state.newest_event = max(state.newest_event, subject.ltime)
     receive_user_event(pool, member, slot)
     enqueue(pool, member, USER_EVENT, slot, size, 0)

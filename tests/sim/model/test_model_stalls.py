@@ -48,3 +48,16 @@ def test_heal_releases_held_packets(on) -> None:
 def test_packets_stay_held_until_the_last_stall_has_ended(on) -> None:
     steps = "{at: 1s, stall: {packets: late, for: 2s}}", "{at: 2s, heal: {step: first}}"
     assert 3 < time_to_spread(on, *steps) < 3.5
+
+
+@pytest.mark.slow
+@BOTH
+def test_held_indirect_pings_spread_the_refutations_before_the_next_gossip_tick(on) -> None:
+    text = """\
+cluster: {nodes: 24, start: converged, product: consul}
+steps: [{at: 0s, stall: {packets: late, for: 40s}, id: stall}]
+expect: [{agree: true, within: 10ms, of: stall}]
+duration: 41s
+"""
+    # That happens in about a third of the runs.
+    assert any(run_on(on, text, seed).passed for seed in range(1, 21))

@@ -33,6 +33,7 @@ from swimnomad.sim.model.loops.layout import (
     REJOIN_TIMER,
     RELAY_ACK,
     RELAY_NACK,
+    RELAYED_PING,
     RESUME,
     REVISIT,
     RUNNING,
@@ -162,6 +163,8 @@ def handle_input(pool: Pool, event: Event) -> None:
         probes.on_ping(pool, event)
     elif event.kind == INDIRECT_PING:
         probes.relay(pool, event)
+    elif event.kind == RELAYED_PING:
+        probes.on_relayed_ping(pool, event)
     elif is_open_round(pool, event):
         if event.kind == ACK:
             probes.end_round(pool, event.member, True)

@@ -45,10 +45,10 @@ IMPLIED_JOIN = 0
 INTENT_BITS = 2
 
 # The types of event, after those of the messages. They are inputs, timers and commands.
-PING, INDIRECT_PING, ACK, NACK, PUSH_PULL = range(5, 10)
-ALARM, SUSPICION_TIMEOUT, PROBE_TICK, PROBE_TIMEOUT, PROBE_DEADLINE = range(10, 15)
-RELAY_ACK, RELAY_NACK, SYN_AGAIN, LEAVE_STEP = range(15, 19)
-START, STOP, PAUSE, RESUME, LEAVE, SEND_EVENT, SWEEP, REVISIT, CONVERGE = range(19, 28)
+PING, INDIRECT_PING, RELAYED_PING, ACK, NACK, PUSH_PULL = range(5, 11)
+ALARM, SUSPICION_TIMEOUT, PROBE_TICK, PROBE_TIMEOUT, PROBE_DEADLINE = range(11, 16)
+RELAY_ACK, RELAY_NACK, SYN_AGAIN, LEAVE_STEP = range(16, 20)
+START, STOP, PAUSE, RESUME, LEAVE, SEND_EVENT, SWEEP, REVISIT, CONVERGE = range(20, 29)
 
 # The timers of a member that are usually far away.
 PUSH_PULL_TIMER, RECONNECT_TIMER, REAP_TIMER, QUEUE_CHECK_TIMER, SUSPICION_TIMER = range(5)
@@ -364,7 +364,7 @@ class Event(Struct):
     """Something that happens to `member`. The use of the other fields depends on its kind."""
 
     deadline: float
-    """The time at which the caller of a TCP connection gives up."""
+    """The time at which the caller of a TCP connection, or the sender of a ping, gives up."""
     next: Int32
     """The event that follows it at the same time, or the next unused one; else `NO_EVENT`."""
     member: Int32

@@ -25,6 +25,7 @@ from swimnomad.sim.model.loops.layout import (
     PROBE_TIMEOUT,
     RELAY_ACK,
     RELAY_NACK,
+    RELAYED_PING,
     RUNNING,
     STATE,
     STATE_BITS,
@@ -229,16 +230,45 @@ def ping_over_tcp(pool: Pool, member: int, attempt: int) -> None:
 
 @loop
 def relay(pool: Pool, request: Event) -> None:
-    """Ping a target for another member, and schedule the ack or the nack to that member."""
-    helper, settings, now = request.member, pool.settings, pool.state.now
-    arrival = send_piggybacked(pool, now, helper, request.target, settings.ping_bytes)
+    """Ping a target for another member.
+
+    After a stall, many such pings spread the news within milliseconds. So that the ack carries what
+    the target has learned by then, the ping is an event, unless it is too late to prevent a nack.
+    """
+    helper, target, settings, now = request.member, request.target, pool.settings, pool.state.now
+    arrival = send_piggybacked(pool, now, helper, target, settings.ping_bytes)
     limit = now + settings.probe_timeout
-    ack = answer_ping(pool, arrival, helper, request.target, limit, NO_ROUND)
-    nack = now + settings.probe_timeout * settings.nack_fraction
+    if arrival < nack_time(pool, limit) and pool.peers[target].life == RUNNING:
+        ping = schedule_input(pool, arrival, RELAYED_PING, helper, target)
+        ping.target, ping.value, ping.deadline = request.sender, request.value, limit
+    else:
+        ack = answer_ping(pool, arrival, helper, target, limit, NO_ROUND)
+        end_relay(pool, helper, request.sender, request.value, ack, limit)
+
+
+@loop
+def on_relayed_ping(pool: Pool, ping: Event) -> None:
+    """Answer the ping of a helper."""
+    ack = answer_ping(pool, pool.state.now, ping.sender, ping.member, ping.deadline, NO_ROUND)
+    end_relay(pool, ping.sender, ping.target, ping.value, ack, ping.deadline)
+
+
+@loop
+def nack_time(pool: Pool, limit: float) -> float:
+    """Return when a helper that waits for an ack until `limit` sends its nack."""
+    return limit - pool.settings.probe_timeout * (1 - pool.settings.nack_fraction)
+
+
+@loop
+def end_relay(
+    pool: Pool, helper: int, prober: int, sequence: int, ack: float, limit: float
+) -> None:
+    """Schedule a helper's nack, its ack or both, given the arrival time of the target's ack."""
+    nack = max(nack_time(pool, limit), pool.state.now)
     if ack >= nack:
-        schedule_timer(pool, nack, RELAY_NACK, helper, request.value).sender = request.sender
+        schedule_timer(pool, nack, RELAY_NACK, helper, sequence).sender = prober
     if ack < limit:
-        schedule_timer(pool, ack, RELAY_ACK, helper, request.value).sender = request.sender
+        schedule_timer(pool, ack, RELAY_ACK, helper, sequence).sender = prober
 
 
 @loop

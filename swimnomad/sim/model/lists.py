@@ -84,7 +84,9 @@ class ModelLists:
     def has_suspicions(self, members: Ints) -> bool:
         """Return whether any of these live members suspects another of them."""
         slots = self._peers["slot"][members]
-        blocks = _blocks(self._tables.views["rank"], members, slots[slots != NO_SLOT])
+        slots = slots[slots != NO_SLOT]
+        suspected = slots[self._tables["subjects"]["suspecting"][slots] > 0]
+        blocks = _blocks(self._tables.views["rank"], members, suspected)
         return any((ranks & STATE == SUSPECT).any() for ranks in blocks)
 
     def in_flux(self) -> Mask:

@@ -18,6 +18,20 @@ from swimnomad.sim.model_limits import TooManySubjects
 from tests.sim.model.clusters import block, cluster_of, count_listed, incarnations, logged
 
 
+def test_count_of_suspicions_follows_refutations_failures_and_stops() -> None:
+    cluster, counts = cluster_of(8), []
+    block(cluster, 3, until=6.0)
+    for second in range(1, 12):
+        cluster.run_until(float(second))
+        cluster.kill([7] if second == 4 else [])
+        slots = cluster.peers["slot"][cluster.lists.in_flux()]
+        ranks = cluster.tables.views["rank"][cluster.is_live][:, slots]
+        suspecting = cluster.tables["subjects"]["suspecting"][slots]
+        assert suspecting.tolist() == (ranks & layout.STATE == layout.SUSPECT).sum(0).tolist()
+        counts.append(suspecting.sum())
+    assert max(counts) > 10
+
+
 def test_same_seed_gives_same_run() -> None:
     first, again, other = (crash_one(cluster_of(10, seed)) for seed in (1, 1, 2))
     assert first == again != other

@@ -61,3 +61,18 @@ duration: 41s
 """
     # That happens in about a third of the runs.
     assert any(run_on(on, text, seed).passed for seed in range(1, 21))
+
+
+@BOTH
+@pytest.mark.parametrize("fault", ["stall: {packets: late, ", "pause: {"], ids=["stall", "pause"])
+def test_waiting_leave_of_an_unknown_member_follows_its_waiting_alive_message(on, fault) -> None:
+    text = f"""\
+cluster: {{nodes: 4, start: converged, profile: wan}}
+steps:
+  - {{at: 0s, {fault}target: node-4, for: 14s}}}}
+  - {{at: 0s, start: new}}
+  - {{at: 3s, leave: new}}
+expect: [{{status: {{of: new, as: [left, failed], seen-by: node-4}}, at: 14100ms}}]
+duration: 15s
+"""
+    assert all(run_on(on, text, seed).passed for seed in (1, 2, 3))

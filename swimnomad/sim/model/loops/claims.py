@@ -106,6 +106,7 @@ def mark_alive(pool: Pool, member: int, slot: int, rank: int) -> None:
     view, cell = view_of(pool, member, slot), cell_of(pool, member, slot)
     held = view.rank
     if held & STATE == SUSPECT:
+        pool.subjects[slot].suspecting -= 1
         log_close_call(pool, member, slot)
     view.rank, cell.since = rank, pool.state.now
     broadcast(pool, member, slot, rank, HEARSAY)
@@ -120,6 +121,7 @@ def mark_alive(pool: Pool, member: int, slot: int, rank: int) -> None:
 def mark_dead(pool: Pool, member: int, slot: int, rank: int) -> None:
     """Accept a dead message. Serf takes it for a leave only if the leave intent came first."""
     view, cell = view_of(pool, member, slot), cell_of(pool, member, slot)
+    pool.subjects[slot].suspecting -= view.rank & STATE == SUSPECT
     view.rank, cell.since = rank, pool.state.now
     broadcast(pool, member, slot, rank, HEARSAY)
     has_left = rank & STATE == LEFT and not pool.settings.has_serf
@@ -135,6 +137,7 @@ def suspect(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> None
     view, cell = view_of(pool, member, slot), cell_of(pool, member, slot)
     if view.rank & STATE == ALIVE:
         view.rank, cell.since = rank, pool.state.now
+        pool.subjects[slot].suspecting += 1
         cell.rules = pool.rules_by_size[pool.members[member].known]
         cell.missing = pool.rules[cell.rules].confirmations + 1
         set_counted(pool, member, slot, 1 << HEARSAY, 0)

@@ -147,6 +147,8 @@ class Subject(Struct):
     """The index of the member or of the user event."""
     uses: Int32
     """The messages about it that are in flight or queued, except for queued alive messages."""
+    suspecting: Int32
+    """The number of live members that suspect it."""
     accusers: Int32
     accused: Int32
     """The highest rank with which its current process has been accused."""

@@ -34,6 +34,7 @@ from swimnomad.sim.model.loops.layout import (
     STATE,
     STATE_BITS,
     STOPPED,
+    SUSPECT,
     TIMERS,
     Pool,
 )
@@ -183,6 +184,7 @@ def stop(pool: Pool, member: int) -> None:
     for slot in range(state.slots_end):
         subject = pool.subjects[slot]
         subject.listed[cell_of(pool, member, slot).status] -= 1
+        subject.suspecting -= view_of(pool, member, slot).rank & STATE == SUSPECT
         subject.checked = -NEVER
     for kind in range(MESSAGE_TYPES):
         for place in range(its.lanes[kind].end):

@@ -15,8 +15,10 @@ from swimnomad.sim.model.loops.layout import (
     ALIVE_MESSAGE,
     DEAD,
     FLIGHTS,
+    HELD,
     NEVER,
     NOT_RECEIVED,
+    PAUSED,
     RUNNING,
     STATE,
     SUSPECT,
@@ -148,11 +150,14 @@ def check_oldest_flight(pool: Pool) -> None:
     flight, first = state.flights[number], number * state.flight_size
     arrival, receiver, kind = flight.arrival, flight.receiver, flight.kind
     may_remind = kind == ALIVE_MESSAGE and pool.settings.is_safe
+    # A message that waits can become news, such as the leave of a member that is not known yet.
+    has_to_wait = arrival == HELD or pool.peers[receiver].life == PAUSED
     for place in range(first + flight.count - 1, first - 1, -1):
         entry = pool.in_flight[place]
-        if may_be_news(pool, receiver, kind, entry):
+        is_news = may_be_news(pool, receiver, kind, entry)
+        if is_news or has_to_wait:
             event = deliver(pool, arrival, flight.sender, receiver, kind, entry.slot, entry.value)
             event.accuser = entry.accuser
-        elif may_remind and view_of(pool, receiver, entry.slot).rank & STATE != ALIVE:
+        if may_remind and not is_news and view_of(pool, receiver, entry.slot).rank & STATE != ALIVE:
             may_remind = False
             remind(pool, arrival, receiver, entry.slot)

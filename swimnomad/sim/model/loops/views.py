@@ -142,7 +142,7 @@ def take_slot(pool: Pool, number: int) -> int:
     subject = pool.subjects[slot]
     subject.is_used, subject.number, subject.accusers, subject.size = True, number, 0, 0
     subject.changed, subject.checked, subject.first_gone = state.now, -NEVER, NEVER
-    subject.accused = 0
+    subject.accused = subject.suspecting = 0
     for status in range(5):
         subject.listed[status] = 0
     return slot

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from statistics import fmean
+
 import pytest
 
 from tests.sim.model.differences import run_on
@@ -83,3 +85,17 @@ def test_overdue_push_pull_does_not_revive_a_member_that_left_during_the_pause(o
 def test_resumed_node_handles_its_input_at_once(on) -> None:
     steps = ["{at: 0s, pause: {target: node-1, for: 2s}}", "{at: 0s, event: {name: deploy}}"]
     assert failed_checks(on, steps, "{event-delivered: {name: deploy}, at: 2s}") == []
+
+
+@pytest.mark.slow
+def test_push_pull_on_a_slow_link_does_not_spread_suspicions_faster_than_gossip() -> None:
+    text = """\
+cluster: {nodes: 16, start: converged, product: memberlist}
+steps: [{at: 0s, latency: {target: random 30%, delay: 2s}}]
+duration: 60s
+"""
+    exact, modelled = (
+        fmean(run_on(on, text, seed).flaps for seed in range(1, runs + 1))
+        for on, runs in (("sim", 16), ("model", 40))
+    )
+    assert modelled == pytest.approx(exact, rel=0.4)

@@ -27,6 +27,7 @@ from swimnomad.sim.model.loops.layout import (
     PROBE_TIMEOUT,
     PUSH_PULL,
     PUSH_PULL_TIMER,
+    PUSHED_VIEW,
     QUEUE_CHECK_TIMER,
     REAP_TIMER,
     RECONNECT_TIMER,
@@ -125,7 +126,7 @@ def handle(pool: Pool, event: Event) -> None:
     life = pool.peers[event.member].life
     if life == PAUSED:
         waiting.park(pool, event)
-    elif event.kind <= USER_EVENT:
+    elif event.kind <= USER_EVENT or event.kind == PUSHED_VIEW:
         pool.subjects[event.slot].uses -= 1
         if life == RUNNING:
             handle_message(pool, event)
@@ -140,9 +141,12 @@ def handle(pool: Pool, event: Event) -> None:
 
 @loop
 def handle_message(pool: Pool, event: Event) -> None:
-    """Handle a gossiped message."""
+    """Handle a gossiped message, or a view from a push/pull."""
     if event.kind <= ACCUSATION:
         apply_claim(pool, event.member, event.slot, event.value, event.accuser)
+    elif event.kind == PUSHED_VIEW:
+        status, ltime = event.accuser, event.target
+        pushpull.merge_view(pool, event.member, event.slot, event.value, status, ltime)
     elif event.kind != USER_EVENT:
         serf.on_intent(pool, event.member, event.kind, event.slot, event.value)
     elif serf.receive_user_event(pool, event.member, event.slot):

@@ -1,7 +1,8 @@
 """Push/pull and Serf's reconnects, following `pushpull.py` in `protocol/swim` and `protocol/serf`.
 
 Only the views of subjects can differ, so only those are merged, although the bytes of the whole
-tables are counted. Both sides merge when the request arrives.
+tables are counted. Both sides merge when the request arrives. On a slow link, that would let
+suspicions outrun their refutations, so the views of a periodic exchange then take one more trip.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from swimnomad.sim.model.loops.layout import (
     PERIODIC,
     PUSH_PULL,
     PUSH_PULL_TIMER,
+    PUSHED_VIEW,
     RECEIVED,
     RECONNECT_TIMER,
     RECONNECTS,
@@ -48,6 +50,7 @@ from swimnomad.sim.model.loops.queues import note_growth
 from swimnomad.sim.model.loops.schedule import (
     random_below,
     random_fraction,
+    schedule,
     schedule_input,
     set_tick,
     set_timer,
@@ -126,7 +129,9 @@ def on_request(pool: Pool, request: Event) -> None:
     if pushed <= settings.records_max:
         state.bytes += pulled * settings.record_bytes
         is_read = is_in_time and pool.peers[caller].life == RUNNING
-        exchange(pool, caller, peer, request.value, is_read and pulled <= settings.records_max)
+        is_slow = request.value == PERIODIC and 2 * (response - state.now) > settings.probe_timeout
+        is_mutual = is_read and pulled <= settings.records_max
+        exchange(pool, caller, peer, request.value, is_mutual, response if is_slow else state.now)
 
 
 @loop
@@ -173,8 +178,13 @@ def random_failed_member(pool: Pool, observer: int) -> int:
 
 
 @loop
-def exchange(pool: Pool, caller: int, peer: int, purpose: int, is_mutual: bool) -> None:
-    """Merge the caller's state into the peer's and, if it `is_mutual`, the other way."""
+def exchange(
+    pool: Pool, caller: int, peer: int, purpose: int, is_mutual: bool, arrival: float
+) -> None:
+    """Merge the caller's state into the peer's and, if it `is_mutual`, the other way.
+
+    The views of subjects are merged at `arrival`, and all else at once.
+    """
     if is_mutual:
         pool.members[caller].has_joined |= purpose == JOINS_SEED
         if purpose == REJOINS:
@@ -191,7 +201,7 @@ def exchange(pool: Pool, caller: int, peer: int, purpose: int, is_mutual: bool) 
             if is_mutual:
                 share_user_event(pool, peer, caller, slot)
         elif pool.subjects[slot].is_used:
-            exchange_views(pool, caller, peer, slot, is_mutual)
+            exchange_views(pool, caller, peer, slot, is_mutual, arrival)
     share_roster(pool, caller, peer)
     if is_mutual:
         share_roster(pool, peer, caller)
@@ -213,7 +223,9 @@ def witness_clocks(pool: Pool, member: int, sender: int, purpose: int) -> None:
 
 
 @loop
-def exchange_views(pool: Pool, caller: int, peer: int, slot: int, is_mutual: bool) -> None:
+def exchange_views(
+    pool: Pool, caller: int, peer: int, slot: int, is_mutual: bool, arrival: float
+) -> None:
     """Merge two views of a member. Each side sends the view that it had before the exchange."""
     sent_rank, rank = view_of(pool, caller, slot).rank, view_of(pool, peer, slot).rank
     sent_status, status = cell_of(pool, caller, slot).status, cell_of(pool, peer, slot).status
@@ -222,9 +234,22 @@ def exchange_views(pool: Pool, caller: int, peer: int, slot: int, is_mutual: boo
     is_same = sent_rank == rank and sent_ltime == ltime and sent_status == status
     if is_same and status == LISTED_ALIVE and rank & STATE == ALIVE:
         return
-    merge_view(pool, peer, slot, sent_rank, sent_status, sent_ltime)
+    send_view(pool, arrival, peer, slot, sent_rank, sent_status, sent_ltime)
     if is_mutual:
-        merge_view(pool, caller, slot, rank, status, ltime)
+        send_view(pool, arrival, caller, slot, rank, status, ltime)
+
+
+@loop
+def send_view(
+    pool: Pool, arrival: float, member: int, slot: int, rank: int, status: int, ltime: int
+) -> None:
+    """Let a member merge a peer's view at `arrival`."""
+    if arrival > pool.state.now:
+        event = schedule(pool, arrival, PUSHED_VIEW, member)
+        event.slot, event.value, event.accuser, event.target = slot, rank, status, ltime
+        pool.subjects[slot].uses += 1
+    else:
+        merge_view(pool, member, slot, rank, status, ltime)
 
 
 @loop

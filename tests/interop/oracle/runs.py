@@ -74,8 +74,9 @@ def run_memberlist(program, experiment, count, wrapper=()):
         command += [f"-runs={count}", f"-output={output}", "-test.timeout=20m"]
         # Virtual time advances only when all goroutines wait, so more threads only add overhead.
         env = {**os.environ, "GOMAXPROCS": "1"}
-        # A higher GOGC is faster, but 1,000 members already need over 1 GB of live heap.
-        env["GOGC"] = "100" if experiment.members > 300 else "400"
+        # memberlist allocates a compressor for each packet, so by default a third of the time goes
+        # to the garbage collector. The limit is for 1,000 members, whose live heap exceeds 1 GB.
+        env |= {"GOGC": "600", "GOMEMLIMIT": "3GiB"}
         done = subprocess.run(command, env=env, capture_output=True, text=True)
         assert done.returncode == 0, done.stdout + done.stderr
         return msgspec.json.Decoder(Run).decode_lines(output.read_bytes())

@@ -12,6 +12,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.scenario.facts.deliveries import Losses, LossReason, NamedEvents, loss_text
 from swimnomad.scenario.facts.facts import Facts
+from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.queues import QUEUE_NAMES, QueueDepthSeen
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import Targets
@@ -61,8 +62,8 @@ class ArrivalCheck(CheckKind):
         super().begin(scene)
         self._nodes = TargetNodes(self.targets(), scene.facts)
 
-    def _running(self) -> list[str]:
-        return [name for name in self.scene.facts.nodes.running if name in self._nodes]
+    def _running(self) -> NodeSet:
+        return self.scene.facts.nodes.with_life("running") & self._nodes.nodes()
 
 
 class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
@@ -90,17 +91,19 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
     def _misses(self, node: str) -> bool:
         return self.scene.facts.deliveries.missing(self.name, node) > 0
 
-    def _reached(self) -> list[str]:
-        """Return the selected nodes that have any of the events, even one from before they ran."""
-        arrivals = self.scene.facts.messages.arrivals("event", self.name)
-        return [node for node in self._running() if arrivals.get(node)]
+    def _lacking(self) -> NodeSet:
+        return self.scene.facts.deliveries.lacking(self.name, self._running())
+
+    def _reached(self) -> NodeSet:
+        return self.scene.facts.deliveries.reached(self.name) & self._running()
 
     def judge(self) -> Judgement:
-        if missing := next(filter(self._misses, reversed(self._running())), None):
-            return Judgement(False, still_fails=lambda: self._misses(missing))
-        reached, arrivals = self._reached(), self._events.arrivals
-        times = (max(its) for node in reached if (its := arrivals.get(node)))
-        return Judgement(bool(reached), since=max(times, default=None))
+        if lacking := self._lacking():
+            last = lacking[len(lacking) - 1]
+            return Judgement(False, still_fails=lambda: self._misses(last))
+        reached = self._reached()
+        since = self.scene.facts.deliveries.last_arrival(self.name, reached)
+        return Judgement(bool(reached), since=since)
 
     def may_need_time(self) -> bool:
         """Return whether all missing events can still arrive."""
@@ -114,7 +117,7 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
     def measured(self) -> str:
         """Return the longest delay, or the nodes that have missed events and the reason."""
         events, deliveries = self._events, self.scene.facts.deliveries
-        if missing := list(filter(self._misses, self._running())):
+        if missing := self._lacking():
             known = self._losses()
             losses: dict[str, Counter[LossReason]] = {}
             for node in missing:
@@ -150,7 +153,7 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
 
     def _first(self, node: str) -> float:
         """Return the time of a node's first reply; infinity if there is none yet."""
-        times = self.scene.facts.messages.arrivals("query", self.name).get(node, ())
+        times = self.scene.facts.messages.replies(self.name).get(node, ())
         return min((time for time in times if time >= self.scene.start), default=math.inf)
 
     def judge(self) -> Judgement:

@@ -7,13 +7,17 @@ sent after its first start.
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left, insort
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cache, reduce
 from itertools import compress
-from operator import itemgetter
+from operator import sub
 from typing import Literal, NamedTuple
+
+from msgspec.structs import replace
 
 from swimnomad.base.prose import some_names
 from swimnomad.scenario.facts.messages import (
@@ -23,7 +27,9 @@ from swimnomad.scenario.facts.messages import (
     MessageRefused,
     MessageSent,
 )
+from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.nodes import AllStarted, NodeTable, ProcessChanged
+from swimnomad.scenario.facts.tally import Tally
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import on
 
@@ -57,14 +63,14 @@ class NamedEvents:
     first_seen: list[float] = field(default_factory=list)
     """The time of each of the `origins`."""
     origins: dict[Identity, Origin] = field(default_factory=dict)
-    receivers: dict[Identity, set[str]] = field(default_factory=dict)
+    receivers: dict[Identity, NodeSet] = field(default_factory=dict)
     """The nodes that have received each event, in any of their processes."""
-    arrivals: dict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
-    """When each node first received each of the events that it was expected to get, unsorted."""
+    arrivals: list[EventSpread] = field(default_factory=list)
+    """The first arrivals of the events, at the nodes that were expected to get them."""
     replays: Counter[str] = field(default_factory=Counter)
     """How many events each node has received again."""
     delays: list[float] = field(default_factory=list)
-    """The seconds that each of the `arrivals` took, from the sending of its own event."""
+    """The seconds that each arrival took, from the sending of its own event."""
     is_identified: bool = True
     """Whether every delivery came with the event's identity."""
     too_old: dict[str, set[int]] = field(default_factory=dict)
@@ -91,53 +97,102 @@ class Deliveries:
         self.by_name: dict[str, NamedEvents] = {}
         self._first_starts: dict[str, float] = {}
         self._latest_first_start = 0.0
-        self._by_ltime: list[tuple[int, set[str]]] = []
-        """The Lamport time and the receivers of each event, in ascending order of that time."""
-
-    def expected(self, name: str, node: str) -> int:
-        """Return how many events with this name were sent since a node first started."""
-        events = self.by_name.get(name)
-        return events.count(self._first_starts[node]) if events else 0
+        self._tallies: dict[str, Tally] = {}
+        """The number of each node's `arrivals`, by the name of the events."""
+        self._reached: dict[str, NodeSet] = {}
+        self._by_ltime: list[tuple[Identity, NamedEvents]] = []
+        """Each event with those of its name, in ascending order of its Lamport time."""
 
     def missing(self, name: str, node: str) -> int:
-        """Return how many of those the node has not received."""
-        arrivals = self.by_name[name].arrivals.get(node, ()) if name in self.by_name else ()
-        return max(self.expected(name, node) - len(arrivals), 0)
+        """Return how many of the events with this name since its first start a node lacks."""
+        if (events := self.by_name.get(name)) is None:
+            return 0
+        return max(events.count(self._first_starts[node]) - self._tally(name).count(node), 0)
+
+    def lacking(self, name: str, nodes: NodeSet) -> NodeSet:
+        """Return those of some nodes that have `missing` events."""
+        events = self.by_name.get(name) or NamedEvents()
+        lacking = nodes - self._tally(name).at_least(events.count(), nodes)
+        if events.count(self._latest_first_start) == events.count():
+            return lacking
+        return self._nodes.numbering.set_of(self._missing_counts(name, lacking))
+
+    def reached(self, name: str) -> NodeSet:
+        """Return the nodes that have any event with this name, even one from before they ran."""
+        return self._reached.get(name) or self._nodes.numbering.none()
+
+    def recipients(self, name: str) -> NodeSet:
+        """Return the nodes that have any event with this name that they were expected to get."""
+        return self._tally(name).at_least(1, self.reached(name))
+
+    def last_arrival(self, name: str, nodes: NodeSet) -> float | None:
+        """Return when any of some nodes last received an event that it was expected to get."""
+        latest = -math.inf
+        for spread in reversed(self.by_name[name].arrivals if name in self.by_name else ()):
+            if spread.times[-1] > latest and spread.reached & nodes:
+                arrivals = zip(reversed(spread.nodes), reversed(spread.times), strict=True)
+                latest = max(latest, next(time for node, time in arrivals if node in nodes))
+        return latest if latest > -math.inf else None
 
     def losses(self, name: str, nodes: Iterable[str], buffer: int) -> Losses:
         """Explain the `missing` events of some nodes, without those from another cluster.
 
         `buffer` is the number of Lamport times for which a node accepts events.
         """
-        return {node: found for node in nodes if (found := self._reasons(name, node, buffer))}
+        events, set_of = self.by_name[name], self._nodes.numbering.set_of
+        lacking = self.lacking(name, set_of(nodes))
+        unexplained = self._missing_counts(name, lacking)
+        losses = {node: Counter[LossReason]() for node in lacking}
+        if not events.is_identified:
+            with_names_only = reduce(sub, events.receivers.values(), lacking)
+            lacking -= with_names_only
+            for node in with_names_only:
+                losses[node]["too-old"] = min(len(events.too_old.get(node, ())), unexplained[node])
+                unexplained[node] -= losses[node]["too-old"]
+        for identity in events.origins:
+            for node, reason in self._reasons(events, identity, lacking, buffer):
+                unexplained[node] -= 1
+                losses[node].update([reason] if reason else [])
+        for node, count in unexplained.items():
+            losses[node]["merged" if events.is_identified else "unknown"] = count
+        return {node: found for node, reasons in losses.items() if (found := +reasons)}
 
-    def _reasons(self, name: str, node: str, buffer: int) -> Counter[LossReason]:
-        events, reasons = self.by_name[name], Counter[LossReason]()
-        if not (unexplained := self.missing(name, node)):
-            return reasons
-        if not events.is_identified and not any(node in its for its in events.receivers.values()):
-            old = min(len(events.too_old.get(node, ())), unexplained)
-            return +Counter[LossReason]({"too-old": old, "unknown": unexplained - old})
-        newest, restart = self._newest(node), self._nodes.started.get(node, 0.0)
-        for identity, origin in events.origins.items():
-            if node in events.receivers[identity] or origin.time < self._first_starts[node]:
+    def _reasons(
+        self, events: NamedEvents, identity: Identity, nodes: NodeSet, buffer: int
+    ) -> Iterator[tuple[str, LossReason | None]]:
+        """Yield the nodes that have missed an event, and why; None if it is another cluster's."""
+        if not (missed := nodes - events.receivers[identity]):
+            return
+        origin, too_old = events.origins[identity], set(self._ahead(missed, identity[0] + buffer))
+        for node in missed:
+            if origin.time < self._first_starts[node]:
                 continue
-            unexplained -= 1
             if self._nodes.is_apart(origin.node, node):
-                continue
-            if origin.time < restart:
-                reasons["restart"] += 1
-            elif newest - identity[0] >= buffer:
-                reasons["too-old"] += 1
+                yield node, None
+            elif origin.time < self._nodes.started.get(node, 0.0):
+                yield node, "restart"
             else:
-                reasons["not-arrived"] += 1
-        if unexplained > 0:
-            reasons["merged" if events.is_identified else "unknown"] += unexplained
-        return reasons
+                yield node, "too-old" if node in too_old else "not-arrived"
 
-    def _newest(self, node: str) -> int:
-        """Return the highest Lamport time of the events that a node has received."""
-        return next((ltime for ltime, nodes in reversed(self._by_ltime) if node in nodes), 0)
+    def _ahead(self, nodes: NodeSet, ltime: int) -> NodeSet:
+        """Return those of some nodes that have any event with this Lamport time or a later one."""
+        later = self._by_ltime[bisect_left(self._by_ltime, ltime, key=_ltime_of) :]
+        return nodes - reduce(
+            sub, (events.receivers[identity] for identity, events in later), nodes
+        )
+
+    def _missing_counts(self, name: str, nodes: NodeSet) -> dict[str, int]:
+        """Like `missing`, for many nodes. Those that have all events are left out."""
+        expected = cache(self.by_name[name].count)
+        return {
+            node: missing
+            for count, group in self._tally(name).groups(nodes).items()
+            for node in group
+            if (missing := expected(self._first_starts[node]) - count) > 0
+        }
+
+    def _tally(self, name: str) -> Tally:
+        return self._tallies.get(name) or Tally()
 
     @on(ProcessChanged)
     def _on_process(self, change: ProcessChanged) -> None:
@@ -170,28 +225,35 @@ class Deliveries:
         now, node = event.time, event.node
         if event.kind != "event" or node not in self._first_starts:
             return
+        reached = self._nodes.numbering.set_of([node])
+        spread = EventSpread(
+            now, event.name, event.ltime or 0, event.payload, [node], [now], reached
+        )
         if event.ltime is None:
-            self._on_unidentified(event.name, node, now)
+            self._on_unidentified(spread)
         else:
-            self._on_spread(EventSpread(now, event.name, event.ltime, event.payload, [node], [now]))
+            self._on_spread(spread)
 
     @on(EventSpread)
     def _on_spread(self, event: EventSpread) -> None:
         events, identity = self._events(event.name), (event.ltime, event.payload)
-        nodes, times = event.nodes, event.times
+        self._note_reached(event)
         if identity not in events.origins:
-            events.origins[identity], events.receivers[identity] = Origin(times[0], nodes[0]), set()
-            self._append(events.first_seen, times[0])
-            insort(self._by_ltime, (event.ltime, events.receivers[identity]), key=itemgetter(0))
-        if again := events.receivers[identity].intersection(nodes):
-            events.replays.update(node for node in nodes if node in again)
-            nodes, times = _select(nodes, times, [node not in again for node in nodes])
-        events.receivers[identity].update(nodes)
-        self._arrive(events, events.origins[identity].time, nodes, times)
+            events.origins[identity] = Origin(event.times[0], event.nodes[0])
+            events.receivers[identity] = self._nodes.numbering.none()
+            self._append(events.first_seen, event.times[0])
+            insort(self._by_ltime, (identity, events), key=_ltime_of)
+        if again := set(events.receivers[identity] & event.reached):
+            events.replays.update(node for node in event.nodes if node in again)
+            event = self._select(event, [node not in again for node in event.nodes])
+        events.receivers[identity] |= event.reached
+        self._arrive(events, events.origins[identity].time, event)
 
-    def _on_unidentified(self, name: str, node: str, now: float) -> None:
+    def _on_unidentified(self, event: EventSpread) -> None:
+        name, (node,), now = event.name, event.nodes, event.time
         events = self._events(name)
         events.is_identified = False
+        self._note_reached(event)
         if events.sent and not self.missing(name, node):
             if not events.further_senders:
                 return  # It is a replay, which must not make up for a later event that is lost.
@@ -202,18 +264,30 @@ class Deliveries:
         sent_at = events.sent[min(oldest, len(events.sent) - 1)] if events.sent else now
         if self.missing(name, node) == 1:
             events.complete_at[node] = now
-        self._arrive(events, sent_at, [node], [now])
+        self._arrive(events, sent_at, event)
 
-    def _arrive(
-        self, events: NamedEvents, sent_at: float, nodes: Sequence[str], times: Sequence[float]
-    ) -> None:
+    def _note_reached(self, event: EventSpread) -> None:
+        self._timeline.put(self._reached, event.name, self.reached(event.name) | event.reached)
+
+    def _arrive(self, events: NamedEvents, sent_at: float, spread: EventSpread) -> None:
         """Record the first arrivals of an event, at the nodes that were expected to get it."""
         if sent_at < self._latest_first_start:
-            is_expected = [sent_at >= self._first_starts[node] for node in nodes]
-            nodes, times = _select(nodes, times, is_expected)
-        self._timeline.append_each(list(map(events.arrivals.__getitem__, nodes)), times)
+            is_expected = [sent_at >= self._first_starts[node] for node in spread.nodes]
+            spread = self._select(spread, is_expected)
+        if not spread.nodes:
+            return
+        self._timeline.append(events.arrivals, spread)
+        self._timeline.put(
+            self._tallies, spread.name, self._tally(spread.name).plus(spread.reached)
+        )
         # The clocks of real agents can differ slightly.
-        events.delays += [time - sent_at if time > sent_at else 0.0 for time in times]
+        events.delays += [time - sent_at if time > sent_at else 0.0 for time in spread.times]
+
+    def _select(self, spread: EventSpread, is_kept: Sequence[bool]) -> EventSpread:
+        nodes, times = list(compress(spread.nodes, is_kept)), list(compress(spread.times, is_kept))
+        return replace(
+            spread, nodes=nodes, times=times, reached=self._nodes.numbering.set_of(nodes)
+        )
 
     def _events(self, name: str) -> NamedEvents:
         return self.by_name.get(name) or self.by_name.setdefault(name, NamedEvents())
@@ -223,10 +297,8 @@ class Deliveries:
         self._timeline.append(times, max([time, *times[-1:]]))
 
 
-def _select(
-    nodes: Sequence[str], times: Sequence[float], is_kept: Sequence[bool]
-) -> tuple[list[str], list[float]]:
-    return list(compress(nodes, is_kept)), list(compress(times, is_kept))
+def _ltime_of(event: tuple[Identity, NamedEvents]) -> int:
+    return event[0][0]
 
 
 def loss_text(name: str, sent: int, losses: Losses, buffer: int) -> str:

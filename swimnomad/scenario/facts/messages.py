@@ -11,6 +11,7 @@ from typing import Literal, NamedTuple
 
 from swimnomad.errors import DropReason
 from swimnomad.protocol.cluster_events import ClaimRefuted, ErrorOccurred, RunEvent
+from swimnomad.scenario.facts.node_set import NodeSet
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import on
 from swimnomad.sim.traffic import MtuCounts
@@ -112,6 +113,7 @@ class EventSpread(RunEvent, frozen=True):
     """One user event has reached each of `nodes` at one of `times`, which are ascending.
 
     It has the same effect as a `MessageArrived` for each node. No node appears twice.
+    `reached` is the set of the `nodes`.
     """
 
     time: float
@@ -120,6 +122,7 @@ class EventSpread(RunEvent, frozen=True):
     payload: bytes
     nodes: Sequence[str]
     times: Sequence[float]
+    reached: NodeSet
 
 
 class EventTooOld(RunEvent, frozen=True):
@@ -178,17 +181,23 @@ class Messages:
         self.warnings: Counter[str] = Counter()
         self.mtu_counts: Mapping[int, MtuCounts] | None = None
         """None if the backend cannot count packets."""
-        self._arrivals: dict[tuple[NewsKind, str], dict[str, list[float]]] = {}
+        self._replies: dict[str, dict[str, list[float]]] = {}
+        self._deliveries: list[tuple[str, Sequence[str], Sequence[float]]] = []
+        """The name of a user event, with some nodes and the times at which it reached them."""
         self._warned_nodes: dict[str, tuple[str, ...]] = {}
 
-    def arrivals(self, kind: NewsKind, name: str) -> Mapping[str, Sequence[float]]:
-        """Return the arrival times of an event, or of the replies to a query, by node."""
-        return self._arrivals.get((kind, name), {})
+    def replies(self, name: str) -> Mapping[str, Sequence[float]]:
+        """Return the arrival times of the replies to a query, by node."""
+        return self._replies.get(name, {})
 
     @property
     def deliveries(self) -> dict[str, dict[str, list[float]]]:
-        """The `arrivals` of all user events, by name."""
-        return {name: times for (kind, name), times in self._arrivals.items() if kind == "event"}
+        """The arrival times of all user events, by name and node."""
+        found: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
+        for name, nodes, times in self._deliveries:
+            for node, time in zip(nodes, times, strict=True):
+                found[name][node].append(time)
+        return found
 
     def warned_node(self, kind: str) -> str | None:
         """Return the only node that all warnings of a kind involve, if there is one."""
@@ -207,17 +216,15 @@ class Messages:
 
     @on(MessageArrived, "news")
     def _on_arrived(self, event: MessageArrived) -> None:
-        self._arrive(event.kind, event.name, [event.node], [event.time])
+        if event.kind == "event":
+            self._deliveries.append((event.name, [event.node], [event.time]))
+        else:
+            by_node = self._replies.setdefault(event.name, {})
+            self._timeline.append(by_node.setdefault(event.node, []), event.time)
 
     @on(EventSpread, "news")
     def _on_spread(self, event: EventSpread) -> None:
-        self._arrive("event", event.name, event.nodes, event.times)
-
-    def _arrive(
-        self, kind: NewsKind, name: str, nodes: Sequence[str], times: Sequence[float]
-    ) -> None:
-        by_node = self._arrivals.setdefault((kind, name), defaultdict(list))
-        self._timeline.append_each(list(map(by_node.__getitem__, nodes)), times)
+        self._deliveries.append((event.name, event.nodes, event.times))
 
     @on(ErrorOccurred, "errors")
     def _on_error(self, event: ErrorOccurred) -> None:

@@ -7,7 +7,7 @@ edits are applied again. Only the new check gets the inputs, and no node takes p
 
 from __future__ import annotations
 
-from collections.abc import Iterator, MutableMapping, Sequence
+from collections.abc import Iterator, MutableMapping
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
@@ -32,8 +32,8 @@ class _Edit:
 
 
 class _Appended(Value, frozen=True):
-    times: list[float]
-    time: float
+    items: list[Any]
+    item: object
 
 
 class Timeline:
@@ -52,17 +52,10 @@ class Timeline:
         else:
             table[key] = value
 
-    def append(self, times: list[float], time: float) -> None:
-        """Add a time to a list, so that `rewind` can undo it."""
-        self.add(_Appended(times, time))
-        times.append(time)
-
-    def append_each(self, lists: Sequence[list[float]], times: Sequence[float]) -> None:
-        """Like `append`, with one time for each list."""
-        if self.is_kept:
-            self.entries += map(_Appended, lists, times)
-        for its, time in zip(lists, times, strict=True):
-            its.append(time)
+    def append(self, items: list[V], item: V) -> None:
+        """Add an item to a list, so that `rewind` can undo it."""
+        self.add(_Appended(items, item))
+        items.append(item)
 
     def add(self, entry: object) -> None:
         """Log an entry that `forward` should yield."""
@@ -75,7 +68,7 @@ class Timeline:
             if type(entry) is _Edit:
                 entry.swap()
             elif type(entry) is _Appended:
-                entry.times.pop()
+                entry.items.pop()
 
     def forward(self, position: int) -> Iterator[object]:
         """Apply the edits again, and yield the other entries in their places."""
@@ -83,6 +76,6 @@ class Timeline:
             if type(entry) is _Edit:
                 entry.swap()
             elif type(entry) is _Appended:
-                entry.times.append(entry.time)
+                entry.items.append(entry.item)
             else:
                 yield entry

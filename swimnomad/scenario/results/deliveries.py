@@ -27,7 +27,9 @@ def event_deliveries(facts: Facts, cluster: ScenarioCluster) -> tuple[EventDeliv
     """Return what became of the user events with each name, on the nodes that are running."""
     found = []
     for name, events in facts.deliveries.by_name.items():
-        losses = facts.deliveries.losses(name, facts.nodes.running, cluster.event_buffer)
+        losses = facts.deliveries.losses(
+            name, facts.nodes.with_life("running"), cluster.event_buffer
+        )
         reasons = sum(losses.values(), Counter[LossReason]())
         delivery = EventDelivery(
             name=name,
@@ -49,14 +51,14 @@ def event_spread(
     """
     checks = [expectation.args for expectation in scenario.expect]
     checked = {check.name for check in checks if isinstance(check, EventDeliveredCheck)}
-    delays, lost, nodes = list[float](), 0, set[str]()
+    delays, lost, nodes = list[float](), 0, facts.nodes.numbering.none()
     for delivery in deliveries:
         name, events = delivery.name, facts.deliveries.by_name[delivery.name]
         if events.sent and (name in checked or not checks):
             delays += events.delays
             lost += delivery.lost
-            expected = (one for one in facts.nodes.running if facts.deliveries.expected(name, one))
-            nodes.update(events.arrivals, expected)
+            lacking = facts.deliveries.lacking(name, facts.nodes.with_life("running"))
+            nodes |= facts.deliveries.recipients(name) | lacking
     spread = spread_of(delays, len(delays) + lost, 0.0)
     return spread and replace(spread, nodes=len(nodes))
 
@@ -77,7 +79,7 @@ def user_events(run: ObservedRun) -> Clauses:
         name, events = delivery.name, facts.deliveries.by_name[delivery.name]
         if delivery.lost:
             buffer = run.scenario.cluster.event_buffer
-            losses = facts.deliveries.losses(name, facts.nodes.running, buffer)
+            losses = facts.deliveries.losses(name, facts.nodes.with_life("running"), buffer)
             is_final = delivery.lost_reasons.keys() - {"not-arrived"}
             if is_final or is_shown:
                 topic = Topic.UNDELIVERED if is_final else Topic.DELIVERY
@@ -85,8 +87,8 @@ def user_events(run: ObservedRun) -> Clauses:
                 yield topic, loss_text(name, delivery.sent, losses, buffer) + so_far
         elif is_shown and events.sent and events.arrivals:
             what = f"event {name}" if delivery.sent == 1 else f"all {delivery.sent:,} {name} events"
-            count = len(events.arrivals)
-            is_all = events.arrivals.keys() >= set(facts.nodes.running)
+            recipients = facts.deliveries.recipients(name)
+            count, is_all = len(recipients), not facts.nodes.with_life("running") - recipients
             nodes = all_of(count, "node") if is_all else plural(count, "node")
             longest = max(events.delays)
             within = f" within {show_seconds(longest)}" if longest else ""
@@ -102,7 +104,7 @@ def queries(run: ObservedRun) -> Clauses:
     facts = run.facts
     names = [name for kind, name in facts.messages.sent if kind == "query"]
     for name in names[:NAMES_MAX] if "query" in _shown_kinds(run) else ():
-        arrivals = facts.messages.arrivals("query", name)
+        arrivals = facts.messages.replies(name)
         missing = [node for node in facts.nodes.running if node not in arrivals]
         count = plural(len(arrivals), "node")
         nodes = f"{count} but not {some_names(missing)}" if missing else f"all {count}"

@@ -111,7 +111,7 @@ class FinalState:
         facts = self._facts
         if self._cuts or not (facts.deliveries.by_name or facts.tags.changes):
             return False
-        running, buffer = self._nodes.running, self._cluster.event_buffer
+        running, buffer = self._nodes.with_life("running"), self._cluster.event_buffer
         for name in facts.deliveries.by_name:
             losses = facts.deliveries.losses(name, running, buffer).values()
             if any(reasons["not-arrived"] or reasons["unknown"] for reasons in losses):

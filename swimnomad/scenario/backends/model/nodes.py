@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import get_args
+from collections.abc import Iterable, Sequence
+from typing import get_args, overload
 
 import numpy as np
 
@@ -24,6 +24,27 @@ def status_bits(names: Iterable[str]) -> int:
 
 
 ANY_STATUS = status_bits(STATUS_NAMES)
+
+
+class NamesAt(Sequence[str]):
+    """The names of the nodes with some numbers. Most are never read, so none is copied."""
+
+    def __init__(self, names: Sequence[str], numbers: Ints) -> None:
+        self._names, self._numbers = names, numbers
+
+    def __len__(self) -> int:
+        return len(self._numbers)
+
+    @overload
+    def __getitem__(self, place: int) -> str: ...
+
+    @overload
+    def __getitem__(self, place: slice) -> NamesAt: ...
+
+    def __getitem__(self, place: int | slice) -> str | NamesAt:
+        if isinstance(place, slice):
+            return NamesAt(self._names, self._numbers[place])
+        return self._names[int(self._numbers[place])]
 
 
 class NodeArrays:

@@ -13,7 +13,7 @@ import numpy as np
 
 from swimnomad.protocol.cluster_events import HealthScoreChanged, LifeChanged, RunEvent
 from swimnomad.scenario.backends.model.failures import ModelFailures
-from swimnomad.scenario.backends.model.nodes import LIVES, NodeArrays
+from swimnomad.scenario.backends.model.nodes import LIVES, NamesAt, NodeArrays
 from swimnomad.scenario.backends.model.queues import ModelQueues
 from swimnomad.scenario.backends.model.tables import ArrayTables
 from swimnomad.scenario.facts.leaves import LeavesNoticed
@@ -133,9 +133,11 @@ class ModelObserver:
         order = numbers.argsort(kind="stable")
         for its in np.split(order, where(np.diff(numbers[order])) + 1):
             name, payload = self._user_events[numbers[its[0]]]
-            nodes = list(map(names.__getitem__, rows["observer"][its].tolist()))
+            observers, is_reached = rows["observer"][its], self._nodes.none()
+            is_reached[observers] = True
+            nodes, reached = NamesAt(names, observers), self._nodes.set_of(is_reached)
             times, ltime = rows["time"][its].tolist(), int(rows["value"][its[0]])
-            yield EventSpread(times[-1], name, ltime, payload, nodes, times)
+            yield EventSpread(times[-1], name, ltime, payload, nodes, times, reached)
 
     def _health_events(self, rows: Records) -> Iterator[HealthScoreChanged]:
         """Yield the new scores, at few distinct times, because a check is evaluated at each.

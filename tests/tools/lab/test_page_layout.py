@@ -31,6 +31,7 @@ LAPTOP = (1280, 800)
 LEGEND = """[...document.querySelectorAll("#legend span")]
   .filter((one) => one.checkVisibility()).map((one) => one.textContent).join(" ")"""
 TEN_LINES = """document.getElementById("sentences").innerText = "A fact.\\n".repeat(10)"""
+LINE_HEIGHT = """parseFloat(getComputedStyle(document.getElementById("sentences")).lineHeight)"""
 PANELS = (
     *("#summary", "#actions", "#details", "#history", "#log"),
     *("#stage svg", "#matrix .frame svg", "#timeline .frame svg"),
@@ -92,7 +93,8 @@ async def test_long_summary_is_not_clipped(tmp_path: Path) -> None:
             await lab.reads("#details", "node-5")
             await lab.tab.evaluate(TEN_LINES)
             await lab.resize(*LAPTOP)
-            assert (await lab.tab.box("#sentences"))["height"] > 160
+            height = (await lab.tab.box("#sentences"))["height"]
+            assert height / await lab.tab.evaluate(LINE_HEIGHT) == pytest.approx(10, abs=0.1)
             assert await lab.overflowing() == []
             assert [one for one in ("#sentences", *PANELS) if not await lab.is_visible(one)] == []
 

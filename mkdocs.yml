@@ -40,6 +40,7 @@ nav:
       - how-to/kubernetes.md
       - how-to/rolling-restart.md
       - how-to/replace-nodes.md
+      - how-to/load.md
       - how-to/sweeps.md
       - how-to/tuning.md
       - how-to/measure.md

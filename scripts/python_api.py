@@ -79,6 +79,7 @@ MARKED = {
     "duration": "Duration",
     "signed": "Duration",
     "share": "Rate",
+    "bytes": "str",
     "nodes": "int | Sequence[str]",
     "selection": "int | str | Sequence[str]",
     "settings": "Mapping[str, object]",

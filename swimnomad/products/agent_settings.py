@@ -1,4 +1,4 @@
-"""The settings of an agent outside its gossip layer: Raft, heartbeats, key and address."""
+"""The settings of an agent outside its gossip layer: Raft, heartbeats, ring, key and address."""
 
 from __future__ import annotations
 
@@ -36,7 +36,12 @@ RAFT_TYPES: Mapping[str, Any] = MappingProxyType(
 """The type of each setting that only servers use."""
 AUTOPILOT_SETTINGS = ("cleanup_dead_servers", "min_quorum", "server_stabilization_time")
 """The settings that are in the `autopilot` block."""
-RANGES = {"raft_multiplier": range(1, MULTIPLIER_MAX + 1), "raft_protocol": range(2, 4)}
+RANGES = {
+    "raft_multiplier": range(1, MULTIPLIER_MAX + 1),
+    "raft_protocol": range(2, 4),
+    "num_tokens": range(1, 10_001),
+    "replication_factor": range(1, 101),
+}
 """The valid range of each bounded integer setting."""
 HEARTBEAT_TYPES: Mapping[str, Any] = MappingProxyType(
     {
@@ -47,10 +52,22 @@ HEARTBEAT_TYPES: Mapping[str, Any] = MappingProxyType(
     }
 )
 """The type of each setting with which Nomad's servers watch its clients."""
+RING_TYPES: Mapping[str, Any] = MappingProxyType(
+    {
+        "heartbeat_period": float,
+        "heartbeat_timeout": float,
+        "num_tokens": int,
+        "replication_factor": int,
+        "zone_awareness_enabled": bool,
+        "unregister_on_shutdown": bool,
+    }
+)
+"""The type of each setting of dskit's hash ring; see `ring.py`."""
 AGENT_TYPES: Mapping[str, Any] = MappingProxyType(
     {
         **RAFT_TYPES,
         **HEARTBEAT_TYPES,
+        **RING_TYPES,
         "encrypt": Key,
         "advertise_addr": str,
         "rejoin_after_leave": bool,
@@ -85,6 +102,12 @@ class AgentDefaults(Value, frozen=True, kw_only=True):
     min_heartbeat_ttl: float = _HEARTBEATS.ttl_min
     max_heartbeats_per_second: int = int(_HEARTBEATS.per_second_max)
     failover_heartbeat_ttl: float = _HEARTBEATS.failover_ttl
+    heartbeat_period: float = 5.0
+    heartbeat_timeout: float = 60.0
+    num_tokens: int = 128
+    replication_factor: int = 3
+    zone_awareness_enabled: bool = False
+    unregister_on_shutdown: bool = True
     encrypt: bool = False
     advertise_addr: str = ""
     """The IP address that a node announces; empty for its own."""

@@ -12,6 +12,7 @@ from swimnomad.products.launch import Launch, Launcher, MemberSource, NodeSetup
 from swimnomad.products.log_format import LogFormat
 from swimnomad.products.product import ConfigLayout, Product, ProductHints, Profile
 from swimnomad.products.syntax import bare
+from swimnomad.protocol.serf.config import UpdateRules
 
 _FLAGS = {
     "gossip_interval": "gossip-interval",
@@ -68,7 +69,15 @@ _LOGS = LogFormat(
 ALERTMANAGER = Product(
     name="alertmanager",
     title="Alertmanager",
-    app_gossip="silences and notification logs",
+    # Source: cluster/channel.go, Broadcast, and cluster/delegate.go, newDelegate.
+    updates=UpdateRules(
+        keeps_updates=True,
+        replaces_queued=False,
+        retransmits_by_fanout=True,
+        direct_above=700,
+        direct_queue_max=200,
+    ),
+    note="Alertmanager gossiped only the silences and notifications of `broadcast` steps.",
     aliases=("prometheus-alertmanager",),
     defaults={
         "push_pull_interval": 60.0,

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from uuid import UUID
 
 import msgspec
 
@@ -43,6 +44,7 @@ from swimnomad.products.product import (
     VersionHints,
 )
 from swimnomad.products.syntax import hcl_blocks
+from swimnomad.protocol.wire.dialect import pack
 
 _IN_BLOCK = (
     *("gossip_interval", "gossip_nodes", "probe_interval", "probe_timeout"),
@@ -68,6 +70,12 @@ _WAN_DEFAULTS = {"gossip_nodes": 3}
 def _syntax(product: Product, changed: Mapping[str, object], profile: Profile) -> str:
     own = product.own_names(changed)
     return hcl_blocks(own, {**dict.fromkeys(_IN_BLOCK, f"gossip_{profile}"), **_BLOCKS})
+
+
+def _event_payload(name: str, payload: bytes, unique: bytes) -> bytes:
+    """Wrap a user event as an agent does. Source: agent/user_event.go, UserEvent."""
+    fields = {"ID": str(UUID(bytes=unique)), "n": name, "p": payload, "v": 1}
+    return pack({key: value for key, value in fields.items() if value})
 
 
 def _launch(node: NodeSetup) -> Launch:
@@ -266,6 +274,8 @@ CONSUL = Product(
     wan_tags=_WAN_TAGS,
     needs_more="",
     ignores_old_events="always",
+    event_prefix="consul:event:",
+    event_payload=_event_payload,
     keeps_keyring=True,
     serf=True,
     syntax=_syntax,
@@ -310,6 +320,8 @@ CONSUL_WAN = Product(
     clients_gossip=False,
     member_tags=_WAN_TAGS,
     ignores_old_events="always",
+    event_prefix="consul:event:",
+    event_payload=_event_payload,
     keeps_keyring=True,
     needs_more="all its members are servers, which must answer RPC",
     has_raft=True,

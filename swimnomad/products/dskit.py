@@ -9,10 +9,12 @@ operations/helm/charts/mimir-distributed with pull request 16332.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 import msgspec
 
+from swimnomad.products.agent_settings import RING_TYPES, AgentDefaults
 from swimnomad.products.joining import Fact, Joining
 from swimnomad.products.log_format import LogFormat
 from swimnomad.products.product import (
@@ -25,6 +27,7 @@ from swimnomad.products.product import (
     Profile,
 )
 from swimnomad.products.syntax import bare
+from swimnomad.protocol.serf.config import UpdateRules
 from swimnomad.protocol.swim.config import DATAGRAM_BYTES_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES, TcpSettings
 
@@ -33,15 +36,52 @@ DSKIT_STREAM = b"\x02"
 
 
 def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
-    lines = [f"  {name}: {bare(value)}\n" for name, value in product.own_names(changed).items()]
-    return "".join(["memberlist:\n", *lines]) if lines else ""
+    layout = product.layout or _LAYOUT
+    paths = {name: path.removeprefix("*.") for path, name in reversed(list(layout.keys.items()))}
+    document: dict[str, Any] = {}
+    for name, value in changed.items():
+        *blocks, key = paths.get(name, f"memberlist.{product.changeable[name]}").split(".")
+        block = document
+        for its_name in blocks:
+            block = block.setdefault(its_name, {})
+        block[key] = value
+    return "".join(_yaml_lines(document, ""))
 
+
+def _yaml_lines(block: Mapping[str, object], indent: str) -> Iterator[str]:
+    for key, value in block.items():
+        if isinstance(value, dict):
+            yield f"{indent}{key}:\n"
+            yield from _yaml_lines(value, f"{indent}  ")
+        else:
+            yield f"{indent}{key}: {bare(value)}\n"
+
+
+_IN_RING = ("heartbeat_timeout", "replication_factor", "zone_awareness_enabled")
+"""The settings that Loki and Tempo have in the lifecycler's `ring`. The others are beside it."""
+_LIFECYCLER_KEYS = {
+    f"*.ingester.lifecycler.{'ring.' * (name in _IN_RING)}{name}": name for name in RING_TYPES
+}
 
 _LAYOUT = ConfigLayout(
     programs=("loki",),
     images={"grafana-loki": "loki"},  # Bitnami's name, as for Mimir and Tempo.
     markers=r"^auth_enabled$|^(?:schema_config|loki)\.",
     blocks=("memberlist", "memberlistconfig", "extramemberlistconfig"),  # Two from Loki's chart.
+    keys={
+        **_LIFECYCLER_KEYS,
+        "*.common.replication_factor": "replication_factor",
+        "*.commonconfig.replication_factor": "replication_factor",  # In Loki's chart.
+        **{f"*.common.ring.{name}": name for name in RING_TYPES},
+    },
+    other_flags={
+        "ingester.heartbeat-period": "heartbeat_period",
+        "ring.heartbeat-timeout": "heartbeat_timeout",
+        "ingester.num-tokens": "num_tokens",
+        "distributor.replication-factor": "replication_factor",
+        "distributor.zone-awareness-enabled": "zone_awareness_enabled",
+        "ingester.unregister-on-shutdown": "unregister_on_shutdown",
+    },
     flag_prefix="memberlist",
     flags={
         "gossip-interval": "gossip_interval",
@@ -103,16 +143,15 @@ DSKIT = Product(
         "accept_any_label": "cluster_label_verification_disabled",
         **{name: name for name in TCP_TYPES},
     },
-    agent_settings={"advertise_addr": "advertise_addr"},
+    agent_settings={name: name for name in ("advertise_addr", *RING_TYPES)},
     not_simulated=(
         *("tls_enabled", "zone_aware_routing.enabled", "compression_algorithm"),
         *("randomize_node_name", "received_messages_queue_size", "rejoin_seed_nodes"),
         *("min_join_backoff", "max_join_backoff", "max_join_retries", "leave_timeout"),
-        *("ring.heartbeat_period", "lifecycler.heartbeat_period"),
     ),
-    note="Only memberlist was simulated, not the ring: ring entries can be unhealthy or left over, "
-    "and fail requests, while membership is correct.",
-    app_gossip="the hash ring",
+    note="Only the ingesters' ring was simulated; the rings of other components add traffic.",
+    # Source: kv/memberlist/memberlist_client.go, MergeRemoteState and buildMemberlistConfig.
+    updates=UpdateRules(keeps_updates=True, relays_repairs=True, packet_bytes_max=10 << 20),
     dskit=True,
     ingesters=Ingesters(
         directory_at=(
@@ -173,16 +212,24 @@ MIMIR = msgspec.structs.replace(
         "packet_write_timeout": 0.5,
         "max_concurrent_writes": 5,
         "acquire_writer_timeout": 1.0,
-        "heartbeat_period": 15.0,
     },
+    agent_defaults=AgentDefaults(heartbeat_period=15.0),
     layout=msgspec.structs.replace(
         _LAYOUT,
         programs=("mimir",),
         images={"grafana-mimir": "mimir"},
         markers=r"^multitenancy_enabled$|^(?:blocks_storage|mimir)\.",
+        keys={f"*.ingester.ring.{name}": name for name in RING_TYPES},
+        other_flags={f"ingester.ring.{name.replace('_', '-')}": name for name in RING_TYPES},
         chart=HelmChart(
             name="mimir-distributed",
-            defaults={"reconnect_interval": 60.0, "compression": False},
+            defaults={
+                "reconnect_interval": 60.0,
+                "compression": False,
+                "num_tokens": 512,
+                "unregister_on_shutdown": False,
+                "zone_awareness_enabled": True,
+            },
             unless=r"\bmimir\.config$",
             is_zone_aware=True,
         ),
@@ -211,10 +258,12 @@ TEMPO = msgspec.structs.replace(
         "retransmit_mult": 2,
         "compression": False,
     },
+    agent_defaults=AgentDefaults(heartbeat_timeout=300.0, replication_factor=1),
     layout=msgspec.structs.replace(
         _LAYOUT,
         programs=("tempo",),
         images={"grafana-tempo": "tempo"},
+        keys=_LIFECYCLER_KEYS,
         markers=r"^(?:auth|multitenancy)_enabled$"
         r"|^(?:storage\.trace|distributor\.receivers|tempo|traces)\.",
         chart=HelmChart(

@@ -26,7 +26,7 @@ from swimnomad.protocol.gossip_settings import (
     gossip_settings,
     serf_settings,
 )
-from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.config import SerfConfig, UpdateRules
 from swimnomad.protocol.swim.config import PROFILES
 
 if TYPE_CHECKING:
@@ -138,7 +138,7 @@ class ConfigLayout(Value, frozen=True, kw_only=True):
     """Whether the blocks can hold nothing but settings."""
     keys: Mapping[str, str] = msgspec.field(default_factory=dict)
     """Keys outside the blocks, each with swimnomad's name for its setting. A key is a dotted path
-    from the top level, or `*.NAME` for any depth."""
+    from the top level, or `*.` and the end of a path for any depth."""
     is_complete: bool = False
     """Whether a file must have all `keys`: a missing duration is an error, anything else is 0."""
     negated: tuple[str, ...] = ()
@@ -147,6 +147,8 @@ class ConfigLayout(Value, frozen=True, kw_only=True):
     """The common prefix of the gossip flags, without dashes."""
     flags: Mapping[str, str] = msgspec.field(default_factory=dict)
     """The flags without their prefix, each with swimnomad's name for its setting."""
+    other_flags: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """Like `flags`, for the full names of flags that lack the prefix."""
     profile: str = ""
     """The default of the `profile` key, if the product has that key."""
     zero_is_default: tuple[str, ...] = ()
@@ -267,6 +269,14 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """What every result assumes about the product."""
     app_gossip: str = ""
     """What its members gossip besides membership, and is not simulated; empty if nothing."""
+    updates: UpdateRules = UpdateRules()
+    """How it gossips its application's updates, if it does not run Serf."""
+    event_prefix: str = ""
+    """What it puts before the name of a user event."""
+    event_payload: Callable[[str, bytes, bytes], bytes] | None = None
+    """Returns the payload that it sends for a name, the user's payload and 16 random bytes."""
+    has_cpu_estimate: bool = False
+    """Whether `sim/cpu_limit.py` predicts the real program's CPU time within a factor of 1.5."""
     serf: bool = False
     """Whether the product runs Serf, with its events, queries and graceful leave."""
     dskit: bool = False
@@ -325,6 +335,14 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         The exported fields of Go structs are not keys, and one of them negates its setting.
         """
         return {own: ours for ours, own in self.changeable.items() if own.islower()}
+
+    def user_event(self, name: str, payload: bytes, unique: bytes) -> tuple[str, bytes]:
+        """Return the name and the payload with which Serf carries a user's event.
+
+        `unique` is 16 bytes that no other event has.
+        """
+        wrap = self.event_payload
+        return self.event_prefix + name, wrap(name, payload, unique) if wrap else payload
 
     def agent_values(self, version: str = "") -> dict[str, object]:
         """Return the defaults of the settings in `AGENT_TYPES`."""

@@ -17,8 +17,8 @@ Life = Literal["absent", "running", "paused", "killed", "left"]
 """State of a node's process; `absent` means that it has not started yet."""
 
 
-QueueName = Literal["broadcasts", "intents", "events"]
-"""The queue of memberlist's own messages, or one of Serf's."""
+QueueName = Literal["broadcasts", "intents", "events", "updates"]
+"""The queue of memberlist's own messages, one of Serf's, or that of another application."""
 
 
 class RunEvent(Value, frozen=True, gc=False):

@@ -20,7 +20,7 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
 
-_OF_ONE_NODE = ("name", "versions", "meta", "swim", "tags")
+_OF_ONE_NODE = ("name", "versions", "meta", "swim", "tags", "updates")
 SET_ELSEWHERE: Mapping[str, str] = MappingProxyType(
     {
         "compat": "cluster.compat",

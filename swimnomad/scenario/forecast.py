@@ -17,6 +17,7 @@ from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.results.skipping import planned_seconds, skipping_hint
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.broadcast import BroadcastStep
 from swimnomad.scenario.steps.links import LossStep
 from swimnomad.scenario.steps.loops import all_steps, minimum_length
 from swimnomad.sim.model_limits import is_compiled
@@ -39,6 +40,8 @@ MODEL_SILENCE_COST = 7e-6
 """The same for a node that is paused or partitioned for long enough to be marked failed."""
 UNCOMPILED_FACTOR = 300
 """By how much the model is slower without Numba."""
+UPDATE_COST, MODEL_UPDATE_COST = 8e-5, 4e-7
+"""CPU seconds for one node and one update or ring heartbeat, with all its retransmissions."""
 PROGRAM_COST = 0.3
 """CPU seconds to run the user's code on one node."""
 PROGRESS_SECONDS, WARNING_SECONDS = 3.0, 90.0
@@ -61,17 +64,20 @@ def run_cost(scenario: Scenario, on: str) -> float:
     if not capabilities(on).is_simulated:
         return seconds
     storm = storm_of(scenario)
+    updates = sum(step.total for step in steps if isinstance(step, BroadcastStep))
+    if cluster.has_ring:
+        updates += round(seconds * nodes / cluster.agent_values["heartbeat_period"])
     if on == "model":
         starts = storm.starts + nodes * (cluster.start == "empty" and not skips_joins(scenario))
         each = seconds * MODEL_NODE_COST + starts * MODEL_START_COST + storm.stops * MODEL_STOP_COST
-        each += storm.silenced * MODEL_SILENCE_COST
+        each += storm.silenced * MODEL_SILENCE_COST + updates * MODEL_UPDATE_COST
         return seconds * MODEL_COST + each * nodes * (1 if is_compiled() else UNCOMPILED_FACTOR)
     loss = max((step.rate for step in steps if isinstance(step, LossStep)), default=0.0)
     has_writes = any(step.WRITES for step in steps)
     rate = nodes * GOSSIP_COST * (1 + LOSS_FACTOR * loss)
     rate += len(cluster.server_names) * (RAFT_COST + WRITE_COST * has_writes)
     joins = JOIN_COST * nodes**2 if cluster.start == "empty" else 0.0
-    churn = nodes * (storm.starts * START_COST + storm.stops * STOP_COST)
+    churn = nodes * (storm.starts * START_COST + storm.stops * STOP_COST + updates * UPDATE_COST)
     return seconds * rate + joins + churn + PROGRAM_COST * nodes * cluster.runs_commands
 
 

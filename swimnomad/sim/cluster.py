@@ -72,6 +72,8 @@ class NodeSpec(Value, frozen=True):
     keys: tuple[bytes, ...] = ()
     has_short_name: bool = False
     """Whether its member name lacks the region."""
+    long_name: str = ""
+    """What its member name has in place of `name`, if anything."""
     incarnation: int = 1
     rejoins: Literal["always", "unless-left", "never"] = "always"
     """When it joins the members that its previous process knew."""
@@ -81,7 +83,7 @@ class NodeSpec(Value, frozen=True):
         """The node's name in member lists."""
         if self.serf:
             return self.serf.swim.name
-        return self.name if self.has_short_name else f"{self.name}.{self.region}"
+        return self.name if self.has_short_name else f"{self.long_name or self.name}.{self.region}"
 
 
 def node_names(sizes: Mapping[str, int]) -> dict[str, str]:

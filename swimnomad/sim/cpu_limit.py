@@ -34,6 +34,11 @@ COLLECTION_EVERY = 16
 """Mean datagrams per garbage collection; memberlist reads each into a new 64 KiB buffer."""
 
 
+def estimated_cpu(messages: float) -> float:
+    """Return the CPU seconds of a member that sends this many messages, and receives as many."""
+    return messages * (SEND + WAKE + READ + 2 * COLLECTION / COLLECTION_EVERY)
+
+
 class LimitedProcess:
     """The work queues of a CPU-limited process.
 

@@ -27,6 +27,7 @@ from swimnomad.protocol.swim.effects import (
     Effect,
     Emit,
     Event,
+    OpenOneWayStream,
     OpenStream,
     SendDatagram,
     WriteStream,
@@ -36,11 +37,12 @@ from swimnomad.protocol.swim.inputs import (
     LetTicksRest,
     Shutdown,
     Start,
+    StreamEnded,
     StreamOpened,
     Timer,
     TimerSkipped,
 )
-from swimnomad.protocol.swim.timers import PushPullTick
+from swimnomad.protocol.swim.timers import GossipTick, PushPullTick
 from swimnomad.sim.clock import Clock
 from swimnomad.sim.cores import find_gossip_node
 from swimnomad.sim.network import Network
@@ -52,6 +54,7 @@ if TYPE_CHECKING:
     from swimnomad.journal.writer import Journal
     from swimnomad.sim.cpu_limit import LimitedProcess
     from swimnomad.sim.starvation import Action, LateReader
+    from swimnomad.sim.tcp_packets import GossipLoop
 
 RECEIVE_BUFFER_BYTES = 425_984
 """Effective UDP buffer size when a socket requests more than Linux's default 208 KiB limit."""
@@ -145,6 +148,7 @@ class Host:
         "companions",
         "core",
         "faults",
+        "gossip_loop",
         "inspect",
         "is_paused",
         "jump",
@@ -193,6 +197,8 @@ class Host:
         self._inspector: Inspector | None = None
         self.witness: Callable[[float, object, list[Any]], None] | None = None
         """Is given the time, the input and the effects of each step of the current process."""
+        self.gossip_loop: GossipLoop | None = None
+        """None if sending a packet never takes time."""
         self.traffic = Traffic()
         self._schedule = schedule
         self._network = network
@@ -486,6 +492,8 @@ class Host:
                 traffic = self.traffic
                 traffic.datagrams_sent += 1
                 traffic.datagram_bytes_sent += len(effect.data)
+                if self._network.has_zones:
+                    self._count_zones(effect.to, effect.data)
                 self._network.send_datagram(self, effect.to, effect.data)
             elif kind is Emit:
                 try:
@@ -630,10 +638,14 @@ class Host:
             case OpenStream(stream, to, data):
                 self.traffic.streams_opened += 1
                 self.traffic.stream_bytes_sent += len(data)
+                self._count_zones(to, data)
                 self._stream_network.dial(self, stream, to, data)
+                if isinstance(effect, OpenOneWayStream):
+                    self._end_when_written(self.streams[stream])
             case WriteStream(stream, data):
                 if end := self.streams.get(stream):
                     self.traffic.stream_bytes_sent += len(data)
+                    self._count_zones(end.peer.host.address if end.peer else end.remote, data)
                     self._stream_network.write(end, data)
             case CloseStream(stream):
                 if end := self.streams.get(stream):
@@ -641,14 +653,37 @@ class Host:
             case _:
                 raise AssertionError(f"unknown effect {effect!r}")
 
+    def _end_when_written(self, end: StreamEnd) -> None:
+        """Let the core close a stream that expects no reply, once the kernel has taken its data."""
+
+        def notify() -> None:
+            if not end.is_closed:
+                self.receive_stream(StreamEnded(end.stream))
+
+        end.on_established = lambda: self._schedule.at(self._schedule.now, notify)
+
+    def _count_zones(self, to: Address, data: bytes) -> None:
+        if self._network.has_zones and self._network.crosses_zones(self, to):
+            self.traffic.cross_zone_bytes_sent += len(data)
+
     def _fire(self, setting: SetTimer[Timer]) -> None:
         if self.is_paused or (self.jump is not None and isinstance(setting.timer, ROUTINE_TIMERS)):
             self._overdue.append((setting, self._timers.changes))
         elif self._late is not None:
             self._late.add_timer(partial(self._fire_late, setting))
+        elif self.gossip_loop is not None and type(setting.timer) is GossipTick:
+            self._fire_gossip_tick(setting, self.gossip_loop)
         else:
             del self._timers.settings[setting.timer]
             self.give(TimerFired(setting.timer), setting.at)
+
+    def _fire_gossip_tick(self, setting: SetTimer[Timer], loop: GossipLoop) -> None:
+        if loop.unsent or loop.blocked_until > self._schedule.now:
+            self._timers.set(setting, max(loop.blocked_until, self._schedule.now))
+        else:
+            loop.is_in_tick = True
+            self._fire_late(setting)
+            loop.is_in_tick = False
 
     def _fire_late(self, setting: SetTimer[Timer]) -> None:
         if self._is_set(setting):

@@ -24,7 +24,7 @@ from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.sim.cores import serf_node
 from swimnomad.sim.host import Host
-from swimnomad.sim.idle_traffic import Increment, idle_traffic
+from swimnomad.sim.idle_traffic import IdleLoad, Increment, between_zones, idle_traffic
 from swimnomad.sim.loss_risk import LossRisk
 from swimnomad.sim.network import Link
 from swimnomad.sim.schedule import Jump
@@ -57,7 +57,8 @@ class IdleSkipper:
     """Watches a world whose links are set up, and skips its idle time from now on.
 
     `tcp` carries the packets of the nodes that do not use UDP, and `servers` are those with Raft.
-    `planned` is the length of the run in seconds, as far as it is known.
+    `planned` is the length of the run in seconds, as far as it is known. `loads` are what the
+    nodes' application sends all the time.
 
     Attributes:
         jumps: The number of jumps so far.
@@ -70,8 +71,11 @@ class IdleSkipper:
         tcp: TcpPackets | None = None,
         servers: IdleServers | None = None,
         planned: float = 0.0,
+        loads: Sequence[IdleLoad] = (),
     ) -> None:
         self.jumps = 0
+        self._loads = loads
+        self._is_gossip_busy = any(load.replaces_packets for load in loads)
         self._tcp = tcp
         self._world = world
         self._skipped = 0.0
@@ -133,6 +137,8 @@ class IdleSkipper:
             self._servers.thaw()
         for host in self._world.hosts.values():
             host.catch_up()
+        for load in self._loads:
+            load.thaw()
         for poll in jump.polls:
             self._world.schedule.at(self._world.now, poll)
         self._world.schedule.at(self._world.now + FIRST_CHECK_DELAY, self._check_idle, self._wakes)
@@ -159,7 +165,11 @@ class IdleSkipper:
         world = self._world
         nodes = {host: serf_node(host.core) for host in world.hosts.values() if host.is_running}
         interval = max((node.swim.config.probe_interval for node in nodes.values()), default=0) or 1
-        obstacle = self._find_obstacle(nodes)
+        if obstacle := self._find_obstacle(nodes):
+            for load in self._loads:
+                load.interrupt()
+        else:
+            obstacle = max((load.obstacle(nodes) for load in self._loads), default="")
         self._quiet_checks = 0 if obstacle else self._quiet_checks + 1
         if self._quiet_checks > len(nodes) // NODES_PER_CHECK:
             self._quiet_checks = 0
@@ -202,7 +212,8 @@ class IdleSkipper:
             return FAULT
         if self._world.has_requests and self._world.has_requests():
             return BUSY
-        is_resting = all(host.due(GossipTick()) == math.inf for host in nodes)
+        ticks = (host.due(GossipTick()) for host in nodes)
+        is_resting = self._is_gossip_busy or all(due == math.inf for due in ticks)
         return "" if is_resting and all(map(is_quiet, nodes.values())) else BUSY
 
     def _jump(self, nodes: Mapping[Host, SerfNode], end: float) -> None:
@@ -210,7 +221,14 @@ class IdleSkipper:
         self.jumps += 1
         # TCP retransmits a lost ping itself.
         retry_rate = 0.0 if world.network.send_over_tcp else self._risk.retry_rate
-        self._traffic = [one for one in idle_traffic(nodes, retry_rate) if one.amount]
+        traffic = [
+            one
+            for one in idle_traffic(nodes, retry_rate)
+            if not (self._is_gossip_busy and one.counter.startswith("datagram"))
+        ]
+        traffic += [one for load in self._loads for one in load.freeze(nodes)]
+        zones = {host: world.network.zone_of(host) for host in nodes}
+        self._traffic = [one for one in (*traffic, *between_zones(traffic, zones)) if one.amount]
         self._counted_until = world.now
         self._set_jump(Jump(world.now + DRAIN_DELAYS * self._delay, self.wake, []))
         # The traffic must be computed again when the tables have shrunk.

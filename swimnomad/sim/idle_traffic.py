@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cache, partial
 from typing import NamedTuple
 
@@ -13,7 +14,9 @@ from swimnomad.protocol.swim.codecs import codecs
 from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.protocol.swim.timers import ProbeTick, PushPullTick
 from swimnomad.protocol.wire.encryption import NONCE_BYTES
+from swimnomad.protocol.wire.frames import StreamCodec
 from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.packets import PacketCodec
 from swimnomad.sim.host import Host
 
 SEQUENCE_GROWTH = {1 << 7: 1, 1 << 8: 1, 1 << 16: 2}
@@ -34,6 +37,49 @@ class Increment(NamedTuple):
         return round(ticks * self.amount)
 
 
+class IdleLoad:
+    """Something that an application sends even when its cluster is idle."""
+
+    replaces_packets = False
+    """Whether it keeps the gossip ticks busy. Its traffic then includes the packets of probes."""
+
+    def obstacle(self, nodes: Mapping[Host, SerfNode]) -> str:
+        """Return why no jump can start, although the nodes are quiet; empty if one can."""
+        raise NotImplementedError
+
+    def interrupt(self) -> None:
+        """Note that the nodes are not quiet."""
+
+    def freeze(self, nodes: Mapping[Host, SerfNode]) -> Iterator[Increment]:
+        """Yield what the nodes would send during the jump that starts now."""
+        raise NotImplementedError
+
+    def thaw(self) -> None:
+        """Bring the nodes up to date after a jump."""
+
+
+def _codecs(node: SerfNode, *, compression: bool) -> tuple[PacketCodec, StreamCodec]:
+    # The node's own codecs would consume its random numbers, and break its replay.
+    keyring, nonces = node.keyring or Keyring(), partial(bytes, NONCE_BYTES)
+    return codecs(node.swim.config, keyring, nonces, compression=compression)
+
+
+def state_bytes(node: SerfNode) -> int:
+    """Return the size of a node's push/pull."""
+    state = node.swim.exchanger.local_state(False)
+    _, streams = _codecs(node, compression=node.swim.compresses(state))
+    return len(streams.pack(state, dialer=True))
+
+
+def between_zones(traffic: Iterable[Increment], zones: Mapping[Host, str]) -> Iterator[Increment]:
+    """Yield the part of the bytes that goes to other zones, given that peers are picked evenly."""
+    sizes = Counter(zones.values())
+    for one in traffic if len(sizes) > 1 else ():
+        if one.counter.endswith("bytes_sent"):
+            fraction = (len(zones) - sizes[zones[one.host]]) / (len(zones) - 1)
+            yield one._replace(counter="cross_zone_bytes_sent", amount=one.amount * fraction)
+
+
 def idle_traffic(nodes: Mapping[Host, SerfNode], retry_rate: float) -> Iterator[Increment]:
     """Yield the traffic of settled nodes. A node is taken to answer as often as it asks.
 
@@ -43,11 +89,9 @@ def idle_traffic(nodes: Mapping[Host, SerfNode], retry_rate: float) -> Iterator[
     for host, node in nodes.items():
         swim, config = node.swim, node.swim.config
         size, peers = len(swim.table), swim.live_count - 1
-        # The node's own codecs would consume its random numbers, and break its replay.
-        keyring, nonces = node.keyring or Keyring(), partial(bytes, NONCE_BYTES)
-        packets, streams = codecs(config, keyring, nonces, compression=config.compression)
+        packets, _ = _codecs(node, compression=config.compression)
         if (pool := (config.label, config.compression, size, len(node.members))) not in states:
-            states[pool] = len(streams.pack(swim.exchanger.local_state(False), dialer=True))
+            states[pool] = state_bytes(node)
 
         # A reconnect attempt is refused, so it gets no answer.
         add = partial(Increment, host, host.due(ReconnectTick()), node.config.reconnect_interval)

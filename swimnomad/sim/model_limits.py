@@ -14,6 +14,8 @@ SLOTS_MAX = 32_767
 """Maximum number of slots, for the members whose views differ and for recent user events."""
 CELL_BYTES = 56
 """The memory for one member's view of one slot, and for two messages about it in its queues."""
+KEY_BYTES = 18
+"""The memory for one member's update with one key, and for that update in its queue."""
 MEMBER_BYTES = 900
 """The other memory for one member, including its name."""
 CONFIRMATIONS_MAX = 40

@@ -123,6 +123,7 @@ class Network:
         "_ways",
         "datagrams_lost",
         "gateway",
+        "has_zones",
         "log",
         "mtu_counts",
         "places",
@@ -149,6 +150,8 @@ class Network:
         self._ways: dict[tuple[str, str, Transport], _Way] = {}
         self.places: dict[str, str] = {}
         """Per-node location names, which replace the node's region when looking up links."""
+        self.has_zones = False
+        """Whether hosts count what they send to other places or regions."""
         self._held: dict[str, list[tuple[Callable[..., None], tuple[object, ...]]]] = {}
         """Deferred deliveries of the datagrams held by each node's faults."""
 
@@ -164,6 +167,15 @@ class Network:
     def endpoint_at(self, address: Address) -> Endpoint | None:
         """Return the endpoint at an address, if any."""
         return self._endpoints.get(address)
+
+    def zone_of(self, endpoint: Endpoint) -> str:
+        """Return the place of an endpoint, or else its region."""
+        return self.places.get(endpoint.name, endpoint.region)
+
+    def crosses_zones(self, sender: Endpoint, to: Address) -> bool:
+        """Return whether an address is that of a running node in another place."""
+        target = self._endpoints.get(to)
+        return target is not None and self.zone_of(target) != self.zone_of(sender)
 
     @property
     def default_link(self) -> Link:

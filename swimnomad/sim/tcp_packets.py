@@ -6,7 +6,8 @@ needs both directions, so a one-way block stops packets both ways.
 
 A node has only a few writers, and each is busy until its dial succeeds or times out. Most packets
 carry the heartbeats of the hash ring, so under loss or in a partition these occupy the writers,
-and pings and acks for healthy members are dropped.
+and pings and acks for healthy members are dropped. The gossip loop waits for a writer for each
+packet in turn, and skips its ticks meanwhile.
 
 Source: grafana/dskit, kv/memberlist/tcp_transport.go, WriteTo and writeTo.
 """
@@ -15,6 +16,7 @@ from __future__ import annotations
 
 import heapq
 import math
+from collections import deque
 from collections.abc import Mapping
 from typing import Any
 
@@ -22,11 +24,6 @@ import msgspec
 
 from swimnomad.base.faults import RETRANSMISSION_TIMEOUT
 from swimnomad.base.names import Address, Value
-from swimnomad.protocol.swim.broadcasts import retransmit_limit
-from swimnomad.protocol.swim.members import NodeEntry
-from swimnomad.protocol.swim.node import SwimNode
-from swimnomad.protocol.swim.selection import select_random
-from swimnomad.protocol.wire.messages import NodeState
 from swimnomad.sim.network import Endpoint, Network
 from swimnomad.sim.streams import DIAL_ATTEMPTS_MAX, SYN_TIMEOUT
 
@@ -34,10 +31,8 @@ RETRANSMISSIONS_MAX = 8
 """How often Linux retransmits the data of a closed socket (`tcp_orphan_retries`)."""
 KERNEL_DIAL_TIMEOUT = SYN_TIMEOUT * (2.0**DIAL_ATTEMPTS_MAX - 1)
 """Seconds after which Linux gives up a dial."""
-SLOW_DIAL = 0.1
-"""Fraction of the acquire timeout from which dials can make a packet wait noticeably."""
-SLOW_DIAL_MEMORY = 30.0
-"""Seconds after any node's last slow dial for which heartbeats are simulated."""
+FRAME_BYTES = 32
+"""The transport's bytes around a packet: its type, the sender's address and an MD5 digest."""
 
 
 class TcpSettings(Value, frozen=True, kw_only=True):
@@ -51,8 +46,6 @@ class TcpSettings(Value, frozen=True, kw_only=True):
     """Number of writers of a node. 0 means 1."""
     acquire_writer_timeout: float = 0.25
     """Seconds after which a packet is dropped for lack of an idle writer."""
-    heartbeat_period: float = 5.0
-    """Seconds between the ring heartbeats of each member."""
 
     @property
     def dial_timeout(self) -> float:
@@ -66,9 +59,7 @@ class TcpSettings(Value, frozen=True, kw_only=True):
 
 
 TCP_TYPES: Mapping[str, Any] = {
-    field.name: field.type
-    for field in msgspec.structs.fields(TcpSettings)
-    if field.name != "heartbeat_period"
+    field.name: field.type for field in msgspec.structs.fields(TcpSettings)
 }
 """The type of each setting that users can change, by name."""
 
@@ -78,19 +69,25 @@ def tcp_settings(settings: Mapping[str, object]) -> TcpSettings:
     return msgspec.convert(settings, TcpSettings)
 
 
-class _Process:
-    """The writers of one process, and the state of its ring gossip."""
+class GossipLoop:
+    """The gossip ticks of a process whose transport can make them wait."""
 
-    def __init__(self, settings: TcpSettings, swim: SwimNode | None, now: float) -> None:
+    def __init__(self) -> None:
+        self.is_in_tick = False
+        self.blocked_until = 0.0
+        """When the packet that the loop has passed to the transport last ends its wait."""
+        self.unsent: deque[tuple[Address, bytes]] = deque()
+        """The packets of the last tick that follow that one."""
+
+
+class _Process:
+    """The writers of one process."""
+
+    def __init__(self, settings: TcpSettings) -> None:
         self.settings = settings
-        self.swim = swim
+        self.gossip_loop = GossipLoop()
         self._busy_until: list[float] = []
         """A heap with the time at which each busy writer becomes idle."""
-        self.tick = self.gossip_time = now
-        """When the last gossip tick started, and when the gossip loop next acts."""
-        self.targets: list[NodeEntry] = []
-        """The members to which the current tick has yet to send."""
-        self.transmits_left = 0
 
     def acquire(self, time: float, duration: float) -> float | None:
         """Reserve a writer for `duration`; return the start time, or None if the wait times out."""
@@ -120,11 +117,11 @@ class TcpPackets:
         self._network = network
         self._schedule = network.schedule
         self._processes: dict[str, _Process] = {}
-        self._last_slow_dial = -math.inf
 
-    def start(self, name: str, settings: TcpSettings, swim: SwimNode | None = None) -> None:
-        """Give a booting node its writers. Ring heartbeats go to the members of `swim`."""
-        self._processes[name] = _Process(settings, swim, self._schedule.now)
+    def start(self, name: str, settings: TcpSettings) -> GossipLoop:
+        """Give a booting node its writers, and return its gossip loop."""
+        process = self._processes[name] = _Process(settings)
+        return process.gossip_loop
 
     def is_reliable(self, delay: float) -> bool:
         """Return whether `TcpSettings.is_reliable` is true for every node."""
@@ -132,66 +129,37 @@ class TcpPackets:
 
     def send(self, sender: Endpoint, to: Address, data: bytes) -> None:
         """Send a packet; the sender is not notified if it is lost."""
+        # A sender outside the cluster, as in a flood, always has an idle writer.
+        process = self._processes.get(sender.name) or _Process(TcpSettings())
+        loop = process.gossip_loop
+        if not loop.is_in_tick:
+            self._send(process, sender, to, data)
+        elif loop.unsent or loop.blocked_until > self._schedule.now:
+            if not loop.unsent:
+                self._schedule.at(loop.blocked_until, self._continue_tick, process, sender)
+            loop.unsent.append((to, data))
+        else:
+            loop.blocked_until = self._send(process, sender, to, data)
+
+    def _continue_tick(self, process: _Process, sender: Endpoint) -> None:
+        """Send the next packet of a gossip tick, now that the previous one has a writer."""
+        loop, is_same = process.gossip_loop, self._processes[sender.name] is process
+        if is_same and self._network.endpoint_at(sender.address) is sender:
+            loop.blocked_until = self._send(process, sender, *loop.unsent.popleft())
+            if loop.unsent:
+                self._schedule.at(loop.blocked_until, self._continue_tick, process, sender)
+
+    def _send(self, process: _Process, sender: Endpoint, to: Address, data: bytes) -> float:
+        """Pass a packet to a writer, and return when the wait for that writer ends."""
         now, log = self._schedule.now, self._network.log
         number = 0 if log is None else log.note(now, sender.address, to, data, None, "datagram")
-        # A sender outside the cluster, as in a flood, always has an idle writer.
-        process = self._processes.get(sender.name) or _Process(TcpSettings(), None, now)
         timeout, handshake = process.settings.dial_timeout, self._handshake(sender, to)
-        if handshake > SLOW_DIAL * process.settings.acquire_writer_timeout:
-            self._last_slow_dial = now
-        is_slow = now < self._last_slow_dial + SLOW_DIAL_MEMORY
-        if is_slow and process.swim is not None and process.swim.config.gossip_interval:
-            self._send_heartbeats(sender, process, process.swim)
-            process.transmits_left = max(process.transmits_left - 1, 0)  # They also piggyback.
         start = process.acquire(now, min(handshake, timeout))
         if start is None:
             self._network.lose(sender.name, "writer", to, data)
-        else:
-            self._dial(_Packet(sender, to, data, number), start, handshake, start + timeout)
-
-    def _send_heartbeats(self, sender: Endpoint, process: _Process, swim: SwimNode) -> None:
-        """Occupy the writers as the ring's gossip would have since the node's last packet.
-
-        Heartbeats are not delivered, and are computed only when a packet needs a writer, so that
-        they add no events to the schedule.
-        """
-        config, settings, rng = swim.config, process.settings, self._network.rng
-        now, timeout, period = self._schedule.now, settings.dial_timeout, settings.heartbeat_period
-        horizon = now - 2 * (timeout + settings.acquire_writer_timeout)
-        if process.gossip_time < horizon:  # Earlier packets no longer affect the writers.
-            process.tick = process.gossip_time = horizon + rng.random() * config.gossip_interval
-
-        def gets_gossip(member: NodeEntry) -> bool:
-            is_recent = now - member.state_change <= config.gossip_to_the_dead_time
-            is_kept = member.state is NodeState.DEAD and is_recent
-            return member is not swim.own and (member.is_live or is_kept)
-
-        while (time := process.gossip_time) <= now:
-            if process.targets:
-                handshake = self._handshake(sender, process.targets.pop().address)
-                start = process.acquire(time, min(handshake, timeout))
-                # The gossip loop blocks while it waits for a writer.
-                waited = time + settings.acquire_writer_timeout
-                process.gossip_time = waited if start is None else start
-                continue
-            previous = process.tick
-            process.tick = process.gossip_time = max(previous + config.gossip_interval, time)
-            # A node forwards every member's heartbeat, and one packet carries all that it has.
-            if self._hears_heartbeat(sender, swim, (process.tick - previous) / period):
-                process.transmits_left = retransmit_limit(config.retransmit_mult, swim.live_count)
-            if count := min(config.gossip_nodes, process.transmits_left):
-                process.targets = select_random(swim.table, count, gets_gossip, rng)
-                process.transmits_left -= len(process.targets)
-
-    def _hears_heartbeat(self, node: Endpoint, swim: SwimNode, rounds: float) -> bool:
-        """Return whether a heartbeat arrives in this fraction of the heartbeat period."""
-        network, expected = self._network, len(swim.table) * rounds
-        while (expected := expected - network.rng.expovariate(1)) > 0:
-            address = swim.table[int(network.rng.random() * len(swim.table))].address
-            origin = network.endpoint_at(address)
-            if origin is not None and not network.blocks_stream(origin, node, node.address):
-                return True
-        return False
+            return now + process.settings.acquire_writer_timeout
+        self._dial(_Packet(sender, to, data, number), start, handshake, start + timeout)
+        return start
 
     def _handshake(self, sender: Endpoint, to: Address) -> float:
         """Return the seconds until a dial is accepted or refused; infinity on a blocked link."""

@@ -19,6 +19,7 @@ class Traffic:
     """Counts of the datagrams, streams and bytes that a host has sent and received."""
 
     __slots__ = (
+        "cross_zone_bytes_sent",
         "datagram_bytes_received",
         "datagram_bytes_sent",
         "datagrams_dropped",
@@ -40,6 +41,8 @@ class Traffic:
         """Acks that the node would have sent while idle time was skipped."""
         self.streams_opened = 0
         self.stream_bytes_sent = 0
+        self.cross_zone_bytes_sent = 0
+        """The part of `bytes_sent` that went to other zones, if the network `has_zones`."""
 
     @property
     def bytes_sent(self) -> int:

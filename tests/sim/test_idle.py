@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.protocol.serf.idle import ROUTINE_TIMERS, is_settled
+from swimnomad.protocol.serf.timers import HeartbeatTick
 from swimnomad.protocol.swim.events import PingCompleted
+from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.idle import IdleSkipper
 from swimnomad.sim.world import World
@@ -47,7 +49,7 @@ def probes_after(seconds, *, skips):
 def test_timers_and_probe_passes_keep_their_phase(seconds):
     timers, _, targets = probes_after(seconds, skips=True)
     full_timers, rest_of_pass, _ = probes_after(seconds, skips=False)
-    assert len(timers) == len(ROUTINE_TIMERS)
+    assert timers.keys() == set(ROUTINE_TIMERS) - {GossipTick, HeartbeatTick}  # It has no ring.
     assert timers == pytest.approx(full_timers)
     # Each pass probes all five peers once.
     for start in (rest_of_pass, rest_of_pass + 5):

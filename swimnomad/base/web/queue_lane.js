@@ -3,7 +3,7 @@
 import { line, niceEnd, svg, text, textWidth } from "./draw.js";
 import { lastAt } from "./record.js";
 
-const QUEUES = ["broadcasts", "intents", "events"];
+const QUEUES = ["broadcasts", "intents", "events", "updates"];
 const TITLE = 18; // px
 const PLOT = 48;
 

@@ -13,7 +13,7 @@ from swimnomad.base.prose import listed
 from swimnomad.base.redaction import redact
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.products.agent_settings import HEARTBEAT_TYPES, RAFT_TYPES, RANGES
+from swimnomad.products.agent_settings import HEARTBEAT_TYPES, RAFT_TYPES, RANGES, RING_TYPES
 from swimnomad.products.catalog import PRODUCTS
 from swimnomad.products.configuration.documents import ConfigDocument, read_document
 from swimnomad.products.configuration.mounts import unread_mounts
@@ -43,6 +43,7 @@ _SECONDARY = {
     *RAFT_TYPES,
     *HEARTBEAT_TYPES,
     *TCP_TYPES,
+    *RING_TYPES,
     "verify_incoming",
     "verify_outgoing",
     "rejoin_after_leave",
@@ -280,16 +281,22 @@ def _find(product: Product, layout: ConfigLayout, document: ConfigDocument) -> I
         if above and above[-1] in layout.blocks:
             name = in_blocks.get(key) or layout.keys.get(".".join(entry.path))
             yield _Found(place, key, entry.value, name or "")
-        elif name := layout.keys.get(".".join(entry.path)) or layout.keys.get(f"*.{key}"):
+        elif name := _setting_at(layout, entry.path):
             yield _Found(place, key, entry.value, name)
     defaults = product.values()
     for flag in document.flags:
         prefix, _, name = flag.name.partition(".")
-        if prefix == layout.flag_prefix:
-            setting = layout.flags.get(name, "")
+        if prefix == layout.flag_prefix or flag.name in layout.other_flags:
+            setting = layout.other_flags.get(flag.name) or layout.flags.get(name, "")
             is_switch = isinstance(defaults.get(setting), bool) and not flag.is_joined
             value = "true" if is_switch else flag.value
             yield _Found(f"{document.path}:{flag.line}", name, value, setting, is_flag=True)
+
+
+def _setting_at(layout: ConfigLayout, path: Sequence[str]) -> str:
+    """Return the setting of a key outside the blocks, or an empty string."""
+    ends = (f"*.{'.'.join(path[start:])}" for start in range(len(path)))
+    return next(filter(None, map(layout.keys.get, (".".join(path), *ends))), "")
 
 
 def _settings(

@@ -16,6 +16,42 @@ from swimnomad.protocol.wire.dialect import is_writable
 PROTOCOL_VERSIONS = range(2, 6)
 USER_EVENT_BYTES_CAP = 9216
 """Serf's hard limit on the size of a user event, in bytes."""
+UPDATE_BYTES_MIN = 8
+"""The size of a simulated update's key and version."""
+UPDATE_BYTES_MAX = 65_000
+"""A compound message stores the length of each part in 16 bits."""
+UPDATES_MAX = 1_000_000
+"""The most updates in a run. A member keeps twice as many keys, to have space for a ring."""
+
+
+class UpdateRules(Value, frozen=True, kw_only=True):
+    """How an application on plain memberlist gossips its updates; see `updates.py`."""
+
+    state_bytes: int = 0
+    """The size of its state in a push/pull, apart from the updates that it keeps."""
+    keeps_updates: bool = False
+    """Whether its state also has the newest update of each key."""
+    relays_repairs: bool = False
+    """Whether it gossips the updates that it has learned from a push/pull."""
+    replaces_queued: bool = True
+    """Whether an update removes an older one with the same key from the queue."""
+    retransmits_by_fanout: bool = False
+    """Whether its queue uses `gossip_nodes` in place of `retransmit_mult`."""
+    packet_bytes_max: int = 0
+    """The bytes of updates in one packet, if these may exceed a UDP packet; otherwise 0."""
+    direct_above: int = 0
+    """The size above which an update is sent to each peer over TCP; 0 if all are gossiped."""
+    direct_queue_max: int = 0
+    """The number of such updates that can wait for their turn. Further ones are not sent."""
+
+    @property
+    def has_state(self) -> bool:
+        """Whether a push/pull delivers the updates that gossip has missed."""
+        return self.state_bytes > 0 or self.keeps_updates
+
+    def multiplier(self, swim: SwimConfig) -> int:
+        """Return the multiplier for the number of times that an update is transmitted."""
+        return swim.gossip_nodes if self.retransmits_by_fanout else swim.retransmit_mult
 
 
 class SerfConfig(Value, frozen=True):
@@ -74,6 +110,8 @@ class SerfConfig(Value, frozen=True):
     """Whether the node keeps a network coordinate and sends it in its acks, as Serf does."""
     name_conflict_vote: bool = False
     """Whether to resolve node name conflicts by a vote, as Serf does; see `name_vote`."""
+    updates: UpdateRules | None = None
+    """The rules of the simulated application that a `PlainNode` carries, if it has one."""
 
     def validate(self) -> None:
         """Validate all fields, including the gossip settings.

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from swimnomad.protocol.serf.coordinates import Coordinates
 from swimnomad.protocol.serf.filter import AdmissionControl
 from swimnomad.protocol.serf.members import SerfMemberTable
 from swimnomad.protocol.serf.queues import BroadcastQueues
 from swimnomad.protocol.wire.coordinates import encode_coordinate
+
+if TYPE_CHECKING:
+    from swimnomad.protocol.serf.updates import Updates
 
 
 class SerfDelegate:
@@ -18,6 +22,7 @@ class SerfDelegate:
         "_coordinates",
         "_queues",
         "_table",
+        "_updates",
         "_write_state",
         "has_broadcasts",
         "is_silent",
@@ -36,21 +41,32 @@ class SerfDelegate:
         self._table = table
         self._queues = queues
         self._write_state = write_state
-        self.has_broadcasts = queues.is_waiting
+        self.has_broadcasts: Callable[[], bool] = queues.is_waiting
         self.refuse_alive = admission.refuse_alive
         self.refuse_merge = admission.refuse_merge
         self._coordinates = coordinates
         self.is_silent = False
         """Whether broadcasts and state are withheld. Broadcasts still count as sent."""
+        self._updates: Updates | None = None
+
+    def carry(self, updates: Updates) -> None:
+        """Send an application's updates in place of what a silent delegate withholds."""
+        intents, queue = self._queues.intents, updates.queue
+        self._updates = updates
+        self.has_broadcasts = lambda: bool(queue.count or intents.count)
 
     def broadcasts(self, overhead: int, limit: int, now: float) -> list[bytes]:
         """Return intents, queries and user events for a packet, in that order of priority."""
         messages = self._queues.fetch(overhead, limit, len(self._table))
-        return [] if self.is_silent else messages
+        if not self.is_silent:
+            return messages
+        return [] if self._updates is None else self._updates.fetch(overhead, limit)
 
     def local_state(self, is_join: bool) -> bytes:
         """Return the encoded clocks, member statuses and recent events for a push/pull."""
-        return b"" if self.is_silent else self._write_state()
+        if not self.is_silent:
+            return self._write_state()
+        return b"" if self._updates is None else self._updates.write_state()
 
     def ack_payload(self) -> bytes:
         """Return the encoded local coordinate, or empty bytes if coordinates are disabled."""

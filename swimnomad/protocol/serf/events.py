@@ -241,3 +241,10 @@ class QueueTooLong(Event, frozen=True):
     queue: str
     depth: int
     dropped: int
+
+
+class UpdateReceived(Event, frozen=True, gc=False):
+    """The node holds a new version of an application's update. Ring entries have no such event."""
+
+    key: int
+    version: int

@@ -14,12 +14,14 @@ from typing import Final
 from swimnomad.base.names import Address, address_at
 from swimnomad.protocol.serf.events import Lifecycle, Status
 from swimnomad.protocol.serf.node import SerfNode
-from swimnomad.protocol.serf.plain import PlainNode
-from swimnomad.protocol.serf.timers import QueueCheckTick, ReapTick, ReconnectTick
-from swimnomad.protocol.swim.timers import ProbeTick, PushPullTick
+from swimnomad.protocol.serf.timers import HeartbeatTick, QueueCheckTick, ReapTick, ReconnectTick
+from swimnomad.protocol.swim.timers import GossipTick, ProbeTick, PushPullTick
 from swimnomad.protocol.wire.messages import NodeState
 
-ROUTINE_TIMERS: Final = (ProbeTick, PushPullTick, ReapTick, ReconnectTick, QueueCheckTick)
+ROUTINE_TIMERS: Final = (
+    *(ProbeTick, PushPullTick, GossipTick),
+    *(ReapTick, ReconnectTick, QueueCheckTick, HeartbeatTick),
+)
 
 
 def is_quiet(node: SerfNode) -> bool:
@@ -73,14 +75,9 @@ def is_settled(nodes: Mapping[Address, SerfNode]) -> bool:
         view = _view(first)
         if any(_view(node) != view for node in pool):
             return False
-        if _has_serf(first) and not (_agree_on_departures(pool) and _agree_on_events(pool)):
+        if first.speaks_serf and not (_agree_on_departures(pool) and _agree_on_events(pool)):
             return False
     return True
-
-
-def _has_serf(node: SerfNode) -> bool:
-    """Return whether a node exchanges Serf's state. Otherwise its Lamport times are private."""
-    return not isinstance(node, PlainNode)
 
 
 def _can_reconnect(node: SerfNode, nodes: Mapping[Address, SerfNode]) -> bool:
@@ -97,10 +94,12 @@ def _view(node: SerfNode) -> object:
             member = member_of(entry.name)
             if member is None or member.status is not Status.ALIVE:
                 return object()  # A leave or prune is still to be refuted. This equals no view.
-            ltime = member.status_ltime if _has_serf(node) else None
+            ltime = member.status_ltime if node.speaks_serf else None
             live[entry.name] = entry.address, entry.incarnation, entry.state, entry.meta, ltime
     keys = keyring and (keyring.primary, set(keyring.keys))
-    return live, config.label, keys, config.verify_incoming, config.verify_outgoing
+    held = node.updates.held if node.updates and node.updates.rules.has_state else {}
+    updates = [update for key, update in sorted(held.items()) if key >= 0]
+    return live, updates, config.label, keys, config.verify_incoming, config.verify_outgoing
 
 
 def _agree_on_departures(pool: Sequence[SerfNode]) -> bool:

@@ -95,6 +95,42 @@ class ChangeKeys(Value, frozen=True):
     relay_factor: int = 0
 
 
+class Update(Value, frozen=True, gc=False):
+    """An application's message of `size` bytes. It replaces lower versions with the same key."""
+
+    key: int
+    version: int
+    size: int
+
+
+class SendUpdate(Value, frozen=True):
+    """Gossip an update of the node's application. Each member emits `UpdateReceived` for it."""
+
+    update: Update
+
+
+class LoadUpdates(Value, frozen=True):
+    """Hold updates as if they had arrived long ago, without events or broadcasts.
+
+    This is not part of the protocol: it lets a simulation start converged, and skip idle time.
+    """
+
+    updates: tuple[Update, ...]
+
+
+class StartHeartbeats(Value, frozen=True):
+    """Gossip the node's ring entry after `delay` seconds, and then once in every `period`.
+
+    `key` must be negative. A graceful leave sends a tombstone, unless `tombstone_size` is 0.
+    """
+
+    key: int
+    size: int
+    tombstone_size: int
+    period: float
+    delay: float = 0.0
+
+
 SerfInput = (
     swim.Start
     | swim.Converge
@@ -115,6 +151,9 @@ SerfInput = (
     | SendQuery
     | AnswerQuery
     | ChangeKeys
+    | SendUpdate
+    | LoadUpdates
+    | StartHeartbeats
     | swim.Shutdown
 )
 """Union of all inputs that `SerfNode.handle` accepts."""

@@ -15,7 +15,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, ClassVar, Final, cast
 
 import msgspec
 
@@ -46,11 +46,14 @@ from swimnomad.protocol.serf.inputs import (
     AnswerQuery,
     ChangeKeys,
     ForceLeave,
+    LoadUpdates,
     Rejoin,
     SendQuery,
+    SendUpdate,
     SendUserEvent,
     SerfInput,
     SetTags,
+    StartHeartbeats,
 )
 from swimnomad.protocol.serf.intent_traffic import IntentTraffic
 from swimnomad.protocol.serf.joins import SerfJoins
@@ -126,6 +129,11 @@ from swimnomad.protocol.wire.serf_bodies import (
     UserEvent,
 )
 
+if TYPE_CHECKING:
+    from swimnomad.protocol.serf.updates import Updates
+
+Handler = Callable[[Any, float], None]
+"""Called with an event of the gossip layer, and the time."""
 _SHUTDOWN: Final = Lifecycle.SHUTDOWN  # The alias avoids a slow enum lookup per input.
 _NETWORK_INPUTS: Final = frozenset((DatagramReceived, StreamOpened, StreamReceived, StreamEnded))
 
@@ -145,6 +153,8 @@ class SerfNode:
         UsageError: If the configuration is invalid.
     """
 
+    speaks_serf: ClassVar[bool] = True
+    """Whether it exchanges Serf's messages and state. Otherwise its Lamport times are private."""
     __slots__ = (
         "_context",
         "_departures",
@@ -164,6 +174,7 @@ class SerfNode:
         "membership",
         "sets_tags_while_leaving",
         "swim",
+        "updates",
     )
 
     def __init__(
@@ -196,6 +207,8 @@ class SerfNode:
         delegate = SerfDelegate(
             context.table, context.queues, writer.write, admission, context.coordinates
         )
+        self.updates: Updates | None = None
+        """The application's updates, which only a `PlainNode` can have."""
         self.swim = self._make_swim(config, rng, delegate)
         self._sent_queries = SentQueries(
             context, self.swim, rng, lambda query, now: self._received_queries.receive(query, now)
@@ -205,22 +218,11 @@ class SerfNode:
         key_holder = KeyHolder(context, self._replier, keyring, keep_keys)
         self._received_queries = ReceivedQueries(context, self._replier, key_holder)
         self._keys = KeyManager(context, self.swim, self._sent_queries)
-        inbox = SerfInbox(
-            context,
-            {
-                JoinIntent: self.intents.on_join,
-                LeaveIntent: self.intents.on_leave,
-                UserEvent: self._events.on_event,
-                Query: self._received_queries.on_query,
-                QueryResponse: self._sent_queries.on_response,
-            },
-        )
-        self._on_swim_event: dict[type[Event], Callable[[Any, float], None]] = {
+        self._on_swim_event: dict[type[Event], Handler] = {
             NodeJoined: self._on_node_joined,
             NodeLeft: lambda node, now: context.emit(context.membership.on_node_left(node, now)),
             NodeUpdated: lambda node, _: context.emit(context.membership.on_node_updated(node)),
-            UserMessageReceived: inbox.on_message,
-            UserStateReceived: self._on_user_state,
+            **self._handlers_of_user_data(),
             NameConflictSeen: self._on_name_conflict,
             JoinFinished: self.joins.on_finished,
             LeaveFinished: self._departures.on_gossip_leave_finished,
@@ -232,6 +234,19 @@ class SerfNode:
         self, config: SerfConfig, rng: random.Random, delegate: SerfDelegate
     ) -> SwimNode:
         return SwimNode(_gossip_config(config), rng, delegate=delegate, keyring=self._keyring)
+
+    def _handlers_of_user_data(self) -> dict[type[Event], Handler]:
+        inbox = SerfInbox(
+            self._context,
+            {
+                JoinIntent: self.intents.on_join,
+                LeaveIntent: self.intents.on_leave,
+                UserEvent: self._events.on_event,
+                Query: self._received_queries.on_query,
+                QueryResponse: self._sent_queries.on_response,
+            },
+        )
+        return {UserMessageReceived: inbox.on_message, UserStateReceived: self._on_user_state}
 
     # -- for observers
 
@@ -386,6 +401,10 @@ class SerfNode:
                 self._keys.change(incoming, now)
             case Shutdown():
                 self._on_shutdown(incoming, now)
+            case SendUpdate() | LoadUpdates() | StartHeartbeats():
+                raise UsageError(
+                    f"cannot handle {type(incoming).__name__}: the node has no updates"
+                )
             case _:
                 self._feed(incoming, now)
 

@@ -7,29 +7,41 @@ its application.
 from __future__ import annotations
 
 import random
+from typing import TYPE_CHECKING, ClassVar
 
 from msgspec.structs import replace
 
+from swimnomad.base.timers import TimerFired
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.serf.delegate import SerfDelegate
 from swimnomad.protocol.serf.inputs import (
     ChangeKeys,
     ForceLeave,
+    LoadUpdates,
     SendQuery,
+    SendUpdate,
     SendUserEvent,
     SerfInput,
+    StartHeartbeats,
 )
-from swimnomad.protocol.serf.node import SerfNode
-from swimnomad.protocol.swim.events import UserMessageReceived, UserStateReceived
+from swimnomad.protocol.serf.node import Handler, SerfNode
+from swimnomad.protocol.serf.timers import HeartbeatTick
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.events import UserMessageReceived, UserStateReceived, UserStreamEnded
+from swimnomad.protocol.swim.inputs import Leave, TimerSkipped
 from swimnomad.protocol.swim.node import SwimNode
+
+if TYPE_CHECKING:
+    from swimnomad.protocol.serf.updates import Updates
 
 
 class PlainNode(SerfNode):
-    """Sends no user messages or user state, and ignores those of its peers.
+    """Sends none of Serf's messages, and ignores those of its peers.
 
-    It has no metadata, unless `SetTags` gives it some.
+    With `SerfConfig.updates`, it carries an application's updates in their place.
     """
 
+    speaks_serf: ClassVar[bool] = False
     __slots__ = ()
 
     def _make_swim(
@@ -38,16 +50,54 @@ class PlainNode(SerfNode):
         delegate.is_silent = True
         # A leave must not wait for an intent that is never sent.
         self._context.config = replace(config, broadcast_timeout=0.0)
-        return SwimNode(config.swim, rng, delegate=delegate, keyring=self._keyring)
+        swim = SwimNode(
+            config.swim,
+            rng,
+            delegate=delegate,
+            keyring=self._keyring,
+            compresses_user_data=config.updates is None,
+        )
+        if config.updates is not None:
+            from swimnomad.protocol.serf.updates import Updates
+
+            self.updates = Updates(self._context, swim, config.updates)
+            delegate.carry(self.updates)
+        return swim
+
+    def _handlers_of_user_data(self) -> dict[type[Event], Handler]:
+        if (updates := self.updates) is None:
+            return {UserMessageReceived: _ignore, UserStateReceived: _ignore}
+        return {
+            UserMessageReceived: updates.on_message,
+            UserStateReceived: lambda event, _: updates.on_state(event.state),
+            UserStreamEnded: updates.on_stream_ended,
+        }
 
     def _on_other(self, incoming: SerfInput, now: float) -> None:
         if isinstance(incoming, (ChangeKeys, ForceLeave, SendQuery, SendUserEvent)):
             self._refuse(incoming, "this needs Serf, but the node runs plain memberlist")
-        else:
+        elif self.updates is None:
             super()._on_other(incoming, now)
+        else:
+            self._on_other_with(self.updates, incoming, now)
 
-    def _on_user_message(self, event: UserMessageReceived, now: float) -> None:
-        """Ignore a message of the peer's application."""
+    def _on_other_with(self, updates: Updates, incoming: SerfInput, now: float) -> None:
+        match incoming:
+            case TimerFired(HeartbeatTick()):
+                updates.on_heartbeat_tick(now)
+            case TimerSkipped(HeartbeatTick()):
+                updates.skip_heartbeats(now)
+            case SendUpdate(update):
+                updates.send(update)
+            case LoadUpdates(known):
+                updates.load(known)
+            case StartHeartbeats():
+                updates.start_heartbeats(incoming, now)
+            case _:
+                if isinstance(incoming, Leave):
+                    updates.leave_ring(now)
+                super()._on_other(incoming, now)
 
-    def _on_user_state(self, event: UserStateReceived, now: float) -> None:
-        """Ignore the state of the peer's application."""
+
+def _ignore(event: Event, now: float) -> None:
+    """Ignore a message or the state of the peer's application."""

@@ -21,6 +21,10 @@ class QueueCheckTick(SerfTimer, frozen=True):
     """Periodic timer for checking the depth of the broadcast queues."""
 
 
+class HeartbeatTick(SerfTimer, frozen=True):
+    """Periodic timer for gossiping the node's ring entry."""
+
+
 class BroadcastTimeout(SerfTimer, frozen=True):
     """Timeout for the broadcast with this ticket."""
 

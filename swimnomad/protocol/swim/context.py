@@ -51,6 +51,7 @@ class SwimContext:
             iteration order and that order must be deterministic.
         is_stopped: Whether the node has been shut down.
         is_compressing: Whether outgoing messages are currently compressed; see `gossip`.
+        compresses_user_data: False if the application's data only stands for data of that size.
         has_application: Whether there is a delegate. If not, probes skip calling it.
         can_remind: Whether the next stale claim triggers a reminder. Reset for each packet, so
             that a packet full of stale claims triggers only one.
@@ -60,6 +61,7 @@ class SwimContext:
         "allowed",
         "awareness",
         "can_remind",
+        "compresses_user_data",
         "config",
         "counters",
         "delegate",
@@ -114,6 +116,7 @@ class SwimContext:
         self.timers: dict[Timer, bool] = {}
         self.is_stopped = False
         self.is_compressing = config.compression
+        self.compresses_user_data = True
         self.now = 0.0
         self.state_bytes = 0
         self.sequence = 0

@@ -57,6 +57,8 @@ class Sender:
         """
         context = self._context
         codec = self._codec if context.is_compressing else self._plain_codec
+        if parts and not context.compresses_user_data and parts[-1].startswith(USER_PREFIX):
+            codec = self._plain_codec
         data = codec.pack(message, entry is not None and entry.protocol_max >= PROTOCOL_CRC, parts)
         context.udp_sent += len(data)
         context.udp_datagrams += 1

@@ -36,6 +36,13 @@ class OpenStream(Value, frozen=True):
     data: bytes
 
 
+class OpenOneWayStream(OpenStream, frozen=True):
+    """Like `OpenStream`, for data that gets no reply.
+
+    The driver may report `StreamEnded` as soon as it is connected, without waiting for the peer.
+    """
+
+
 class WriteStream(Value, frozen=True):
     """Write `data` to an open stream."""
 
@@ -58,6 +65,7 @@ class Emit(Value, frozen=True, gc=False):
 Effect = (
     SendDatagram
     | OpenStream
+    | OpenOneWayStream
     | WriteStream
     | CloseStream
     | SetTimer[Timer]

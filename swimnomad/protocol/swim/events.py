@@ -74,6 +74,12 @@ class UserMessageReceived(Event, frozen=True, gc=False):
     by_stream: bool
 
 
+class UserStreamEnded(Event, frozen=True):
+    """The message of a `SendUserStream` has been written to its connection, or has been lost."""
+
+    to: Address
+
+
 class UserStateReceived(Event, frozen=True):
     """A merged push/pull carried non-empty application state."""
 

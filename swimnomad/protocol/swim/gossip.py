@@ -77,6 +77,10 @@ class Gossiper:
         if self.is_resting and self._ticker.due <= self._context.now:
             self._ticker.advance(self._context.now)
 
+    def skip_busy_ticks(self) -> None:
+        """Schedule the next tick, as if those that were due had sent their messages."""
+        self._context.set_timer(GossipTick(), self._ticker.advance(self._context.now))
+
     def stop(self) -> None:
         """Prevent a suspended tick from being rearmed."""
         self.is_resting = False

@@ -167,6 +167,13 @@ class SendUserMessage(Value, frozen=True):
     node: str = ""
 
 
+class SendUserStream(Value, frozen=True):
+    """Send an application message over a new TCP connection. Emits `UserStreamEnded`."""
+
+    to: Address
+    payload: bytes
+
+
 class Shutdown(Value, frozen=True):
     """Stop immediately without notifying peers. Closes all streams and cancels all timers."""
 
@@ -186,6 +193,7 @@ SwimInput = (
     | Leave
     | UpdateMeta
     | SendUserMessage
+    | SendUserStream
     | Shutdown
 )
 """Union of all inputs that `SwimNode.handle` accepts."""

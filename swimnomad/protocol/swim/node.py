@@ -34,7 +34,12 @@ from swimnomad.protocol.swim.context import NoteSample, SwimContext
 from swimnomad.protocol.swim.datagrams import USER_PREFIX, Sender
 from swimnomad.protocol.swim.delegate import Delegate, NoDelegate
 from swimnomad.protocol.swim.effects import Effect
-from swimnomad.protocol.swim.events import NodeJoined, NodeView, UserMessageReceived
+from swimnomad.protocol.swim.events import (
+    NodeJoined,
+    NodeView,
+    UserMessageReceived,
+    UserStreamEnded,
+)
 from swimnomad.protocol.swim.gossip import Gossiper
 from swimnomad.protocol.swim.inbox import Inbox
 from swimnomad.protocol.swim.inputs import (
@@ -45,6 +50,7 @@ from swimnomad.protocol.swim.inputs import (
     LetTicksRest,
     Roster,
     SendUserMessage,
+    SendUserStream,
     Shutdown,
     Start,
     StreamEnded,
@@ -100,7 +106,8 @@ from swimnomad.protocol.wire.messages import (
 )
 
 _StreamInput = StreamOpened | StreamReceived | StreamEnded | StreamFailed
-_Command = Start | Converge | LetTicksRest | Join | Leave | UpdateMeta | SendUserMessage | Shutdown
+_Send = SendUserMessage | SendUserStream
+_Command = Start | Converge | LetTicksRest | Join | Leave | UpdateMeta | _Send | Shutdown
 _find_probe: Final = known_probes.get
 
 
@@ -112,6 +119,7 @@ class SwimNode:
         rng: The source of all randomness.
         delegate: Hooks into the layer above.
         keyring: Encryption keys, which may change at any time; None for no encryption.
+        compresses_user_data: Whether to compress a packet or stream that has the delegate's data.
 
     Raises:
         UsageError: If the configuration is invalid.
@@ -145,6 +153,7 @@ class SwimNode:
         *,
         delegate: Delegate | None = None,
         keyring: Keyring | None = None,
+        compresses_user_data: bool = True,
     ) -> None:
         config.validate()
         self.pings_answered = 0
@@ -153,6 +162,7 @@ class SwimNode:
         nonces = keyring.nonces or partial(rng.randbytes, NONCE_BYTES)
         self._keyring = keyring
         self._context = SwimContext(config, rng, delegate or NoDelegate())
+        self._context.compresses_user_data = compresses_user_data
         self._packets, stream_codec = codecs(
             config, keyring, nonces, compression=config.compression
         )
@@ -304,6 +314,10 @@ class SwimNode:
         """Return a reader for one direction of a TCP connection, for an observer."""
         return self._streams.reader(is_answer=is_answer)
 
+    def compresses(self, message: StreamMessage) -> bool:
+        """Return whether a message on a TCP connection would be compressed now."""
+        return self._streams.compresses(message)
+
     def check_queue(self) -> None:
         """Report any membership broadcasts dropped since the last check."""
         context = self._context
@@ -383,6 +397,8 @@ class SwimNode:
                 self._announcements.update(operation, meta)
             case SendUserMessage(to, payload, node):
                 self._send_user_message(to, payload, node)
+            case SendUserStream(to, payload):
+                self._send_user_stream(to, payload)
             case Shutdown():
                 self._on_shutdown()
             case LetTicksRest(allowed):
@@ -452,6 +468,8 @@ class SwimNode:
             self._gossiper.skip()
         elif isinstance(timer, PushPullTick):
             self.exchanger.skip(due)
+        elif isinstance(timer, GossipTick):
+            self._gossiper.skip_busy_ticks()
         else:
             raise UsageError(f"the timer {timer!r} cannot be skipped")
 
@@ -468,6 +486,16 @@ class SwimNode:
         if not payload:
             raise UsageError("a user message must not be empty")
         self._sender.send(to, USER_PREFIX + payload, self._context.table.get(node))
+
+    def _send_user_stream(self, to: Address, payload: bytes) -> None:
+        def end(_: object) -> str:
+            self._context.emit(UserStreamEnded(to))
+            return ""
+
+        def fail(reason: str) -> None:  # This includes the normal end, which has no reply.
+            end(reason)
+
+        self._streams.open(to, UserMessage(payload), end, fail)
 
     # --- messages ---------------------------------------------------------------------------------
 

@@ -19,12 +19,12 @@ from collections.abc import Callable
 from swimnomad.base.names import Address, Stream
 from swimnomad.errors import DropReason, MalformedMessage
 from swimnomad.protocol.swim.context import SwimContext
-from swimnomad.protocol.swim.effects import CloseStream, OpenStream, WriteStream
+from swimnomad.protocol.swim.effects import CloseStream, OpenOneWayStream, OpenStream, WriteStream
 from swimnomad.protocol.swim.remarks import StreamTimedOut
 from swimnomad.protocol.swim.sent_kinds import type_on_stream
 from swimnomad.protocol.swim.timers import StreamDeadline
 from swimnomad.protocol.wire.frames import StreamCodec, StreamReader, UnwrapFailed
-from swimnomad.protocol.wire.messages import ErrorReply, PushPull, StreamMessage
+from swimnomad.protocol.wire.messages import ErrorReply, PushPull, StreamMessage, UserMessage
 
 OnReply = Callable[[StreamMessage], str]
 """Callback for a reply. Returns an error message, or "" if the reply is valid."""
@@ -120,7 +120,8 @@ class Streams:
         data = self._pack(message, True)
         context.count("tcp.connect")
         context.count("tcp.sent", len(data))
-        context.effects.append(OpenStream(stream, to, data))
+        kind = OpenOneWayStream if isinstance(message, UserMessage) else OpenStream
+        context.effects.append(kind(stream, to, data))
         if deadline is None:
             deadline = context.now + context.config.tcp_timeout
         context.set_timer(StreamDeadline(stream), deadline)
@@ -148,6 +149,13 @@ class Streams:
     def reader(self, *, is_answer: bool) -> StreamReader:
         """Return a reader for one direction of a stream."""
         return self._codec.reader(is_answer)
+
+    def compresses(self, message: StreamMessage) -> bool:
+        """Return whether a message would be compressed if it were sent now."""
+        context = self._context
+        has_state = isinstance(message, PushPull) and bool(message.user_state)
+        has_user_data = has_state or isinstance(message, UserMessage)
+        return context.is_compressing and (context.compresses_user_data or not has_user_data)
 
     # --- inputs -----------------------------------------------------------------------------------
 
@@ -220,7 +228,7 @@ class Streams:
     # --- helpers ----------------------------------------------------------------------------------
 
     def _pack(self, message: StreamMessage, is_dialer: bool) -> bytes:
-        codec = self._codec if self._context.is_compressing else self._plain_codec
+        codec = self._codec if self.compresses(message) else self._plain_codec
         data = codec.pack(message, is_dialer)
         if isinstance(message, PushPull):
             self._context.state_bytes = len(data)

@@ -5,11 +5,20 @@ Start with `views.py`. To add a check, add a class to one of these modules.
 
 from __future__ import annotations
 
-from swimnomad.scenario.expect import failures, load, messages, nodes, programs, servers, views
+from swimnomad.scenario.expect import (
+    failures,
+    load,
+    messages,
+    nodes,
+    programs,
+    servers,
+    updates,
+    views,
+)
 from swimnomad.scenario.steps.base.check import CheckKind
 from swimnomad.scenario.steps.base.keywords import by_word
 
-CHECKS = by_word(CheckKind, views, failures, messages, load, nodes, servers, programs)
+CHECKS = by_word(CheckKind, views, failures, messages, updates, load, nodes, servers, programs)
 CONDITIONS = [
     word
     for word, kind in CHECKS.items()

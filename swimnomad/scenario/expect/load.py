@@ -6,6 +6,8 @@ import math
 from collections.abc import Mapping
 from typing import ClassVar, NamedTuple
 
+from swimnomad.base.prose import listed
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import EPSILON
@@ -16,8 +18,16 @@ from swimnomad.scenario.steps.base.step_traits import StepTraits
 from swimnomad.scenario.steps.base.survey import Survey
 
 _NOTHING = Usage(0, 0)
-Rates = Mapping[str, tuple[float, float]]
-"""Each node's messages and bytes per second."""
+_UNITS = {
+    "messages": "messages/s",
+    "bytes": "bytes/s",
+    "connections": "connections/s",
+    "cross_zone_bytes": "bytes/s to other zones",
+}
+"""The counters of `Usage` that can be limited, each with the unit of its rate."""
+NodeRates = Mapping[str, float]
+"""The rates of one node, by counter."""
+Rates = Mapping[str, NodeRates]
 
 
 class _Sample(NamedTuple):
@@ -26,8 +36,10 @@ class _Sample(NamedTuple):
 
 
 class LoadCheck(CheckKind, tag="load", rename="kebab"):
-    """No node's average send rate exceeds `messages-per-second` or `bytes-per-second`.
+    """No node's average send rate exceeds a limit.
 
+    The limits are `messages-per-second`, `bytes-per-second` and, on the simulators,
+    `connections-per-second` and `cross-zone-bytes-per-second`.
     Without a time limit, it is unknown if the rate towards the end of the run is higher than that.
     """
 
@@ -38,24 +50,33 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
     KEEPS_SAMPLES: ClassVar[bool] = True
     messages_per_second: float | None = None
     bytes_per_second: float | None = None
+    connections_per_second: float | None = None
+    cross_zone_bytes_per_second: float | None = None
+
+    @property
+    def _limits(self) -> dict[str, float]:
+        limits = {counter: getattr(self, f"{counter}_per_second") for counter in _UNITS}
+        return {counter: limit for counter, limit in limits.items() if limit is not None}
 
     def problems_expected(
         self, expectation: Expectation, step: StepTraits | None, survey: Survey, key: str
     ) -> Problems:
-        if self.messages_per_second is None and self.bytes_per_second is None:
-            allowed = "messages-per-second, bytes-per-second or both"
-            yield Problem(f"{key}.load", f"expected {allowed}")
+        keys = {counter: f"{counter.replace('_', '-')}-per-second" for counter in _UNITS}
+        if not self._limits:
+            yield Problem(f"{key}.load", f"expected at least one of {listed(list(keys.values()))}")
+        for counter in self._limits.keys() & {"connections", "cross_zone_bytes"}:
+            if not capabilities(survey.on).is_simulated:
+                yield Problem(f"{key}.load.{keys[counter]}", "supported only on sim and model")
 
     def expected(self) -> str:
-        limits = {"messages": self.messages_per_second, "bytes": self.bytes_per_second}
-        wanted = [f"{limit:g} {what}/s" for what, limit in limits.items() if limit is not None]
+        wanted = [f"{limit:.12g} {_UNITS[counter]}" for counter, limit in self._limits.items()]
         return f"a node sends at most {' and '.join(wanted) or 'anything'}"
 
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
         self._samples = [_Sample(scene.start, scene.usage or {})]
         self._rates: Rates = {}
-        self._highest = 0.0, 0.0
+        self._highest: NodeRates = {}
         """The highest average of each rate in any sample."""
         self._settled_at: float | None = None
         """When a run without `duration` had only its checks left to wait for."""
@@ -67,17 +88,17 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
             return
         self._samples.append(_Sample(backend.now, usage))
         self._rates = self._rates_since(self._samples[0])
-        messages, sent = zip(self._highest, *self._rates.values(), strict=True)
-        self._highest = max(messages), max(sent)
+        self._highest = _highest(self._highest, *self._rates.values())
 
     def _rates_since(self, first: _Sample) -> Rates:
         last = self._samples[-1]
         seconds = last.time - first.time
+        counters = dict.fromkeys(("messages", "bytes", *self._limits))
         return {
-            name: (
-                _since(usage.messages, first.usage.get(name, _NOTHING).messages) / seconds,
-                _since(usage.bytes, first.usage.get(name, _NOTHING).bytes) / seconds,
-            )
+            name: {
+                counter: _since(usage, first.usage.get(name, _NOTHING), counter) / seconds
+                for counter in counters
+            }
             for name, usage in last.usage.items()
         }
 
@@ -86,27 +107,24 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
 
     def _too_busy(self, rates: Rates) -> str:
         """Describe the nodes that exceed a limit, the busiest first; empty if there are none."""
-        limits = (self.messages_per_second, self.bytes_per_second)
+        limits = self._limits.items()
         busy = [
             name
             for name, own in rates.items()
-            if any(
-                limit is not None and rate > limit for rate, limit in zip(own, limits, strict=True)
-            )
+            if any(own[counter] > limit for counter, limit in limits)
         ]
-        busy.sort(key=rates.__getitem__, reverse=True)
-        return some([f"{name}: {_text(*rates[name])}" for name in busy], "; ")
+        busy.sort(key=lambda name: [rates[name][counter] for counter, _ in limits], reverse=True)
+        return some([f"{name}: {_text(rates[name])}" for name in busy], "; ")
 
     def measured(self) -> str:
         """Return the highest rates, or those of the nodes that exceed a limit."""
         if not self._rates:
             return "nothing measured"
-        messages, sent = zip(*self._rates.values(), strict=True)
-        highest = f"no node sent more than {_text(max(messages), max(sent))}"
+        highest = f"no node sent more than {_text(_highest(*self._rates.values()))}"
         return self._too_busy(self._rates) or highest
 
     def measured_throughout(self) -> str:
-        return f"no node sent more than {_text(*self._highest)}"
+        return f"no node sent more than {_text(self._highest)}"
 
     # A short run may lack a push/pull, and a fault may have kept the nodes from sending.
 
@@ -141,12 +159,20 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
         return ""
 
 
-def _text(messages: float, sent: float) -> str:
-    counted = f"{messages:.1f} messages/s, " if messages else ""
-    return f"{counted}{sent:.0f} bytes/s"
+def _highest(*nodes: NodeRates) -> NodeRates:
+    return {counter: max(one.get(counter, 0.0) for one in nodes) for counter in nodes[-1]}
 
 
-def _since(now: int | None, before: int | None) -> int:
+def _text(rates: NodeRates) -> str:
+    return ", ".join(
+        f"{rate:.{0 if 'bytes' in counter else 1}f} {_UNITS[counter]}"
+        for counter, rate in rates.items()
+        if rate or counter != "messages"
+    )
+
+
+def _since(now: Usage, before: Usage, counter: str) -> int:
     """Return the increase of a counter, which restarts at zero with its process."""
-    now, before = now or 0, before or 0
-    return now - before if now >= before else now
+    later: int = getattr(now, counter) or 0
+    earlier: int = getattr(before, counter) or 0
+    return later - earlier if later >= earlier else later

@@ -197,7 +197,7 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
 
 
 class QueuesCheck(CheckKind, tag="queues"):
-    """No node has had more than this many queued `broadcasts`, `intents` or `events`.
+    """No node has had more than this many queued `broadcasts`, `intents`, `events` or `updates`.
 
     Real agents are sampled, so a brief peak can be missed. It is unknown if a depth was not read.
     """
@@ -210,6 +210,7 @@ class QueuesCheck(CheckKind, tag="queues"):
     broadcasts: int | None = None
     intents: int | None = None
     events: int | None = None
+    updates: int | None = None
 
     @property
     def _limits(self) -> dict[QueueName, int]:
@@ -222,7 +223,9 @@ class QueuesCheck(CheckKind, tag="queues"):
             yield Problem(key, f"expected at least one of {listed(QUEUE_NAMES)}")
         product = survey.cluster.definition
         for name in self._limits:
-            if name != "broadcasts" and not product.serf:
+            if name == "updates" and product.serf:
+                yield Problem(f"{key}.updates", f"{product.title} queues its updates as `events`")
+            elif name in ("intents", "events") and not product.serf:
                 yield Problem(f"{key}.{name}", f"{product.title} has no Serf, and so no {name}")
 
     def expected(self) -> str:

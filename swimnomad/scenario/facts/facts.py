@@ -27,9 +27,11 @@ from swimnomad.scenario.facts.nodes import NodeTable
 from swimnomad.scenario.facts.nomad_clients import NomadClients
 from swimnomad.scenario.facts.queues import Queues
 from swimnomad.scenario.facts.raft import RaftStates
+from swimnomad.scenario.facts.ring import Ring
 from swimnomad.scenario.facts.tags import MemberTags
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import SUBSCRIPTIONS, Aspect, Change
+from swimnomad.scenario.facts.updates import Updates
 
 
 class Facts:
@@ -51,6 +53,8 @@ class Facts:
         self.deliveries = Deliveries(timeline, nodes)
         self.tags = MemberTags(timeline)
         self.queues = Queues(faults)
+        self.updates = Updates()
+        self.ring = Ring(nodes, faults)
         self.apps = Applications()
 
         self._handlers: dict[type, list[Callable[[Any], Change | None]]] = {}

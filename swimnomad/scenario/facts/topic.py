@@ -11,7 +11,18 @@ from typing import Any, Literal, NamedTuple, TypeVar
 
 from swimnomad.base.names import Value
 
-Aspect = Literal["nodes", "views", "server-views", "raft", "health", "news", "errors", "queues"]
+Aspect = Literal[
+    "nodes",
+    "views",
+    "server-views",
+    "raft",
+    "health",
+    "news",
+    "errors",
+    "queues",
+    "updates",
+    "ring",
+]
 """What a check can depend on. `nodes` stands for processes, steps and faults, which all do."""
 Handler = Callable[[Any, Any], "Change | None"]
 H = TypeVar("H", bound=Handler)

@@ -25,7 +25,7 @@ from swimnomad.scenario.expect.nodes import InvariantsCheck
 from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.steps.base.scenario import Scenario
-from swimnomad.sim.model_limits import CELL_BYTES, MEMBER_BYTES, MEMBERS_MAX, SLOTS_MAX
+from swimnomad.sim.model_limits import CELL_BYTES, KEY_BYTES, MEMBER_BYTES, MEMBERS_MAX, SLOTS_MAX
 from swimnomad.sim.world import World
 
 SMALL = 200
@@ -139,12 +139,22 @@ def check_model_memory(members: int, slots: int) -> None:
     Raises:
         OperationError: If too little memory is free.
     """
-    needed = members * slots * CELL_BYTES
+    what = f"{slots:,} of {members:,} members whose status is changing"
+    _check_free(members * slots * CELL_BYTES, what, "milder faults")
+
+
+def check_key_memory(members: int, keys: int) -> None:
+    """Like `check_model_memory`, for the updates and ring entries that each member can hold."""
+    what = f"{keys:,} updates or ring entries on each of {members:,} members"
+    _check_free(members * keys * KEY_BYTES, what, "fewer updates, a smaller `ring`")
+
+
+def _check_free(needed: float, what: str, remedy: str) -> None:
     if needed > RESERVE_BYTES and needed > (free := max(free_bytes() - RESERVE_BYTES, 0)):
         text = (
             f"the model was stopped, because it needs about {needed / 1e9:,.1f} GB of memory for"
-            f" {slots:,} of {members:,} members whose status is changing; only {free / 1e9:.1f} GB"
-            " are free. Try fewer nodes, milder faults or fewer `--jobs`"
+            f" {what}; only {free / 1e9:.1f} GB are free. Try fewer nodes, {remedy} or fewer"
+            " `--jobs`"
         )
         raise OperationError(text, may_have_happened=False)
 

@@ -8,7 +8,7 @@ import msgspec
 
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
-from swimnomad.products.agent_settings import RAFT_TYPES
+from swimnomad.products.agent_settings import RAFT_TYPES, RING_TYPES
 from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
@@ -22,11 +22,12 @@ from swimnomad.sim.tcp_packets import TCP_TYPES
 
 STEP_WORDS = (
     *("start", "kill", "leave", "restart", "replace", "churn", "pause", "resume", "event"),
-    *("partition", "block", "stall", "loss", "latency", "heal", "repeat", "rolling"),
+    *("partition", "block", "stall", "loss", "latency", "heal", "repeat", "rolling", "broadcast"),
 )
 CHECK_WORDS = (
     *("converged", "agree", "status", "detected", "dissemination", "false-positives"),
-    *("flaps", "health-score", "queues", "event-delivered"),
+    *("flaps", "health-score", "queues", "event-delivered", "delivered", "stable-queues", "load"),
+    *("unhealthy-entries", "ring-quorum"),
 )
 BOOT_KEYS = ("target", "region", "data", "how", "overlap")
 """The arguments of `start`, `restart` and `replace`. Nodes keep their addresses and settings."""
@@ -45,6 +46,7 @@ WITHOUT_EFFECT = ("dead_node_reclaim_time", "encrypt", "verify_incoming", "verif
 """Settings of products that the model ignores: no member changes its address or its key."""
 CLUSTER_KEYS = (
     *("nodes", "regions", "zones", "product", "profile", "scale", "overrides", "start", "compat"),
+    *("tags", "metadata", "name-length", "state", "ring", "rejoin", "seeds"),
 )
 NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls", "observed")
 LINK_KEYS = ("between", "from", "to", "transport", "latency", "loss")
@@ -57,7 +59,9 @@ def model_problems(scenario: Scenario) -> Problems:
     plain = ScenarioCluster(product=cluster.product, encrypt=bool(cluster.overrides.get("encrypt")))
     yield from _other_keys(cluster, plain, "cluster", CLUSTER_KEYS)
     for name in cluster.overrides:
-        if not (cluster.product and name in (*WITHOUT_EFFECT, *RAFT_TYPES, *TCP_TYPES)):
+        if not (
+            cluster.product and name in (*WITHOUT_EFFECT, *RAFT_TYPES, *TCP_TYPES, *RING_TYPES)
+        ):
             yield from _word(name, "cluster.overrides", SETTINGS)
     try:
         if cluster.scale > 0:  # Other values are rejected for every backend.

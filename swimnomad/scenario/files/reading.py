@@ -49,6 +49,7 @@ from swimnomad.scenario.spec.units import (
     parse_period,
     parse_share,
     parse_signed,
+    parse_size,
 )
 
 if typing.TYPE_CHECKING:
@@ -551,5 +552,6 @@ _QUANTITIES: dict[str, Callable[[str], float]] = {
     "period": parse_period,
     "signed": parse_signed,
     "share": parse_share,
+    "bytes": parse_size,
     "number": _parse_number,
 }

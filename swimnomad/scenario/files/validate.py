@@ -67,6 +67,11 @@ if TYPE_CHECKING:
 STEPS_MAX = 100_000
 """Maximum number of executed steps; a few nested repeats would otherwise never end."""
 NAMES_SHOWN_MAX = 8
+_WITHOUT_SERF = {
+    "event": "; `broadcast` sends the application's own updates",
+    "event-delivered": "; `delivered` checks the updates of `broadcast`",
+}
+"""What to use in place of a step or check that needs Serf."""
 ACTED_UPON = ("target", "peers", "side")
 """The step arguments that must select at least one node."""
 _REPLACEMENT = re.compile(r"-r[\d*?]+$")
@@ -220,7 +225,8 @@ class Validator(StepSurvey):
         if needs_support and (lacking := list(unsupported(self._programs, word, key))):
             yield from lacking
         elif args.NEEDS_SERF and not product.serf:
-            yield Problem(key, f"{word} requires Serf, which {product.title} does not use")
+            text = f"{word} requires Serf, which {product.title} does not use"
+            yield Problem(key, text + _WITHOUT_SERF.get(word, ""))
         elif args.NEEDS_MEMBER and self.cluster.app_members:
             yield Problem(key, f"{word} requires swimnomad's gossip, which app-members replaces")
         elif args.NEEDS_MEMBER and is_simulated:

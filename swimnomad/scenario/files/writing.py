@@ -250,5 +250,6 @@ _QUANTITIES: dict[str, typing.Callable[[Any], object]] = {
     "period": write_duration,
     "signed": write_signed,
     "share": write_share,
+    "bytes": write_bytes,
     "number": lambda number: number,
 }

@@ -9,7 +9,7 @@ from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.results.convergence import convergence_of
 from swimnomad.scenario.results.deliveries import event_deliveries, event_spread, tag_spread
 from swimnomad.scenario.results.outages import with_availability
-from swimnomad.scenario.results.queues import deepest_queue, queue_results
+from swimnomad.scenario.results.queues import deepest_queue, queue_growth, queue_results
 from swimnomad.scenario.results.result import Result, Spread, detection_of, spread_of
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -71,10 +71,15 @@ def figures_of(
         tag_spread_s=tag_spread(facts),
         queues=queues,
         queue_peak=deepest_queue(queues),
+        queue_growth=queue_growth(facts),
         dropped_messages=dict(facts.messages.discarded.most_common()) if on == "sim" else None,
         leave_failure_events=mistaken,
         leaves_taken_for_crashes=mistaken / noticed if noticed else None,
     )
+    if facts.updates.streams or facts.ring.settings:
+        from swimnomad.scenario.results.updates import with_ring, with_updates
+
+        result = with_ring(with_updates(result, facts), facts, now)
     return with_availability(result.with_checks(*checks), scenario, facts, now)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.scenario.facts.facts import Facts
-from swimnomad.scenario.facts.queues import QUEUE_NAMES
+from swimnomad.scenario.facts.queues import LOAD_TIME_MIN, QUEUE_NAMES, Backlog
 from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.result import QueueFigures, QueueResults
 from swimnomad.scenario.results.topics import Clauses, Topic
@@ -25,11 +25,28 @@ def deepest_queue(queues: QueueResults) -> int | None:
     return max((peak for peak in peaks if peak is not None), default=None)
 
 
+def queue_growth(facts: Facts) -> float | None:
+    """Return how fast the fastest backlog kept growing; None without one, and without updates."""
+    if fastest := _fastest_growing(facts):
+        return round(fastest.growth, 6)
+    return 0.0 if facts.updates.streams else None
+
+
+def _fastest_growing(facts: Facts) -> Backlog | None:
+    lasting = (one for one in facts.queues.backlogs if one.load_time >= LOAD_TIME_MIN)
+    return max((one for one in lasting if one.growth), key=lambda one: one.growth, default=None)
+
+
 def backlogs(run: ObservedRun) -> Clauses:
     """Describe each queue that had a backlog, and when it was empty again."""
+    if fastest := _fastest_growing(run.facts):
+        growth = f"the queued {fastest.queue} grew by {fastest.growth:.3g} per second"
+        yield Topic.GROWING_BACKLOG, f"{growth} for as long as the load lasted"
     for name in QUEUE_NAMES:
         if (peak := run.facts.queues.peak(name)) is None or peak.depth < BACKLOG:
             continue
+        if name == "updates" and not run.facts.updates.streams:
+            continue  # A ring's queue is never empty, and has at most one entry for each member.
         figures: QueueFigures = getattr(run.result.queues, name)
         dropped = f" ({figures.dropped:,} dropped at the limit)" if figures.dropped else ""
         backlog = f"{peak.depth:,} {name} were queued on {peak.node}{dropped}"

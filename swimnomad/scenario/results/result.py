@@ -31,7 +31,7 @@ SHORTENED_FAULT = "timing"
 NOT_REACHED = "the run ended before its step ran"
 NOT_SET_UP = "the run ended before its first step"
 """The `measured` texts of the checks that a failed step has prevented."""
-SPREAD_FIELDS = ("event_spread", "failure_spread")
+SPREAD_FIELDS = ("event_spread", "update_spread", "failure_spread")
 """The fields of a result that hold a `Spread`."""
 SPREAD_STEPS = 20
 """Number of points on the curve of a `Spread`."""
@@ -123,12 +123,17 @@ class Load(Value, frozen=True):
 
     `messages` counts UDP packets and TCP connections, and is null if the backend cannot count them.
     On `sim`, `added_bytes` is the part of `bytes` that corrects for the product's message sizes.
+    `connections` and `cross_zone_bytes` are the parts that were TCP connections and that went to
+    other zones. `cpu` is an estimate in cores, for the products on which it was tested.
     """
 
     nodes: int
     messages: float | None
     bytes: float
     added_bytes: float = 0.0
+    connections: float | None = None
+    cross_zone_bytes: float | None = None
+    cpu: float | None = None
 
 
 class WriteOutage(Value, frozen=True):
@@ -256,11 +261,28 @@ class QueueFigures(Value, frozen=True):
 
 
 class QueueResults(Value, frozen=True):
-    """The queues of memberlist (`broadcasts`) and of Serf (`intents` and `events`)."""
+    """The queues of memberlist, of Serf (`intents`, `events`) and of any other application."""
 
     broadcasts: QueueFigures = QueueFigures()
     intents: QueueFigures = QueueFigures()
     events: QueueFigures = QueueFigures()
+    updates: QueueFigures = QueueFigures()
+
+
+class RingEpisode(Value, frozen=True):
+    """A time in which a ring entry was unhealthy, or requests had no quorum, on some nodes.
+
+    Attributes:
+        subject: The node of the entry, or `writes` or `reads`.
+        peers: The most nodes whose copies of the ring showed it at once.
+        is_lower_bound: Whether it lasted until the end of the run.
+    """
+
+    subject: str
+    start_s: float
+    length_s: float
+    peers: int
+    is_lower_bound: bool
 
 
 class Result(Value, frozen=True):
@@ -271,7 +293,7 @@ class Result(Value, frozen=True):
         nodes: The largest number of nodes. A replaced node counts until it stops.
         journal_sha256: Null on a backend that is not deterministic.
         messages: Messages sent by all nodes; null if unknown, as is `bytes`.
-        load: Null unless it was requested.
+        load: Null unless the scenario has `settle`, or is about traffic on a simulator.
         busy_seconds: How long all CPUs were saturated, delaying real agents; null if simulated.
         close_calls: Refuted suspicions of live members; null if the nodes do not report them.
         closest_call: The close call with the least time left, if any.
@@ -332,6 +354,11 @@ class Result(Value, frozen=True):
             nodes were simulated one by one.
         unknown: Whether a check is unknown, and none has failed. The run has then not passed.
         leave_failure_events: The number of times that a peer took a graceful leave for a crash.
+        updates_sent: The updates of all `broadcast` steps; null without any.
+        update_spread: Their deliveries, each timed from the sending of its own update.
+        unhealthy_periods: Every time in which a ring entry was unhealthy, in order of its start.
+        ring_outages: Every time in which writes or reads had no quorum in the ring.
+        ring_outage_is_lower_bound: Whether one of those lasted until the end of the run.
     """
 
     scenario: str
@@ -501,6 +528,65 @@ class Result(Value, frozen=True):
             "the fraction of peers that marked a node failed when they noticed its graceful leave",
         ),
     ] = None
+    updates_sent: int | None = None
+    update_half_s: Annotated[
+        float | None,
+        Figure(
+            "updates to half", Quantity.SECONDS, "the time until updates reached half the peers"
+        ),
+    ] = None
+    update_p99_s: Annotated[
+        float | None,
+        Figure(
+            "updates to 99%", Quantity.SECONDS, "the time until updates reached 99% of the peers"
+        ),
+    ] = None
+    update_all_s: Annotated[
+        float | None,
+        Figure(
+            "updates to all", Quantity.SECONDS, "the longest time that an update took to a peer"
+        ),
+    ] = None
+    updates_missed: Annotated[
+        int | None,
+        Figure("missed updates", Quantity.COUNT, "deliveries of updates that did not happen"),
+    ] = None
+    update_spread: Spread | None = None
+    queue_growth: Annotated[
+        float | None,
+        Figure(
+            "backlog growth",
+            Quantity.RATE,
+            "the messages per second by which a queue kept growing under its load",
+        ),
+    ] = None
+    unhealthy_entries: Annotated[
+        int | None,
+        Figure("unhealthy entries", Quantity.COUNT, "times that a ring entry turned unhealthy"),
+    ] = None
+    unhealthy_periods: tuple[RingEpisode, ...] = ()
+    ring_write_outage_s: Annotated[
+        float | None,
+        Figure(
+            "ring writes without quorum",
+            Quantity.TOTAL,
+            "the time in which writes had no quorum in some node's copy of the ring",
+            heading="writes down",
+            lower_bound="ring_outage_is_lower_bound",
+        ),
+    ] = None
+    ring_read_outage_s: Annotated[
+        float | None,
+        Figure(
+            "ring reads without quorum",
+            Quantity.TOTAL,
+            "the time in which reads had no quorum in some node's copy of the ring",
+            heading="reads down",
+            lower_bound="ring_outage_is_lower_bound",
+        ),
+    ] = None
+    ring_outages: tuple[RingEpisode, ...] = ()
+    ring_outage_is_lower_bound: bool = False
 
     @property
     def outcome(self) -> Outcome:

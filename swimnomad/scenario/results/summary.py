@@ -97,6 +97,10 @@ def _writers(run: ObservedRun) -> Sequence[Callable[[ObservedRun], Clauses]]:
         from swimnomad.scenario.results import costs
 
         return costs.WRITERS
+    if run.facts.updates.streams or run.facts.ring.settings:
+        from swimnomad.scenario.results import updates
+
+        return (updates.deliveries, updates.ring, *WRITERS)
     if run.facts.clients.lives:
         from swimnomad.scenario.results import clients_down
 

@@ -16,7 +16,11 @@ class Topic(IntEnum):
     CLIENTS_DOWN = auto()
     WRITE_OUTAGE = auto()
     OUTAGE_LEADER = auto()
+    RING_OUTAGE = auto()
     FLAPS = auto()
+    UNHEALTHY_ENTRIES = auto()
+    GROWING_BACKLOG = auto()
+    MISSED_UPDATES = auto()
     LEAVES = auto()
     UNDELIVERED = auto()
     SPLIT = auto()
@@ -24,6 +28,7 @@ class Topic(IntEnum):
     STUCK_LEAVING = auto()
     SPLIT_AT_END = auto()
     TOO_SOON = auto()
+    UPDATES = auto()
     TRAFFIC = auto()
     CLIENTS = auto()
     LEADER_CHANGE = auto()
@@ -38,6 +43,8 @@ class Topic(IntEnum):
     RECOVERED = auto()
     NO_FLAPS = auto()
     CRASHES = auto()
+    RING = auto()
+    COSTS = auto()
     CLOSE_CALLS = auto()
     BACKLOG = auto()
     WARNINGS = auto()
@@ -61,10 +68,15 @@ LABELS: Mapping[Topic, str] = {
     Topic.NO_LEADER: "Leader",
     Topic.OUTAGE_LEADER: "Leader",
     Topic.CAUSE: "Outage cause",
+    Topic.RING_OUTAGE: "Ring",
+    Topic.UNHEALTHY_ENTRIES: "Ring",
     Topic.FLAPS: "Flaps",
     Topic.MORE_FLAPS: "Flaps",
     Topic.NO_OTHER_FLAPS: "Flaps",
     Topic.LEAVES: "Leaves",
+    Topic.UPDATES: "Updates",
+    Topic.MISSED_UPDATES: "Updates",
+    Topic.GROWING_BACKLOG: "Queues",
     Topic.UNDELIVERED: "Delivery",
     Topic.SPLIT: "Membership",
     Topic.DIVERGED: "Membership",
@@ -72,6 +84,7 @@ LABELS: Mapping[Topic, str] = {
     Topic.SPLIT_AT_END: "Membership",
     Topic.TOO_SOON: "Membership",
     Topic.TRAFFIC: "Traffic",
+    Topic.COSTS: "Traffic",
     Topic.LEADER_CHANGE: "Leader",
     Topic.CLIENTS: "Clients",
     Topic.WRITES: "Writes",
@@ -87,6 +100,7 @@ LABELS: Mapping[Topic, str] = {
     Topic.CLOSE_CALLS: "Close calls",
     Topic.CONVERGED: "Membership",
     Topic.REMOVED: "Membership",
+    Topic.RING: "Ring",
     Topic.PARTITION: "Partition",
     Topic.SAME_LEADER: "Leader",
     Topic.REQUESTS: "Client requests",

@@ -1,4 +1,4 @@
-"""What a summary says about the traffic of a run without faults."""
+"""What a summary says about the traffic of a run without faults, or with updates."""
 
 from __future__ import annotations
 
@@ -10,16 +10,34 @@ from swimnomad.scenario.results.executed import ObservedRun
 from swimnomad.scenario.results.result import Load
 from swimnomad.scenario.results.topics import Clauses, Topic
 from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.spec.units import show_fraction, show_seconds
+
+CONNECTIONS_SHOWN_MIN = 0.1
+"""The rate from which a summary mentions connections. Push/pulls alone need fewer."""
+MONTH = 30 * 86_400.0
 
 
 def rates(run: ObservedRun) -> Clauses:
     """Describe the mean traffic per node and second."""
-    if load := _load(run):
-        amount = f"{_rounded(load.bytes)} bytes"
-        if load.messages is not None:
-            amount = f"{_rounded(load.messages)} packets and {amount}"
-        yield Topic.TRAFFIC, f"each node sent {amount} of gossip per second"
+    if (load := _load(run)) is None:
+        return
+    amount = f"{_rounded(load.bytes)} bytes"
+    if load.messages is not None:
+        amount = f"{_rounded(load.messages)} packets and {amount}"
+    yield Topic.TRAFFIC, f"each node sent {amount} of gossip per second"
+    if (load.connections or 0.0) >= CONNECTIONS_SHOWN_MIN:
+        connections = _rounded(load.connections or 0.0)
+        yield Topic.COSTS, f"each node opened {connections} TCP connections per second"
+    if load.cross_zone_bytes:
+        total = load.cross_zone_bytes * load.nodes * MONTH
+        monthly = f"{_rounded(total / 1e12)} TB" if total >= 1e12 else f"{_rounded(total / 1e9)} GB"
+        sent = f"each node sent {_rounded(load.cross_zone_bytes)} bytes per second to other zones"
+        yield Topic.COSTS, f"{sent}, or {monthly} in 30 days for all {load.nodes:,} together"
+    if load.cpu:
+        yield (
+            Topic.COSTS,
+            f"gossip takes about {show_fraction(float(f'{load.cpu:.1g}'))} of a CPU core",
+        )
 
 
 def notes(run: ObservedRun) -> Iterator[str]:
@@ -46,6 +64,8 @@ def notes(run: ObservedRun) -> Iterator[str]:
 
 def _load(run: ObservedRun) -> Load | None:
     result = run.result
+    if run.facts.updates.streams:
+        return result.load
     if run.steps or run.facts.apps.is_simulated:
         return None
     if result.load or not result.bytes or not run.now:

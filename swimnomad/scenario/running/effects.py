@@ -14,7 +14,7 @@ The answer depends only on the facts and the time. It does not depend on the sce
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum, auto
 from functools import cached_property, partial
 from typing import NamedTuple
@@ -25,7 +25,7 @@ from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.scenario.expect.flap_text import FAULT_NOUNS
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import CRASH, LEAVE, NETWORK_LOSS, NETWORK_STALL, PAUSE, Fault
-from swimnomad.scenario.facts.queues import QUEUE_NAMES
+from swimnomad.scenario.facts.topic import Aspect
 from swimnomad.scenario.results.executed import ExecutedStep
 from swimnomad.scenario.running.actions import Action
 from swimnomad.scenario.running.final_state import FinalState
@@ -66,6 +66,8 @@ class Effect(NamedTuple):
     """The time at which the run stops waiting for it."""
     is_pending: Callable[[], bool] = lambda: True
     sign: Sign = Sign.TIMER
+    aspect: Aspect | None = None
+    """What a check must read to depend on it; None if all checks do."""
 
 
 class LastingFault(NamedTuple):
@@ -102,7 +104,7 @@ class Effects:
         self._scenario, self._cluster = scenario, scenario.cluster
         self._facts, self._steps, self._unfinished = facts, steps, unfinished
         self._pending: tuple[float, Effect | None] | None = None
-        """The last answer of `pending`, with its time. It can take long in a large cluster."""
+        """The last effect on membership or Raft, with its time. Finding it can take long."""
 
     @cached_property
     def bound(self) -> ConvergenceBound:
@@ -127,14 +129,21 @@ class Effects:
 
     # --- what the run waits for -------------------------------------------------------------------
 
-    def pending(self) -> Effect | None:
-        """Return the effect with the strongest sign among those that are not over."""
+    def pending(self, check: CheckKind | None = None) -> Effect | None:
+        """Return the effect with the strongest sign among those that are not over.
+
+        With a check, the effects on an application's gossip count only if it reads them.
+        """
         if self._pending is None or self._pending[0] != self.now:
             effects = (*self._timers(), *self._gossip(), *self._servers())
-            current = [effect for effect in effects if self.now < effect.until - EPSILON]
-            current.sort(key=lambda effect: -effect.sign)
-            self._pending = self.now, next((one for one in current if one.is_pending()), None)
-        return self._pending[1]
+            self._pending = self.now, self._strongest(effects)
+        others = (one for one in self._application() if check is None or one.aspect in check.READS)
+        return self._pending[1] or self._strongest(others)
+
+    def _strongest(self, effects: Iterable[Effect]) -> Effect | None:
+        current = [effect for effect in effects if self.now < effect.until - EPSILON]
+        current.sort(key=lambda effect: -effect.sign)
+        return next((one for one in current if one.is_pending()), None)
 
     def _after(self, seconds: float) -> float:
         """Return the limit of an effect that may take this long after the last step."""
@@ -193,11 +202,26 @@ class Effects:
                 yield Effect(f"{status} members to be reaped", until, is_listed, Sign.STATUS)
         # A new member of a large pool broadcasts the whole member list, which is no news.
         no_news = min(usual, self._last_activity + bound.detection)
-        for queue in QUEUE_NAMES:
+        for queue in ("broadcasts", "intents", "events"):
             until = no_news if queue == "broadcasts" else usual
             yield Effect(f"the queued {queue} to be sent", until, partial(final.has_backlog, queue))
         yield Effect("local health scores to recover", unrest, final.has_unhealthy_nodes)
         yield Effect("user events and tags to spread", usual, final.lacks_deliveries)
+
+    def _application(self) -> Iterator[Effect]:
+        updates, ring, bound = self._facts.updates, self._facts.ring, self.bound
+        if updates.streams:  # A backlog may take any time, as long as it makes progress.
+            until = max(self.calm_since, updates.changed_at) + bound.total
+            yield Effect("the updates to spread", until, updates.are_missing, aspect="updates")
+        if ring.settings is not None and self._facts.faults.all:
+            text, fresh_for = "the ring's heartbeats to arrive or time out", ring.settings.fresh_for
+            timeout = self.calm_since + ring.settings.heartbeat_timeout + fresh_for
+            # Under a lasting fault, heartbeats may stop at any time.
+            soonest = timeout if self.lasting_fault else self.calm_since + fresh_for + 2
+            yield Effect(text, min(soonest, timeout), aspect="ring")
+            yield Effect(text, timeout, lambda: ring.is_ageing, aspect="ring")
+            text, until = "ring entries to recover", max(timeout, self._after(bound.total))
+            yield Effect(text, until, lambda: ring.may_recover, aspect="ring")
 
     def _servers(self) -> Iterator[Effect]:
         final, values, clients = self._final, self._cluster.agent_values, self._facts.clients
@@ -247,7 +271,7 @@ class Effects:
         executed = {id(step.args) for step in self._first_executions}
         if any(id(args) not in executed for one in self._unfinished for args in _disturbances(one)):
             return Effect("a background step to finish", math.inf)
-        effect = self.pending()
+        effect = self.pending(check)
         reaction_time = check.reaction_time(self._cluster, self._facts.nodes.count)
         if effect is None or self.now < self._last_new_change() + reaction_time - EPSILON:
             return effect

@@ -37,7 +37,7 @@ def _awaited_by_failure(check: CheckKind, pending: Pending, effects: Effects) ->
     """Return an effect after which a check that has failed could pass."""
     if pending.expectation.always or check.KIND in ("count", "") or not check.may_need_time():
         return None
-    return effects.pending() if check.KIND == "news" else effects.cut_short(check)
+    return effects.pending(check) if check.KIND == "news" else effects.cut_short(check)
 
 
 def _doubt(check: CheckKind, pending: Pending, effects: Effects, remedy: str) -> str:

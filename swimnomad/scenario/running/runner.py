@@ -66,7 +66,7 @@ class Run(Generic[B_co]):
         rng = random.Random(f"{seed}/scenario")
         self._context = context = StepContext(scenario.cluster, backend, stream, Agenda(), rng)
         self.lasting = context.lasting
-        self._traffic = TrafficMeter(backend, self.facts)
+        self._traffic = TrafficMeter(backend, stream, scenario.cluster.definition)
         self.checker = checker(scenario, backend, stream)
         self.log = StepLog(context)
         self.lateness = Lateness(stream.emit)
@@ -111,6 +111,7 @@ class Run(Generic[B_co]):
         if scenario.settle:
             with suppress(StepFailed):  # The next wait raises it again.
                 await self.wait_until(self.origin)
+        if scenario.settle or _is_about_traffic(scenario, backend):
             await self._traffic.begin()
         await self.checker.open(self.origin)
         self.opened_at = backend.now
@@ -326,3 +327,11 @@ class Run(Generic[B_co]):
     def notes(self) -> Iterator[str]:
         """Yield sentences on what a drill could not measure."""
         yield from ()
+
+
+def _is_about_traffic(scenario: Scenario, backend: Backend) -> bool:
+    """Return whether a simulation has a load of its own, or zones between which it gossips."""
+    cluster = scenario.cluster
+    has_load = cluster.has_ring or cluster.payload_keys
+    is_idle = not scenario.steps and (cluster.zones or cluster.definition.has_cpu_estimate)
+    return bool(has_load or is_idle) and capabilities(backend.name).is_simulated

@@ -2,25 +2,36 @@
 
 Totals would not be: a real run takes seconds longer to start and stop, and the counters of a killed
 process are lost. Only the nodes that ran the whole time are therefore counted, unless the
-backend has only the totals of its pool.
+backend has only the totals of its pool. If `broadcast` steps have sent updates for a while, only
+that time counts, because the wait for the last deliveries would dilute it.
 """
 
 from __future__ import annotations
 
-from swimnomad.scenario.facts.facts import Facts
+from collections.abc import Sequence
+
+from swimnomad.products.product import Product
+from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.facts.updates import UpdatesCounted
 from swimnomad.scenario.results.result import Load
-from swimnomad.scenario.steps.base.backend import Backend, PoolTraffic, Usage, ability
+from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.steps.base.backend import Backend, PoolTraffic, Usage, ability, run_to_end
+
+UPDATES_TIME_MIN = 5.0
+"""The seconds for which updates must be sent for the traffic to be measured in that time."""
 
 
 class TrafficMeter:
     """Measures the traffic between two points in time."""
 
-    def __init__(self, backend: Backend, facts: Facts) -> None:
-        self._backend = backend
-        self._facts = facts
+    def __init__(self, backend: Backend, stream: EventStream, product: Product) -> None:
+        self._backend, self._facts, self._product = backend, stream.facts, product
         self._start = 0.0
         self._before: dict[str, Usage] = {}
         self._pool_before: tuple[Usage, float] | None = None
+        self._last_update: float | None = None
+        self._during_updates: Load | None = None
+        stream.listen(UpdatesCounted, self._on_updates)
 
     async def begin(self) -> None:
         """Start the measurement."""
@@ -32,35 +43,56 @@ class TrafficMeter:
 
     async def end(self) -> Load | None:
         """Return the load since `begin`; None if it was not called, or no node ran throughout."""
+        return self._during_updates or await self._load()
+
+    def _on_updates(self, event: UpdatesCounted) -> None:
+        if self._last_update is None:
+            run_to_end(self.begin())
+        elif event.last_sent <= self._last_update:
+            return
+        self._last_update = event.last_sent
+        if event.last_sent >= self._start + UPDATES_TIME_MIN:
+            self._during_updates = run_to_end(self._load())
+
+    async def _load(self) -> Load | None:
         if self._pool_before is not None:
-            return self._pool_load(*self._pool_before)
+            before, since = self._pool_before
+            total, node_seconds = ability(self._backend, PoolTraffic).pool_traffic()
+            count = len(self._facts.nodes.with_life("running"))
+            return self._mean([(total, before)], count, node_seconds - since)
         elapsed = self._backend.now - self._start
         if not self._before or elapsed <= 0:
             return None
         running = set(self._facts.nodes.running) - self._facts.nodes.ended.keys()
         usage = await self._backend.usage()
         pairs = [(usage[name], was) for name, was in self._before.items() if name in running]
-        if not pairs:
-            return None
-        messages = [
-            now.messages - was.messages
-            for now, was in pairs
-            if now.messages is not None and was.messages is not None
-        ]
-        seconds = elapsed * len(pairs)
-        return Load(
-            nodes=len(pairs),
-            messages=sum(messages) / seconds if len(messages) == len(pairs) else None,
-            bytes=sum(now.bytes - was.bytes for now, was in pairs) / seconds,
-            added_bytes=sum(now.added_bytes - was.added_bytes for now, was in pairs) / seconds,
-        )
+        return self._mean(pairs, len(pairs), elapsed * len(pairs))
 
-    def _pool_load(self, before: Usage, since: float) -> Load | None:
-        usage, node_seconds = ability(self._backend, PoolTraffic).pool_traffic()
-        if not (seconds := node_seconds - since):
+    def _mean(
+        self, pairs: Sequence[tuple[Usage, Usage]], nodes: int, seconds: float
+    ) -> Load | None:
+        """Return the rates from pairs of a later and an earlier reading, and the node-seconds."""
+        if not seconds:
             return None
+
+        def rate(counter: str) -> float | None:
+            readings = [(getattr(now, counter), getattr(was, counter)) for now, was in pairs]
+            if any(None in reading for reading in readings):
+                return None
+            return float(sum(now - was for now, was in readings) / seconds)
+
+        messages, cpu = rate("messages"), None
+        is_simulated = capabilities(self._backend.name).is_simulated
+        if messages is not None and is_simulated and self._product.has_cpu_estimate:
+            from swimnomad.sim.cpu_limit import estimated_cpu
+
+            cpu = estimated_cpu(messages)
         return Load(
-            nodes=len(self._facts.nodes.with_life("running")),
-            messages=((usage.messages or 0) - (before.messages or 0)) / seconds,
-            bytes=(usage.bytes - before.bytes) / seconds,
+            nodes=nodes,
+            messages=messages,
+            bytes=rate("bytes") or 0.0,
+            added_bytes=rate("added_bytes") or 0.0,
+            connections=rate("connections"),
+            cross_zone_bytes=rate("cross_zone_bytes"),
+            cpu=cpu,
         )

@@ -29,6 +29,7 @@ from swimnomad.scenario.spec.quantities import (
     Selection,
     Settings,
     Share,
+    Size,
     Target,
 )
 from swimnomad.scenario.spec.targets import NodePlaces, matching
@@ -121,6 +122,20 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     """The first directory in which to look for `app`. Default: that of the scenario file."""
     app_loop: Literal["asyncio", "trio"] | None = None
     """The event loop of `app`. Default: the one that it or its module uses, or asyncio."""
+    tags: dict[str, str] = msgspec.field(default_factory=dict)
+    """The Serf tags that every node has besides those of its product."""
+    metadata: Size = 0
+    """The size of each member's metadata, on a product without Serf."""
+    name_length: int = 0
+    """The length to which member names are extended."""
+    state: Size = 0
+    """The size of the application's state in a push/pull, which then repairs missed updates."""
+    ring: Selection = ()
+    """The nodes that are in dskit's hash ring, as for `servers`. Default: all; 0 for no ring."""
+    rejoin: Duration = 0.0
+    """The interval at which the application joins its `seeds` again, on a product without Serf."""
+    seeds: Selection = ()
+    """The nodes to which the join addresses of a rejoin resolve, as for `servers`. Default: all."""
 
     def __post_init__(self) -> None:
         if self.servers != () or self.clients:
@@ -158,7 +173,34 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         given = {name: value for name, value in self.overrides.items() if name not in AGENT_TYPES}
         product = self.definition
         sized = product.sized_defaults(sum(self.sizes.values())) if product.sized_defaults else {}
-        return {**product.defaults_for(self.profile), **sized, **expand_lifeguard(given)}
+        rejoin = {"reconnect_interval": self.rejoin} if self.rejoin else {}
+        return {**product.defaults_for(self.profile), **sized, **rejoin, **expand_lifeguard(given)}
+
+    @property
+    def rejoin_interval(self) -> float:
+        """Seconds between a node's joins with all seeds, which replace Serf's reconnect; or 0."""
+        interval = self.settings["reconnect_interval"] if self.definition.dskit else self.rejoin
+        return interval if isinstance(interval, int | float) else 0.0
+
+    @property
+    def has_ring(self) -> bool:
+        """Whether simulated nodes gossip a hash ring."""
+        return self.definition.dskit and self.ring != 0 and not (self.raft or self.runs_own_code)
+
+    @property
+    def payload_keys(self) -> list[str]:
+        """The keys with which the file makes members carry more than their product does."""
+        keys = ("tags", "metadata", "name-length", "state", "ring", "rejoin", "seeds")
+        return [key for key in keys if getattr(self, key.replace("-", "_"))]
+
+    def selects(self, selection: Selection, name: str) -> bool:
+        """Return whether `ring` or `seeds` includes a node. A number selects initial nodes only."""
+        if selection == ():
+            return True
+        if name in self._places or isinstance(selection, int):
+            groups = tuple((self.zones or self.groups).items())
+            return name in _selected(groups, selection, bool(self.zones))
+        return any(matching(one, (name,)) for one in selection)
 
     @property
     def agent_values(self) -> dict[str, Any]:
@@ -183,7 +225,9 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         if not product.serf or product is OWN_AGENT.definition:
             return 0
         added = 0 if "coordinates" in self.overrides else COORDINATE_BYTES
-        if not (product.has_nomad_core or self.is_wan_pool):  # A ping has two names.
+        if not (
+            product.has_nomad_core or self.is_wan_pool or self.name_length
+        ):  # A ping has two names.
             added -= 2 * len(f".{next(iter(self.sizes))}")
         return added
 
@@ -227,6 +271,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             compat=implied.compat,
             version=self.version if is_same else "",
             clients=self.clients if is_same else 0,
+            ring=self.ring if implied.definition.dskit else (),
         )
 
     @property
@@ -403,6 +448,13 @@ def _servers(
         chosen = set(sorted(places, key=ranks.__getitem__)[:servers])
         return tuple(name for name in places if name in chosen)
     return tuple(name for name in places if ranks[name] < servers)
+
+
+@lru_cache(maxsize=4)
+def _selected(
+    groups: tuple[tuple[str, Nodes], ...], selection: Selection, are_zones: bool
+) -> frozenset[str]:
+    return frozenset(_servers(groups, selection, are_zones))
 
 
 class LinkFields(Value, frozen=True, rename="kebab"):

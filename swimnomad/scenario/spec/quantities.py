@@ -12,6 +12,8 @@ SignedDuration = Annotated[float, "signed"]
 """Seconds that may be negative."""
 Share = Annotated[float, "share"]
 """A probability, written as a fraction or a percentage."""
+Size = Annotated[int, "bytes"]
+"""Bytes, written with a unit."""
 Target = Annotated[str, "target"]
 """A selection of nodes; `targets.py` lists the forms, and `target_fields.py` finds the fields."""
 NODES_MAX = 10_000

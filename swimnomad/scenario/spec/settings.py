@@ -131,10 +131,11 @@ class TunedAgent(AgentConfig, frozen=True):
     overrides: Mapping[str, object] = msgspec.field(default_factory=dict)
     is_client: bool = False
     """Whether the node gossips without being a server."""
+    further_tags: Mapping[str, str] = msgspec.field(default_factory=dict)
 
     def server_tags(self, node_id: str) -> dict[str, str]:
         """Return the node's Serf tags. Those of a client lack the role and the Raft tags."""
-        tags = AgentConfig.server_tags(self, node_id)
+        tags = {**AgentConfig.server_tags(self, node_id), **self.further_tags}
         if not self.is_client:
             return tags
         return {**{key: tags[key] for key in tags if key not in _SERVER_TAGS}, "role": "node"}

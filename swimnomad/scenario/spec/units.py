@@ -146,6 +146,17 @@ def parse_bytes(text: str) -> float:
     raise invalid(text, BYTES_ALLOWED)
 
 
+def parse_size(text: str) -> int:
+    """Parse a size such as `300B` or `1MB` into whole bytes.
+
+    Raises:
+        UsageError: If the text is not a size.
+    """
+    if not _BYTES.fullmatch(text.strip()) or "/" in text or len(text) > 40:
+        raise invalid(text, "a size such as 300B, 64kB or 1MB")
+    return round(parse_bytes(text))
+
+
 def write_bytes(count: float) -> str:
     """Return text that `parse_bytes` parses to exactly this value."""
     return f"{_positional(float(count))}B"
@@ -177,6 +188,14 @@ def show_seconds(seconds: float) -> str:
     if seconds < 999.5:
         return f"{seconds:.3g} s"
     return f"{seconds / 60:.3g} min" if seconds < 36_000 else f"{seconds / 3600:.3g} h"
+
+
+def show_fraction(fraction: float) -> str:
+    """Format a fraction as a percentage, with enough digits to tell it from 100%."""
+    digits = 3
+    while fraction < 1 and float(f"{100 * fraction:.{digits}g}") >= 100:
+        digits += 1
+    return f"{_positional(float(f'{100 * fraction:.{digits}g}'))}%"
 
 
 def show_short(seconds: float) -> str:

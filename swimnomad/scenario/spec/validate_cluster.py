@@ -15,6 +15,7 @@ from swimnomad.errors import UsageError
 from swimnomad.products.agent_settings import (
     HEARTBEAT_TYPES,
     RANGES,
+    RING_TYPES,
     SNAPSHOT_TYPES,
 )
 from swimnomad.products.product import VERSION
@@ -31,6 +32,8 @@ from swimnomad.scenario.spec.targets import is_name, is_random, matching
 from swimnomad.scenario.spec.validate_names import initial_name_problems
 from swimnomad.sim.model_limits import MEMBERS_MAX
 from swimnomad.sim.tcp_packets import TCP_TYPES
+
+_POSITIVE = ("graceful_timeout", "heartbeat_period", "heartbeat_timeout")
 
 
 def size_problems(cluster: ScenarioCluster, on: str) -> Problems:
@@ -67,6 +70,10 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
     yield from initial_name_problems(cluster, on)
     yield from _product(cluster, on)
     yield from _version(cluster)
+    if cluster.payload_keys:
+        from swimnomad.scenario.spec.validate_payloads import payload_problems
+
+        yield from payload_problems(cluster, on)
     yield from _nomad_clients(cluster, on)
     yield from setting_problems(cluster, cluster.overrides, "cluster.overrides", on)
     if "advertise_addr" in cluster.overrides:
@@ -152,7 +159,7 @@ def _product(cluster: ScenarioCluster, on: str) -> Problems:
     product = cluster.definition
     if product is SWIMNOMAD:
         for name in cluster.overrides:
-            if name in TCP_TYPES:
+            if name in TCP_TYPES or name in RING_TYPES:
                 yield Problem(f"cluster.overrides.{name}", "needs the product loki, mimir or tempo")
         return
     try:
@@ -205,7 +212,7 @@ def setting_problems(
         if name in overrides and overrides[name] not in allowed:
             text = f"expected {allowed[0]} to {allowed[-1]}, got {overrides[name]}"
             yield Problem(f"{key}.{name}", text)
-    for name in (*HEARTBEAT_TYPES, *SNAPSHOT_TYPES, "graceful_timeout"):
+    for name in (*HEARTBEAT_TYPES, *SNAPSHOT_TYPES, *_POSITIVE):
         if isinstance(value := overrides.get(name), int | float) and value <= 0:
             yield Problem(f"{key}.{name}", "must be greater than 0")
     if isinstance(limit := overrides.get("name_bytes_max"), int):

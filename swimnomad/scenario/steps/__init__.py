@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from swimnomad.scenario.steps import (
     boots,
+    broadcast,
     links,
     loops,
     machines,
@@ -18,4 +19,6 @@ from swimnomad.scenario.steps import (
 from swimnomad.scenario.steps.base.keywords import by_word
 from swimnomad.scenario.steps.base.step import StepKind
 
-STEPS = by_word(StepKind, boots, nodes, machines, links, requests, loops, rollout, servers)
+STEPS = by_word(
+    StepKind, boots, nodes, machines, links, requests, broadcast, loops, rollout, servers
+)

@@ -20,7 +20,7 @@ from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.targets import is_random
-from swimnomad.scenario.steps.base.agenda import to_nanoseconds
+from swimnomad.scenario.steps.base.agenda import nothing, to_nanoseconds
 from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, UserEvents, ability
 from swimnomad.scenario.steps.base.step import NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
@@ -224,7 +224,7 @@ class WriteStep(StepKind, frozen=True, tag="write", rename=_write_key):
             backend.do_at(start, partial(send, 0))
         # By then the last request has been answered, or has timed out.
         end = start + self.lasting + ANSWER_TIME
-        run.agenda.add(end, title, _nothing, disturbs=False)
+        run.agenda.add(end, title, nothing, disturbs=False)
         return ()
 
 
@@ -268,7 +268,7 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
             )
         end = run.backend.now + self.lasting
         run.stream.emit(FaultInjected(run.backend.now, self.fault_kind, frozenset(names), end=end))
-        run.agenda.add(end, f"{place} (flood)", _nothing)
+        run.agenda.add(end, f"{place} (flood)", nothing)
         return names
 
 
@@ -293,7 +293,3 @@ class AnnounceStep(NodeStep, frozen=True, tag="announce"):
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         await ability(run.backend, Forgery).announce(name, self.count)
-
-
-async def _nothing() -> None:
-    """Do nothing. Scheduling this action keeps the run alive until it is due."""

@@ -108,25 +108,67 @@ class CheckBuilder:
 
     def queues(
         self, *, broadcasts: int | None = None, intents: int | None = None,
-        events: int | None = None
+        events: int | None = None, updates: int | None = None
     ) -> CheckSpec:
-        """No node has had more than this many queued `broadcasts`, `intents` or `events`.
+        """No node has had more than this many queued `broadcasts`, `intents`, `events` or
+        `updates`.
 
         Real agents are sampled, so a brief peak can be missed. It is unknown if a depth was not
         read.
         """
-        return CheckSpec("queues", {"broadcasts": broadcasts, "intents": intents, "events": events})
+        return CheckSpec("queues", {
+            "broadcasts": broadcasts, "intents": intents, "events": events, "updates": updates
+        })
+
+    def delivered(self, fraction: Rate = "100%", *, within: Duration | None = None) -> CheckSpec:
+        """The updates of `broadcast` steps reach this `fraction` of their peers (default: 100%).
+
+        The fraction is of all deliveries together. `within` counts from the sending of each update.
+        With `of`, only the updates of that step count.
+        """
+        return CheckSpec("delivered", {"fraction": fraction, "within": timed(within)})
+
+    def stable_queues(self) -> CheckSpec:
+        """No gossip queue keeps growing for as long as its load lasts, or drops messages at its
+        limit.
+
+        The load is the updates, steps, starts and stops while a queue is never empty on all nodes.
+        The queue keeps growing if each quarter of that time adds a tenth of its peak, which is 32
+        or more.
+        """
+        return CheckSpec("stable-queues", {})
+
+    def unhealthy_entries(self, max: int = 0, *, of: Targets = "*") -> CheckSpec:
+        """At most `max` times, the ring entry of a node in `of` (default: all) turns unhealthy.
+
+        An entry is unhealthy on a peer whose last heartbeat from it is `heartbeat_timeout` old.
+        """
+        return CheckSpec("unhealthy-entries", {"max": max, "of": of})
+
+    def ring_quorum(self, requests: Literal["all", "writes", "reads"] = "all") -> CheckSpec:
+        """By every node's copy of the ring, the `requests` (`writes`, `reads` or `all`) have a
+        quorum.
+
+        An entry does not count if it is unhealthy, or if its node is down, paused or partitioned
+        away.
+        """
+        return CheckSpec("ring-quorum", {"requests": requests})
 
     def load(
-        self, *, messages_per_second: float | None = None, bytes_per_second: float | None = None
+        self, *, messages_per_second: float | None = None, bytes_per_second: float | None = None,
+        connections_per_second: float | None = None,
+        cross_zone_bytes_per_second: float | None = None
     ) -> CheckSpec:
-        """No node's average send rate exceeds `messages_per_second` or `bytes_per_second`.
+        """No node's average send rate exceeds a limit.
 
-        Without a time limit, it is unknown if the rate towards the end of the run is higher than
-        that.
+        The limits are `messages_per_second`, `bytes_per_second` and, on the simulators,
+        `connections_per_second` and `cross_zone_bytes_per_second`. Without a time limit, it is
+        unknown if the rate towards the end of the run is higher than that.
         """
         return CheckSpec("load", {
-            "messages-per-second": messages_per_second, "bytes-per-second": bytes_per_second
+            "messages-per-second": messages_per_second, "bytes-per-second": bytes_per_second,
+            "connections-per-second": connections_per_second,
+            "cross-zone-bytes-per-second": cross_zone_bytes_per_second
         })
 
     def no_errors(self) -> CheckSpec:

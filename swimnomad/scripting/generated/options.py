@@ -38,10 +38,17 @@ class ClusterOptions(TypedDict, total=False):
     app_members: str
     app_dir: str
     app_loop: Literal["asyncio", "trio"] | None
+    tags: Mapping[str, str]
+    metadata: str
+    name_length: int
+    state: str
+    ring: int | str | Sequence[str]
+    rejoin: Duration
+    seeds: int | str | Sequence[str]
     config: str | os.PathLike[str]
 
 
 def cluster_section(options: ClusterOptions) -> dict[str, object]:
     """Return the options with the keys that they have in a scenario file."""
-    keys = {"raft_protocol": "raft-protocol", "app_members": "app-members", "app_dir": "app-dir", "app_loop": "app-loop"}
+    keys = {"raft_protocol": "raft-protocol", "app_members": "app-members", "app_dir": "app-dir", "app_loop": "app-loop", "name_length": "name-length"}
     return {keys.get(name, name): value for name, value in options.items()}

@@ -86,6 +86,7 @@ class ModelCluster:
         self.peers: Records = tables.allocate("peers", capacity)
         self.members: Records = tables.allocate("members", capacity)
         tables.allocate("settled", capacity)
+        tables.allocate("carriers", capacity)
         tables.allocate("parked", 2 * capacity)
         self.lists = ModelLists(tables)
         self.listeners: list[Callable[[Records], None]] = []
@@ -146,23 +147,23 @@ class ModelCluster:
         """Start a stopped member or the next new one, which joins each of `seeds` in turn."""
         its = self.tables.pool.members[member]
         its.seeds[: len(seeds)], its.seed_count = seeds, len(seeds)
-        self._command(layout.START, [member], snapshot)
+        self.command(layout.START, [member], snapshot)
 
     def kill(self, members: Iterable[int]) -> None:
         """Stop the processes of members at once."""
-        self._command(layout.STOP, members)
+        self.command(layout.STOP, members)
 
     def pause(self, members: Iterable[int]) -> None:
         """Pause running members, deferring their timers and queueing their input."""
-        self._command(layout.PAUSE, members)
+        self.command(layout.PAUSE, members)
 
     def resume(self, members: Iterable[int]) -> None:
         """Resume paused members."""
-        self._command(layout.RESUME, members)
+        self.command(layout.RESUME, members)
 
     def leave(self, members: Iterable[int]) -> None:
         """Start the graceful leave of members. They keep running until they are killed."""
-        self._command(layout.LEAVE, members)
+        self.command(layout.LEAVE, members)
 
     def have_left(self, members: Ints | int) -> Mask:
         """Return which of some members have finished their leave."""
@@ -177,9 +178,16 @@ class ModelCluster:
         `savings` are the bytes that compression saves if it is alone, and if it follows others.
         """
         self.state.event_savings[:] = savings
-        self._command(layout.SEND_EVENT, [member], size, number)
+        self.command(layout.SEND_EVENT, [member], size, number)
 
-    def _command(self, kind: int, members: Iterable[int], value: int = 0, target: int = 0) -> None:
+    def count_members(self, zones: Ints) -> None:
+        """Count the traffic of each member from now on, in the table `sent_by`."""
+        self.tables.allocate("sent_by", self.capacity)
+        self.tables.allocate("zones", self.capacity)[:] = zones
+        self.tables.pool.settings.counts_members = True
+
+    def command(self, kind: int, members: Iterable[int], value: int = 0, target: int = 0) -> None:
+        """Let the loops handle one of the commands in `layout.py` for each of some members."""
         for member in members:
             event = schedule(self.tables.pool, self.now, kind, member)
             event.value, event.target = value, target
@@ -207,7 +215,7 @@ class ModelCluster:
             self._converge(count, rng)
         tables.reserve(subjects=1)
         schedule(pool, 0.0, layout.SWEEP, 0)
-        self._command(layout.CONVERGE, [0])
+        self.command(layout.CONVERGE, [0])
 
     def _converge(self, count: int, rng: np.random.Generator) -> None:
         self.state.count = self.state.live = self.state.settled_live = count

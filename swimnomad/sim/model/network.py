@@ -17,7 +17,7 @@ from swimnomad.base.faults import Latency
 from swimnomad.sim.model.arrays import Ints, Mask
 from swimnomad.sim.model.loops import layout
 from swimnomad.sim.model.tables import Tables
-from swimnomad.sim.tcp_packets import TcpSettings
+from swimnomad.sim.tcp_packets import FRAME_BYTES, TcpSettings
 
 _KINDS = {
     "constant": layout.CONSTANT,
@@ -105,6 +105,7 @@ class ModelNetwork:
         timeout = min(settings.probe_timeout, settings.probe_interval)
         if tcp is not None:  # The ping and the ack each follow a handshake.
             settings.dial_timeout = tcp.dial_timeout
+            settings.packet_overhead += FRAME_BYTES
             timeout = min(timeout / 3, tcp.dial_timeout)
         settings.is_reliable = 2 * max(link.longest for link in links) < timeout
 
@@ -112,6 +113,8 @@ class ModelNetwork:
         """Put a member that has not started yet into a region."""
         if self._pool.settings.regions:
             self._pool.regions[member] = region
+        if self._pool.settings.counts_members:
+            self._pool.zones[member] = region
 
     def add(self, fault: ModelFault) -> None:
         """Start a fault."""

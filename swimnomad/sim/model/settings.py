@@ -12,7 +12,8 @@ from itertools import groupby
 from statistics import fmean
 from typing import Literal, NamedTuple
 
-from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.config import SerfConfig, UpdateRules
+from swimnomad.protocol.serf.updates import STREAM_EXPANSION
 from swimnomad.protocol.swim.broadcasts import retransmit_limit
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.pushpull import push_pull_interval
@@ -70,6 +71,7 @@ class JoinRules(NamedTuple):
 
 class _Rules(NamedTuple):
     retransmit_limit: int
+    update_limit: int
     push_pull_interval: float
     suspicion_timeouts: tuple[float, ...]
 
@@ -78,9 +80,9 @@ def store_settings(
     tables: Tables, serf: SerfConfig, sizes: MessageSizes, joins: JoinRules, *, has_serf: bool
 ) -> None:
     """Fill the `Settings` and the `Rules` of a pool whose capacity is set."""
-    settings, swim = tables.pool.settings, serf.swim
+    settings, swim, updates = tables.pool.settings, serf.swim, serf.updates or UpdateRules()
     for name in Settings.__annotations__:
-        for source in (swim, serf):
+        for source in (swim, serf, updates):
             if name in source.__struct_fields__:
                 setattr(settings, name, getattr(source, name))
     settings.is_safe, settings.has_serf = swim.compat == "safe", has_serf
@@ -98,7 +100,9 @@ def store_settings(
     tickers[PROBE_TICKER].interval = swim.probe_interval
     _store_sizes(settings, swim, sizes)
     _store_size_classes(tables, sizes.roster or [round(sizes.gossip[ALIVE_MESSAGE])])
-    _store_rules(tables, swim)
+    settings.update_space = updates.packet_bytes_max
+    settings.stream_expansion = STREAM_EXPANSION if swim.compression else 1.0
+    _store_rules(tables, swim, updates.multiplier(swim))
 
 
 def _store_sizes(settings: Settings, swim: SwimConfig, sizes: MessageSizes) -> None:
@@ -106,7 +110,7 @@ def _store_sizes(settings: Settings, swim: SwimConfig, sizes: MessageSizes) -> N
     settings.packet_space = swim.packet_bytes_max - HEADER_BYTES - sizes.encryption_overhead
     settings.ping_bytes, settings.indirect_ping_bytes = sizes.ping, sizes.indirect_ping
     settings.ack_bytes, settings.ack_payload = sizes.ack, sizes.ack_payload
-    settings.record_bytes = sizes.record
+    settings.record_bytes, settings.plain_record_bytes = sizes.record, sizes.plain_record
     settings.records_max = _records_max(swim, sizes)
     settings.compression_overhead = sizes.compression_overhead
     for kind, size in enumerate(sizes.gossip):
@@ -142,23 +146,23 @@ def _records_max(swim: SwimConfig, sizes: MessageSizes) -> int:
     return int(min(records))
 
 
-def _store_rules(tables: Tables, swim: SwimConfig) -> None:
+def _store_rules(tables: Tables, swim: SwimConfig, update_mult: int) -> None:
     capacity = tables.pool.settings.capacity
-    by_first_size = _all_rules(swim, capacity)
+    by_first_size = _all_rules(swim, update_mult, capacity)
     by_size = tables.allocate("rules_by_size", capacity + 1)
     by_size[list(by_first_size)[1:]] = 1
     by_size.cumsum(out=by_size)
     tables.allocate("rules", len(by_first_size))
     for stored, rules in zip(tables.pool.rules, by_first_size.values(), strict=True):
-        stored.retransmit_limit, stored.push_pull_interval, timeouts = rules
+        stored.retransmit_limit, stored.update_limit, stored.push_pull_interval, timeouts = rules
         stored.confirmations = len(timeouts) - 1
         stored.suspicion_timeouts[: len(timeouts)] = timeouts
 
 
 @lru_cache(maxsize=8)
-def _all_rules(swim: SwimConfig, capacity: int) -> dict[int, _Rules]:
+def _all_rules(swim: SwimConfig, update_mult: int, capacity: int) -> dict[int, _Rules]:
     """Return the rules of pools up to this size, by the smallest size to which they apply."""
-    rules_at = cache(partial(_rules_at, swim))
+    rules_at = cache(partial(_rules_at, swim, update_mult))
 
     def changes(low: int, high: int) -> Iterator[int]:
         """Yield the sizes after `low` at which the rules change. They never change back."""
@@ -169,10 +173,11 @@ def _all_rules(swim: SwimConfig, capacity: int) -> dict[int, _Rules]:
     return {size: rules_at(size) for size in (1, *changes(1, capacity))}
 
 
-def _rules_at(swim: SwimConfig, size: int) -> _Rules:
+def _rules_at(swim: SwimConfig, update_mult: int, size: int) -> _Rules:
     confirmations = range(confirmations_needed(swim, size) + 1)
     return _Rules(
         max(retransmit_limit(swim.retransmit_mult, size), 1),
+        max(retransmit_limit(update_mult, size), 1),
         push_pull_interval(swim.push_pull_interval, size),
         tuple(map(Suspicion(swim, size, None, 0.0).deadline_with, confirmations)),
     )

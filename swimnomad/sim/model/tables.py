@@ -48,6 +48,7 @@ class Tables:
         address: What the compiled loops get.
         check_memory: Is called with the numbers of members and slots before their cells are
             allocated. It may raise.
+        check_key_memory: The same, for the keys of updates.
     """
 
     def __init__(self) -> None:
@@ -59,6 +60,7 @@ class Tables:
                 setattr(plain, name, [None] * len(getattr(pool, name)))
         self.pool = cast("Pool", plain)
         self.check_memory: Callable[[int, int], None] = lambda _members, _slots: None
+        self.check_key_memory: Callable[[int, int], None] = lambda _members, _keys: None
         self._arrays: dict[tuple[str, int | None], Records] = {}
         self._storage: dict[tuple[str, int | None], Records] = {}
         """The arrays within which the tables with a row for each member grow."""
@@ -82,6 +84,11 @@ class Tables:
     def views(self) -> Records:
         """The views, by observer and slot."""
         return self._arrays["views", None].reshape(self._settings.capacity, self._state.slots)
+
+    @property
+    def held(self) -> Ints:
+        """The values of the updates, by member and key."""
+        return self._arrays["held", None].reshape(self._settings.capacity, self._state.key_space)
 
     def allocate(self, name: str, length: int, index: int | None = None) -> Any:  # noqa: ANN401
         """Replace a table, or the one at `index` in a list of tables, with zeros, and return it."""
@@ -114,24 +121,50 @@ class Tables:
             self._reserve_entries(kind, subjects)
             self._reserve_runs(kind, packets)
         longest_packet = sum(space.size for space in state.entry_space)
-        self._extend("new_places", longest_packet + 1, 0)
+        self.extend("new_places", longest_packet + 1, 0)
         self._reserve_flights(longest_packet)
-        per_event = 2 * settings.capacity + 8 * state.slots + 16
-        self._extend("log", LOG_ROWS + per_event, state.log_length)
+        if state.update_count + 1 >= state.update_mark:
+            state.update_mark = 2 * (state.update_count + 2)
+            self.extend("updates", state.update_mark + 1, state.update_count + 1)
+        per_event = 2 * (settings.capacity + state.key_space) + 8 * state.slots + 16
+        self.extend("log", LOG_ROWS + per_event, state.log_length)
         if state.events_end >= state.events_mark:
             state.events_mark = max(2 * state.events_end, EVENTS_MIN)
         news = (packets + FLIGHTS) * (longest_packet + 4)
         events = state.events_mark + per_event + news
-        self._extend("events", events, state.events_end)
+        self.extend("events", events, state.events_end)
         for heap, length in enumerate(state.heap_lengths):
-            self._extend("heaps", events, length, heap)
+            self.extend("heaps", events, length, heap)
 
-    def _extend(self, name: str, length: int, used: int, index: int | None = None) -> None:
+    def reserve_events(self) -> None:
+        """Make room for further events, after the caller has scheduled one."""
+        if self._state.events_end >= self._state.events_mark:
+            self.reserve()
+
+    def reserve_keys(self, wanted: int) -> None:
+        """Make room for this many keys of updates."""
+        state = self._state
+        if wanted > state.key_space:
+            space = max(wanted, self._grown(state.key_space))
+            self.check_key_memory(self._settings.capacity, space)
+            self.extend("newest", space, state.key_count)
+            for name in ("held", "queued_at"):
+                self._widen(name, None, space, np.broadcast_to(state.key_count, state.count))
+                self._clear_columns(name, state.key_count)
+            state.key_space = space
+            self.reserve()
+
+    def _clear_columns(self, name: str, first: int) -> None:
+        """Zero the new items of each member in a table that has been widened in place."""
+        self[name].reshape(self._settings.capacity, -1)[:, first:] = 0
+
+    def extend(self, name: str, length: int, used: int, index: int | None = None) -> None:
+        """Give a table at least `length` items, and keep the first that are `used`."""
         old = self._arrays.get((name, index))
         if old is None or len(old) < length:
             new = self.allocate(name, 2 * length, index)
             if old is not None:
-                new[:used] = old[:used]
+                new[: min(used, len(old))] = old[:used]
 
     def _grown(self, width: int) -> int:
         """Return the next number of items for each member in a table."""
@@ -149,7 +182,7 @@ class Tables:
         most = capacity + 1 if wanted <= capacity + 1 else SLOTS_MAX
         slots = min(max(wanted, self._grown(state.slots)), most, SLOTS_MAX)
         self.check_memory(capacity, slots)
-        self._extend("subjects", slots, state.slots_end)
+        self.extend("subjects", slots, state.slots_end)
         used = np.broadcast_to(state.slots_end, state.count)
         for name in ("views", "intents", "cells"):
             self._widen(name, None, slots, used)

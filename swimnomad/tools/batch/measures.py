@@ -12,6 +12,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from operator import attrgetter
 
 from swimnomad.scenario.facts.queues import QUEUE_NAMES
@@ -85,6 +86,19 @@ def _gossip(ours: int | None, app: int | None) -> int | None:
 def _per_node_second(total: float | None, result: Result) -> float | None:
     seconds = result.nodes * result.cluster_seconds
     return total / seconds if total is not None and seconds else None
+
+
+def _traffic(result: Result, counter: str) -> float | None:
+    """Return the rate of `messages` or `bytes`; with updates, in the time of their sending."""
+    if result.updates_sent and result.load:
+        return _of_load(counter, result)
+    total = _gossip(getattr(result, counter), getattr(result, f"app_{counter}"))
+    return _per_node_second(total, result)
+
+
+def _of_load(counter: str, result: Result) -> float | None:
+    rate: float | None = getattr(result.load, counter) if result.load else None
+    return rate
 
 
 def _of_membership(value: float | None, result: Result) -> float | None:
@@ -165,13 +179,13 @@ _DEFINED: Mapping[str, Measure] = {
         "messages",
         Quantity.RATE,
         "messages sent per node per second",
-        lambda result: _per_node_second(_gossip(result.messages, result.app_messages), result),
+        lambda result: _traffic(result, "messages"),
     ),
     "bytes_per_node_second": Measure(
         "bytes",
         Quantity.BYTES,
         "bytes sent per node per second",
-        lambda result: _per_node_second(_gossip(result.bytes, result.app_bytes), result),
+        lambda result: _traffic(result, "bytes"),
     ),
     **_declared(FLAPS, LEADER_CHANGES, LEADERLESS, WRITE_OUTAGE, FAILED_MEMBERS),
     SKIPPED: Measure(
@@ -272,6 +286,19 @@ _DEFINED: Mapping[str, Measure] = {
 MEASURES: Mapping[str, Measure] = {
     **_DEFINED,
     **{name: measure for name, measure in _every_figure() if name not in _DEFINED},
+    "connections_per_node_second": Measure(
+        "connections",
+        Quantity.RATE,
+        "TCP connections opened per node per second",
+        partial(_of_load, "connections"),
+        shown_from=1,
+    ),
+    "cross_zone_bytes_per_node_second": Measure(
+        "bytes to other zones",
+        Quantity.BYTES,
+        "bytes sent to other zones per node per second",
+        partial(_of_load, "cross_zone_bytes"),
+    ),
 }
 """The measures by column name in JSON, CSV and Parquet output, in column order."""
 
@@ -279,6 +306,7 @@ MEASURES: Mapping[str, Measure] = {
 _DISPLAY_FIRST = (
     UNKNOWN,
     *(LOST_DATA, UNRECOVERED, UNCONVERGED, LOST_QUORUM, WRITE_OUTAGE, OUTAGE_TOTAL, OUTAGES),
+    *("ring_write_outage_s", "update_p99_s", "updates_missed", "queue_growth"),
     *(LEADERLESS, CLIENTS_DOWN, HEALTHY_FLAPS, DETECTION, FAULTY_FLAPS, LEADER_CHANGES),
     *(MISTAKEN_LEAVES, EVENT_SPREAD, TRAFFIC, FALSE_POSITIVE_RATE),
 )

@@ -11,8 +11,13 @@ from swimnomad.scenario.results.result import Result
 
 
 def rollout_outcome(result: Result) -> Outcome:
-    """Return whether a run passed and kept its quorum or, without Raft, had no flap."""
-    is_harmed = result.flaps > 0 if result.recovered is None else not result.recovered
+    """Return whether a run passed and kept its quorum or, without Raft or a ring, had no flap."""
+    if result.recovered is not None:
+        is_harmed = not result.recovered
+    elif result.ring_write_outage_s is not None:
+        is_harmed = bool(result.ring_outages)
+    else:
+        is_harmed = result.flaps > 0
     if is_harmed or result.lost_quorum or result.outcome == "failed":
         return "failed"
     return "unknown" if _why_unknown(result) else "passed"
@@ -38,4 +43,6 @@ def _why_unknown(result: Result) -> str:
     # With Raft, the quorum decides whether the cluster serves requests.
     if product and product.app_gossip and result.recovered is None:
         return f"{product.title} also gossips {product.app_gossip}, and that is not simulated"
+    if product and product.dskit and result.ring_write_outage_s is None:
+        return f"{product.title} had no ring with a quorum, by which to judge it"
     return "; ".join(f"`{check.name}`: {check.measured}" for check in result.deciding_checks)

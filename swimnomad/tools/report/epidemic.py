@@ -18,6 +18,7 @@ Curve = Sequence[float | None]
 """The `times_s` of a `Spread`."""
 TITLES = {
     "event_spread": ("Nodes that have received an event", "time since it was sent"),
+    "update_spread": ("Peers that have received an update", "time since it was sent"),
     "failure_spread": ("Peers that know of the crash", "time since the first marked it failed"),
 }
 """The caption and the axis title for each field of a result that holds a `Spread`."""

@@ -24,7 +24,7 @@ STEPS_MAX = 50
 VALUE_MAX = 1e15
 """Limit on the values of a chart, since a record may come from anywhere."""
 _LOOKS = {"passed": "good", "failed": "bad", "unknown": "unknown"}
-_QUEUE_COLOURS = {"broadcasts": 2, "intents": 0, "events": 4}
+_QUEUE_COLOURS = {"broadcasts": 2, "intents": 0, "events": 4, "updates": 1}
 _STATUS_COLOURS = {"alive": 2, "leaving": 1, "failed": 3, "left": 5}
 _Values = Mapping[str, tuple[int, Sequence[float]]]
 """The colour of each line, and its value in each sample."""

@@ -7,7 +7,9 @@ timeouts of the full one, unless the user asks for `sim`.
 
 from __future__ import annotations
 
+import math
 import random
+from collections.abc import Sequence
 from typing import Literal
 
 import msgspec
@@ -30,6 +32,7 @@ from swimnomad.scenario.steps.base.step import StepKind, TimedStep
 from swimnomad.scenario.steps.links import CorruptStep, HealStep, StallStep
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep
+from swimnomad.sim.tcp_packets import tcp_settings
 from swimnomad.tools.tune.causes import FalsePositiveCause
 from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.simulation import Trial
@@ -52,6 +55,8 @@ FIRST_ELECTION = 6.0
 """Seconds for three election rounds at a `raft_multiplier` of 1."""
 FAILOVER_LIMIT = 300.0
 """Seconds after which a failover has timed out; an election round takes 20 s at most."""
+BUSY_HEARTBEATS = 3.0
+"""The heartbeats per second in a ring from which its members gossip in nearly every tick."""
 _WAIT_FOR_LEADER = TimedStep(HealStep(), after=Condition(LeaderCheck()))
 """A step that only waits, so that the next can start at a random time after the election."""
 
@@ -121,6 +126,7 @@ class Trials:
         limit = self._bound.total + 2 * (self._targets.detect_within or 0.0)
         expect = tuple(Expectation(DetectedCheck(), within=limit, of=name) for name in names)
         scenario = self._scenario(self._targets.members, self._on)
+        scenario = _with_least_ring(scenario, ())
         scenario = msgspec.structs.replace(scenario, steps=steps, expect=expect)
         return Trial("crashes", scenario, seed, self._on)
 
@@ -177,7 +183,7 @@ class Trials:
             return self._outage(scenario, steps, seed, on)
         kind: Literal["burst", "suspicion"] = "burst" if cause.kind == "burst" else "suspicion"
         settle = self._warm_up(seed, WARM_UP_ROUNDS if kind == "burst" else 1)
-        scenario = msgspec.structs.replace(scenario, settle=settle)
+        scenario = msgspec.structs.replace(_with_least_ring(scenario, ()), settle=settle)
         return Trial(kind, scenario, seed, burst_quantile=cause.sample(seed))
 
     def survival(self, kind: OutageKind, seconds: float, seed: int) -> Trial:
@@ -213,7 +219,7 @@ class Trials:
         # The start of the first pass is the worst time for an outage: the members that are
         # suspected during it will not be probed again before the next pass.
         scenario = msgspec.structs.replace(
-            scenario,
+            _with_least_ring(scenario, steps),
             steps=tuple(steps),
             settle=self._warm_up(seed, 1),
             duration=sum(step.args.length for step in steps) + self._bound.detection,
@@ -282,6 +288,26 @@ def _uncompressed(scenario: Scenario) -> Scenario:
     return msgspec.structs.replace(
         scenario, cluster=msgspec.structs.replace(cluster, overrides=overrides)
     )
+
+
+def _with_least_ring(scenario: Scenario, steps: Sequence[TimedStep]) -> Scenario:
+    """Return a trial of failure detection with only as much of its ring as can affect that.
+
+    Heartbeats delay probes only while they occupy the writers, which takes slow dials. A small ring
+    already sends packets in every gossip tick, and a larger one only makes them longer.
+    """
+    cluster, network = scenario.cluster, scenario.network
+    if not cluster.has_ring or cluster.ring != ():
+        return scenario
+    delay = max(one.latency.longest if one.latency else 0.0 for one in (network, *network.links))
+    is_calm = not (network.highest_loss or network.stalls) and all(
+        isinstance(step.args, PauseStep) for step in steps
+    )
+    size = 0
+    if not (is_calm and tcp_settings(cluster.settings).is_reliable(delay)):
+        busy = math.ceil(BUSY_HEARTBEATS * cluster.agent_values["heartbeat_period"])
+        size = min(busy, cluster.size)
+    return msgspec.structs.replace(scenario, cluster=msgspec.structs.replace(cluster, ring=size))
 
 
 def _without_raft(cluster: ScenarioCluster) -> ScenarioCluster:

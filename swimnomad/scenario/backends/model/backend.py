@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Callable, Mapping, Sequence
+from itertools import starmap
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -17,17 +20,23 @@ from swimnomad.scenario.backends.model.observer import ModelObserver
 from swimnomad.scenario.backends.model.samples import PoolSampler
 from swimnomad.scenario.backends.model.user_events import ModelUserEvents
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
+from swimnomad.scenario.expect.load import LoadCheck
 from swimnomad.scenario.facts.nodes import NodeAdded
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.files.capacity import check_model_memory
+from swimnomad.scenario.files.capacity import check_key_memory, check_model_memory
 from swimnomad.scenario.files.storms import skips_joins, storm_of
 from swimnomad.scenario.spec.cluster import NetworkSpec, NodeSettings, ScenarioCluster
 from swimnomad.scenario.steps.base.agenda import Agenda
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work, run_to_end
 from swimnomad.scenario.steps.base.links import LinkRule
 from swimnomad.scenario.steps.base.scenario import Scenario
+from swimnomad.scenario.steps.broadcast import BroadcastStep
+from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.sim.cluster import BOOT_SPACING
 from swimnomad.sim.model.loops import layout
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.backends.model.updates import ModelUpdates
 
 
 class ModelBackend(Backend):
@@ -47,7 +56,13 @@ class ModelBackend(Backend):
             scenario, count, storm.nodes, self._places.paths(), seed
         )
         cluster.tables.check_memory = check_model_memory
+        cluster.tables.check_key_memory = check_key_memory
         cluster.tables.reserve(storm.in_flux)
+        has_updates = any(isinstance(one.args, BroadcastStep) for one in all_steps(scenario.steps))
+        has_application = has_updates or spec.has_ring or spec.rejoin_interval
+        is_zoned = self._places.count > 1 and (has_application or not scenario.steps)
+        if is_zoned or any(isinstance(one.args, LoadCheck) for one in scenario.expect):
+            cluster.count_members(self._places.zones)
         self._user_events = ModelUserEvents(cluster)
         sent = self._user_events.sent
         self._observer = ModelObserver(cluster, nodes, sent, stream, has_serf=has_serf)
@@ -61,6 +76,13 @@ class ModelBackend(Backend):
         """Total running time of all nodes, in seconds."""
         self.tasks = VirtualTasks(self)
         stream.listen(NodeAdded, self._on_added)
+        self._seed, self._event_ids = seed, random.Random(seed)
+        self._updates: ModelUpdates | None = None
+        if has_application:
+            from swimnomad.scenario.backends.model.updates import ModelUpdates
+
+            sample = self._observer.queues.sample
+            self._updates = ModelUpdates(self, cluster, spec, nodes, stream, sample)
 
     @property
     def now(self) -> float:
@@ -70,6 +92,8 @@ class ModelBackend(Backend):
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Boot the nodes one after the other, unless the cluster starts converged."""
         self.do_at(self._settle, self._sample_queues)
+        if self._updates is not None:
+            await self._updates.open(self._seed)
         for member in range(len(self._nodes.names) if self._starts_empty else 0):
             self.cluster.start(member, [0] if member else [])
             await self.wait_until(self.now + BOOT_SPACING)
@@ -92,7 +116,7 @@ class ModelBackend(Backend):
         """Advance to `until` and return True, unless a task is ready before that."""
         if self._leaves.wake_finished():  # A leave may end at the time of a command.
             return False
-        start, running = self.now, int(np.count_nonzero(self._nodes.running))
+        running = int(np.count_nonzero(self._nodes.running))
 
         def is_needed() -> bool:
             return self._leaves.wake_finished() | bool(must_stop and must_stop())
@@ -100,12 +124,12 @@ class ModelBackend(Backend):
         while True:
             if (stop := min(until, self._actions.next_time)) > self.now:
                 self._stream.end_moment(self.now)
-            has_arrived = self.cluster.run_until(stop, is_needed)
+            start, has_arrived = self.now, self.cluster.run_until(stop, is_needed)
+            self._node_seconds += (self.now - start) * running
             while entry := self._actions.take(self.now):
                 run_to_end(entry.action())
             if not has_arrived or self.now >= until:
                 break
-        self._node_seconds += (self.now - start) * running
         self._observer.queues.report_drops()
         return has_arrived
 
@@ -179,8 +203,25 @@ class ModelBackend(Backend):
         self._observer.update()
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        self._user_events.send(name, self._nodes.number_of(name), event, payload)
+        wire = self._spec.definition.user_event(event, payload, self._event_ids.randbytes(16))
+        self._user_events.send(name, self._nodes.number_of(name), event, *wire)
         self._observer.update()
+
+    def send_update(self, name: str, place: str, size: int, key: int | None) -> None:
+        """Send an update; see `Broadcasting`."""
+        assert self._updates is not None
+        self._updates.send(name, place, size, key)
+
+    async def take_samples(self) -> None:
+        if self._updates is not None:
+            self._updates.report()
+
+    async def usage(self) -> dict[str, Usage]:
+        """Return the traffic of each node. It is counted only if the scenario needs it."""
+        if not self.cluster.tables.pool.settings.counts_members:
+            return {}
+        rows = self.cluster.tables["sent_by"][: len(self._nodes.names)].tolist()
+        return dict(zip(self._nodes.names, starmap(self._usage, rows), strict=True))
 
     async def total_usage(self) -> Usage:
         """Return the total traffic sent by all nodes."""
@@ -188,8 +229,16 @@ class ModelBackend(Backend):
 
     def pool_traffic(self) -> tuple[Usage, float]:
         """Return the traffic so far, and the seconds for which all nodes together have run."""
-        state = self.cluster.state
-        return Usage(state.datagrams + state.streams, round(state.bytes)), self._node_seconds
+        state, tables, cross_zone = self.cluster.state, self.cluster.tables, None
+        if tables.pool.settings.counts_members:
+            cross_zone = float(tables["sent_by"]["cross_zone_bytes"].sum())
+        usage = self._usage(state.datagrams, state.streams, state.bytes, cross_zone)
+        return usage, self._node_seconds
+
+    def _usage(self, datagrams: int, streams: int, size: float, cross_zone: float | None) -> Usage:
+        connections = streams + datagrams * (self._spec.definition.packets == "tcp")
+        between_zones = None if cross_zone is None or self._places.count < 2 else round(cross_zone)
+        return Usage(datagrams + streams, round(size), 0, connections, between_zones)
 
     def _numbers(self, names: Sequence[str]) -> list[int]:
         return list(map(self._nodes.number_of, names))

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from swimnomad.protocol.gossip_settings import gossip_settings, serf_settings
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.scenario.backends.model.sizes import message_sizes
+from swimnomad.scenario.spec.payloads import core_settings, update_rules
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.model.cluster import ModelCluster
 from swimnomad.sim.model.network import ModelLink, Topology
@@ -20,9 +21,10 @@ def build_cluster(
     """Return the cluster of a scenario. The other arguments are those of `ModelCluster`."""
     spec, product = scenario.cluster, scenario.cluster.definition
     swim = replace(gossip_settings(spec.profile, spec.scale, spec.settings), compat=spec.compat)
+    config = SerfConfig(swim=swim, updates=update_rules(spec))
     return ModelCluster(
         count,
-        serf_settings(spec.settings, SerfConfig(swim=swim)),
+        serf_settings(core_settings(spec, spec.settings), config),
         seed,
         capacity=capacity,
         has_serf=product.serf,

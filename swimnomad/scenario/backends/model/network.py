@@ -15,6 +15,7 @@ from swimnomad.scenario.spec.wiring import (
     places_of,
     sites_in_turn,
 )
+from swimnomad.sim.model.arrays import Ints
 from swimnomad.sim.model.network import ModelLink, Topology
 
 
@@ -33,6 +34,16 @@ class ModelPlaces:
             0 if len(known) == 1 else [self._numbers[one] for one in places]
         )
         self._later_sites = islice(sites_in_turn(network.sites), len(names), None)
+
+    @property
+    def zones(self) -> Ints:
+        """The number of each member's place."""
+        return self._of_member
+
+    @property
+    def count(self) -> int:
+        """The number of places."""
+        return len(self._numbers)
 
     def paths(self) -> Topology | ModelLink:
         """Return the links between the places."""

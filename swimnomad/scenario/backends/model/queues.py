@@ -4,12 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from swimnomad.protocol.cluster_events import QueueName
 from swimnomad.scenario.backends.model.nodes import NodeArrays
 from swimnomad.scenario.facts.events import StepStarted
-from swimnomad.scenario.facts.queues import QUEUE_NAMES, QueueDepthSeen, QueueTrimmed
+from swimnomad.scenario.facts.queues import QueueDepthSeen, QueueTrimmed
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.sim.model.arrays import Records
 from swimnomad.sim.model.cluster import ModelCluster
+from swimnomad.sim.model.loops.layout import BROADCASTS, EVENTS, INTENTS
+
+
+def queue_names(*, has_serf: bool) -> dict[int, QueueName]:
+    """Return the name of each queue that a pool has, by its number in the model."""
+    if has_serf:
+        return {BROADCASTS: "broadcasts", INTENTS: "intents", EVENTS: "events"}
+    return {BROADCASTS: "broadcasts", EVENTS: "updates"}
 
 
 class ModelQueues:
@@ -19,7 +28,8 @@ class ModelQueues:
         self, cluster: ModelCluster, nodes: NodeArrays, stream: EventStream, *, has_serf: bool
     ) -> None:
         self._cluster, self._names, self._emit = cluster, nodes.names, stream.emit
-        self._dropped = dict.fromkeys(QUEUE_NAMES if has_serf else QUEUE_NAMES[:1], 0)
+        self._queues = queue_names(has_serf=has_serf)
+        self._dropped = dict.fromkeys(self._queues.values(), 0)
         """The dropped messages that have been emitted, for each kind of queue that exists."""
         for name in self._dropped:
             self._emit(QueueTrimmed(0.0, name, 0))
@@ -30,12 +40,12 @@ class ModelQueues:
         columns = (rows[name].tolist() for name in ("time", "observer", "subject", "value"))
         for now, member, queue, depth in zip(*columns, strict=True):
             node = self._names[member] if depth else ""
-            yield QueueDepthSeen(now, QUEUE_NAMES[queue], depth, node)
+            yield QueueDepthSeen(now, self._queues[queue], depth, node)
 
     def report_drops(self) -> None:
         """Emit the messages that were dropped since the last call."""
-        for queue, (name, known) in enumerate(self._dropped.items()):
-            totals = self._cluster.state.queues[queue]
+        for queue, name in self._queues.items():
+            totals, known = self._cluster.state.queues[queue], self._dropped[name]
             if totals.dropped > known:
                 self._dropped[name] = totals.dropped
                 self._emit(QueueTrimmed(self._cluster.now, name, totals.dropped - known))
@@ -48,5 +58,5 @@ class ModelQueues:
                 depths = self._cluster.depths(queue)
                 totals.reported, node = int(depths.max()), self._names[depths.argmax()]
                 self._emit(
-                    QueueDepthSeen(self._cluster.now, QUEUE_NAMES[queue], totals.reported, node)
+                    QueueDepthSeen(self._cluster.now, self._queues[queue], totals.reported, node)
                 )

@@ -5,19 +5,19 @@ from __future__ import annotations
 import numpy as np
 
 from swimnomad.scenario.backends.model.nodes import LIVES, STATUS_NAMES, NodeArrays
+from swimnomad.scenario.backends.model.queues import queue_names
 from swimnomad.scenario.facts.events import PoolSampled
-from swimnomad.scenario.facts.queues import QUEUE_NAMES
 from swimnomad.scenario.facts.tables import CORRECT
 from swimnomad.sim.model.arrays import where
 from swimnomad.sim.model.cluster import ModelCluster
 
 
 class PoolSampler:
-    """The samples of one run, whose product may have only the queue of broadcasts."""
+    """The samples of one run, whose product has the queues of Serf or that of its own updates."""
 
     def __init__(self, cluster: ModelCluster, nodes: NodeArrays, *, has_serf: bool) -> None:
         self._cluster, self._nodes = cluster, nodes
-        self._queues = QUEUE_NAMES if has_serf else QUEUE_NAMES[:1]
+        self._queues = queue_names(has_serf=has_serf)
         self._previous = 0.0, 0, 0.0
         """The time of the previous sample, and the packets and bytes until then."""
 
@@ -35,7 +35,7 @@ class PoolSampler:
             stale=self._stale(),
             depths={
                 name: int(cluster.depths(queue).max()) if state.queues[queue].busy else 0
-                for queue, name in enumerate(self._queues)
+                for queue, name in self._queues.items()
             },
             messages=round((self._previous[1] - packets) / node_seconds, 2),
             bytes=round((self._previous[2] - size) / node_seconds),

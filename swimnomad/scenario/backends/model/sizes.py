@@ -24,6 +24,7 @@ from swimnomad.scenario.backends.model.names import NameSamples, Node, name_samp
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.payloads import long_name
 from swimnomad.scenario.steps.base.backend import run_to_end
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.cores import gossip_node
@@ -44,13 +45,17 @@ class _Pool(NamedTuple):
     compat: Literal["safe", "upstream"]
     regions: tuple[str, ...]
     is_compressed: bool
+    tags: tuple[tuple[str, str], ...]
+    metadata: int
+    name_length: int
 
 
 def message_sizes(scenario: Scenario, *, is_compressed: bool) -> MessageSizes:
     """Return the mean message sizes for the names, the regions and the product of a scenario."""
     cluster = scenario.cluster
     regions = tuple(cluster.sizes)
-    pool = _Pool(cluster.product, cluster.profile, cluster.compat, regions, is_compressed)
+    carried = tuple(cluster.tags.items()), cluster.metadata, cluster.name_length
+    pool = _Pool(cluster.product, cluster.profile, cluster.compat, regions, is_compressed, *carried)
     return _measure(pool, name_samples(scenario))._replace(
         encryption_overhead=OVERHEAD_BYTES[1] if cluster.encrypt else 0,
         ack_payload=cluster.added_probe_bytes,
@@ -69,7 +74,8 @@ def _measure(pool: _Pool, samples: NameSamples) -> MessageSizes:
         found = []
         for number, node in enumerate(nodes):
             like = by_region.get(node.region, entries)
-            found.append((f"{node.name}.{node.region}", like[number % len(like)]))
+            name = long_name(node.name, node.region, pool.name_length)
+            found.append((f"{name}.{node.region}", like[number % len(like)]))
         return found
 
     # A new node gossips every member that it learns of, and every member gossips the new node.
@@ -111,6 +117,10 @@ def _run_sample(pool: _Pool, nodes: Sequence[Node]) -> tuple[list[NodeEntry], in
         overrides={"compression": pool.is_compressed, "probe_interval": 0.0},
         start="converged",
         compat=pool.compat,
+        tags=dict(pool.tags),
+        metadata=pool.metadata,
+        name_length=pool.name_length,
+        ring=0,
     )
     backend = SimBackend(EventStream(), 0, has_journal=False)
     run_to_end(backend.open(sample, NetworkSpec()))

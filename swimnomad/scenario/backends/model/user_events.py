@@ -32,8 +32,10 @@ class ModelUserEvents:
         self._recent: deque[bytes] = deque(maxlen=RECENT_MAX)
         """The latest distinct messages, from the newest to the oldest."""
 
-    def send(self, node: str, member: int, name: str, payload: bytes) -> None:
+    def send(self, node: str, member: int, shown: str, name: str, payload: bytes) -> None:
         """Broadcast a user event. Serf identifies it by its name, payload and Lamport time.
+
+        `shown` is the name that the user gave it, before the product added to that.
 
         Raises:
             OperationError: If the event is too large.
@@ -45,7 +47,7 @@ class ModelUserEvents:
             raise OperationError(f"event at {node}: {error}", may_have_happened=False)
         number = self._numbers.setdefault((name, payload, ltime), len(self.sent))
         if number == len(self.sent):
-            self.sent.append((name, payload))
+            self.sent.append((shown, payload))
         message = USER_PREFIX + encoded
         if message in self._recent:
             self._recent.remove(message)

@@ -58,11 +58,14 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.clients import OutsideClients
     from swimnomad.scenario.backends.sim.junk_sender import JunkSender
     from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+    from swimnomad.scenario.backends.sim.ring import SimRing
     from swimnomad.scenario.backends.sim.server_control import SimServers
     from swimnomad.scenario.backends.sim.twins import Twins
+    from swimnomad.scenario.backends.sim.update_log import UpdateLog
     from swimnomad.scenario.backends.sim.watch import SimWatch
     from swimnomad.sim.excess import Excess
     from swimnomad.sim.idle import IdleSkipper
+    from swimnomad.sim.idle_traffic import IdleLoad
     from swimnomad.sim.invariants import Invariants
 
 T = TypeVar("T")
@@ -126,6 +129,8 @@ class SimBackend(Backend):
         self._spec = ScenarioCluster()
         self._tcp_packets = TcpPackets(self.world.network)
         self._idle: IdleSkipper | None = None
+        self._loads: list[IdleLoad] = []
+        self._updates: UpdateLog | None = None
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
         """Emits the traffic and the packets; None if the run has no sink."""
@@ -161,7 +166,9 @@ class SimBackend(Backend):
         self._operations = Operations(self.cluster, cluster.scale)
         self.cluster.join_retry = cluster.definition.join_retry
         self.cluster.ignores_old_events = cluster.definition.ignores_old_events
-        self._events = events = SimEvents(self._stream, self._names, self.host_of)
+        self._events = events = SimEvents(
+            self._stream, self._names, self.host_of, cluster.definition.event_prefix
+        )
         self.world.observers.append(events.on_event)
         self.world.remark_observers.append(events.on_remark)
         has_swim = not cluster.has_own_protocol
@@ -173,6 +180,8 @@ class SimBackend(Backend):
         if cluster.zones:
             self.world.network.places.update(cluster.all_places)
         self._assign_sites(*cluster.all_places)
+        self.world.network.has_zones = len(network.sites or cluster.zones or cluster.regions) > 1
+        ring = self._start_loads(cluster)
         if cluster.definition.packets == "tcp" and not cluster.runs_commands:
             self.world.network.send_over_tcp = self._tcp_packets.send
         self.world.network.default_link = default_link(network)
@@ -189,6 +198,8 @@ class SimBackend(Backend):
             for hosts in clusters.values():
                 self.cluster.converge(hosts)
                 self._stream.emit(StartedConverged(0.0, [host.name for host in hosts]))
+                if ring is not None:
+                    ring.converge(hosts)
             return
         firsts: dict[str, str] = {}
         regions = cluster.node_regions
@@ -199,6 +210,19 @@ class SimBackend(Backend):
             await run_until(self.world.now + BOOT_SPACING)
             if cluster.runs_commands:  # As on hosts, the next node finds this one ready.
                 await run_until(self.now + START_UP_MAX, partial(self.cluster.is_busy, name))
+
+    def _start_loads(self, cluster: ScenarioCluster) -> SimRing | None:
+        """Start what the product's application sends by itself, and return its ring."""
+        if (cluster.rejoin or cluster.definition.dskit) and not cluster.runs_own_code:
+            from swimnomad.scenario.backends.sim.rejoins import Rejoins
+
+            self._loads.append(Rejoins(self.cluster, cluster, self.cores))
+        if not cluster.has_ring:
+            return None
+        from swimnomad.scenario.backends.sim.ring import SimRing
+
+        self._loads.append(ring := SimRing(self.world, cluster, self.cores, self._stream))
+        return ring
 
     def _make_cores(self, cluster: ScenarioCluster) -> NodeCores:
         return NodeCores(cluster)
@@ -273,7 +297,7 @@ class SimBackend(Backend):
             from swimnomad.sim.servers.idle import IdleServers
 
             servers = IdleServers(self.world, raft, self.client_hosts)
-        self._idle = IdleSkipper(self.world, self._tcp_packets, servers, planned)
+        self._idle = IdleSkipper(self.world, self._tcp_packets, servers, planned, self._loads)
         return self._idle
 
     async def start_task(self, work: Work) -> None:
@@ -433,9 +457,26 @@ class SimBackend(Backend):
         await self._operations.finish([name], lambda operation: SetTags(operation, kept), "tags")
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
+        event, payload = self._spec.definition.user_event(event, payload, self._ids.randbytes(16))
         await self._operations.finish(
             [name], lambda number: SendUserEvent(number, event, payload), "event"
         )
+
+    @cached_property
+    def _ids(self) -> random.Random:
+        return random.Random(f"{self.world.seed}/event-ids")
+
+    def send_update(self, name: str, place: str, size: int, key: int | None) -> None:
+        if self._updates is None:
+            from swimnomad.scenario.backends.sim.update_log import UpdateLog
+
+            product = self._spec.definition
+            self._updates = UpdateLog(self.cluster, product, self._stream, self._queues.sample)
+        self._updates.send(name, place, size, key)
+
+    async def take_samples(self) -> None:
+        if self._updates is not None:
+            self._updates.report()
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
         await self._operations.finish(
@@ -551,11 +592,16 @@ class SimBackend(Backend):
         """Return the traffic that each node has sent."""
         if self._idle is not None:
             self._idle.count_traffic()
-        usage = {}
-        for name, host in self.world.hosts.items():
-            added = self.cores.added_bytes(name, host.traffic)
-            usage[name] = Usage(host.traffic.sendings, host.traffic.bytes_sent + added, added)
-        return usage
+        return {name: self._usage(name, host.traffic) for name, host in self.world.hosts.items()}
+
+    def _usage(self, name: str, traffic: Traffic) -> Usage:
+        added, network = self.cores.added_bytes(name, traffic), self.world.network
+        sent = traffic.bytes_sent + added
+        connections = traffic.sendings if network.send_over_tcp else traffic.streams_opened
+        cross_zone = round(traffic.cross_zone_bytes_sent * sent / (traffic.bytes_sent or 1))
+        return Usage(
+            traffic.sendings, sent, added, connections, cross_zone if network.has_zones else None
+        )
 
     async def total_usage(self) -> Usage | None:
         """Return the total traffic sent by all nodes."""
@@ -600,7 +646,8 @@ class SimBackend(Backend):
             swim.set_remark_listener(partial(self.world.note_remark, spec.name))
             if self._spec.definition.packets == "tcp":
                 values = self.cores.settings_of(spec.name).values
-                self._tcp_packets.start(spec.name, tcp_settings(values), swim)
+                loop = self._tcp_packets.start(spec.name, tcp_settings(values))
+                self.world.hosts[spec.name].gossip_loop = loop
             if self.watch is not None:
                 self.watch.follow(spec.name, swim)
             if self._logs is not None:

@@ -42,6 +42,7 @@ from swimnomad.scenario.facts.messages import (
 )
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.facts.tags import TagsSeen, TagsSet
+from swimnomad.scenario.spec.payloads import STREAM_EVENT
 from swimnomad.sim.world import World
 
 Handler = Callable[[float, str, Any], None]
@@ -61,11 +62,17 @@ class SimEvents:
         stream: The events of the run.
         names: Scenario node names, by member name. The caller may add entries later.
         host_of: Returns the current IP address of a node.
+        event_prefix: What the product puts before the name of a user event.
     """
 
     def __init__(
-        self, stream: EventStream, names: Mapping[str, str], host_of: Callable[[str], str]
+        self,
+        stream: EventStream,
+        names: Mapping[str, str],
+        host_of: Callable[[str], str],
+        event_prefix: str = "",
     ) -> None:
+        self._event_prefix = event_prefix
         self._emit, self._lists = stream.emit, stream.facts.lists
         self._tags = stream.facts.tags
         self._host_of = host_of
@@ -172,7 +179,8 @@ class SimEvents:
         self._emit(HealthScoreChanged(now, node, event.score))
 
     def _on_user_event(self, now: float, node: str, event: serf.UserEventReceived) -> None:
-        self._emit(MessageArrived(now, "event", event.name, node, event.ltime, event.payload))
+        if (name := event.name.removeprefix(self._event_prefix)) != STREAM_EVENT:
+            self._emit(MessageArrived(now, "event", name, node, event.ltime, event.payload))
 
     def _on_reply(self, now: float, _: str, event: serf.QueryReplied) -> None:
         if replier := self._names.get(event.node):

@@ -23,9 +23,11 @@ from swimnomad.protocol.swim.config import profile_settings
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
+from swimnomad.scenario.spec.payloads import core_settings, long_name, metadata_of, update_rules
 from swimnomad.scenario.spec.settings import USUAL, TunedAgent, in_go_order
 from swimnomad.sim.cluster import GossipCore, NodeSpec, node_id_of, server_settings
 from swimnomad.sim.cores import gossip_node
+from swimnomad.sim.tcp_packets import FRAME_BYTES
 from swimnomad.sim.traffic import Traffic
 
 TWIN_MARK = "+twin"
@@ -48,7 +50,7 @@ class NodeCores:
     def added_bytes(self, host: str, traffic: Traffic) -> int:
         """Return how many more bytes the product would have sent than a host has."""
         if host not in self._latest:
-            return 0
+            return FRAME_BYTES * traffic.datagrams_sent if self._product.packets == "tcp" else 0
         acks = self._earlier_acks[host] + self._latest[host].pings_answered + traffic.skipped_acks
         return acks * self._probe_bytes
 
@@ -62,7 +64,7 @@ class NodeCores:
 
     def member_name(self, name: str, region: str) -> str:
         """Return a node's name in member lists."""
-        return f"{name}.{region}"
+        return f"{long_name(name, region, self._cluster.name_length)}.{region}"
 
     def initial_spec(self, name: str, region: str) -> NodeSpec:
         """Configure one of the cluster's initial nodes, and return its spec."""
@@ -85,6 +87,7 @@ class NodeCores:
         return NodeSpec(
             *(name, region, cluster.profile, cluster.scale, expect),
             raft=raft,
+            long_name=long_name(name, region, cluster.name_length),
             is_client=cluster.raft and not settings.is_server,
             advertise=settings.values["advertise_addr"],
             rejoins=self._rejoins(settings),
@@ -140,14 +143,16 @@ class NodeCores:
             name=self.member_name(name, spec.region),
             label=settings.label,
             compat=cluster.compat,
+            meta=metadata_of(cluster, name),
         )
-        config = SerfConfig(swim=swim, tags=in_go_order(tags, node_id))
-        return serf_settings({**USUAL, **settings.gossip}, config)
+        tags = in_go_order(tags | cluster.tags, node_id)
+        config = SerfConfig(swim=swim, tags=tags, updates=update_rules(cluster))
+        return serf_settings(core_settings(cluster, {**USUAL, **settings.gossip}), config)
 
     def _agent_config(self, spec: NodeSpec) -> TunedAgent:
         name, settings = spec.name.removesuffix(TWIN_MARK), self.settings_of(spec.name)
         return TunedAgent(
-            name=name,
+            name=long_name(name, spec.region, self._cluster.name_length),
             region=spec.region,
             bind_addr=spec.address or AgentConfig().bind_addr,
             server=server_settings(spec),
@@ -160,6 +165,7 @@ class NodeCores:
             ),
             overrides=settings.gossip,
             is_client=spec.is_client,
+            further_tags=self._cluster.tags,
         )
 
     def _keyring(self, name: str) -> Keyring | None:

@@ -38,6 +38,8 @@ class QueueWatch:
         queues: dict[QueueName, TransmitLimitedQueue] = {"broadcasts": member.swim.queue}
         if has_serf:
             queues |= {"intents": member.queues.intents, "events": member.queues.events}
+        elif member.updates is not None:
+            queues["updates"] = member.updates.queue
         for name, queue in queues.items():
             if name not in self._busy:
                 self._busy[name], self._reported[name] = {}, 0

@@ -70,3 +70,7 @@ class Agenda:
     def take(self, now: float) -> Entry | None:
         """Remove and return the next entry if it is due."""
         return heappop(self._heap) if self.next_time <= now + EPSILON else None
+
+
+async def nothing() -> None:
+    """Do nothing. Scheduling this action keeps the run alive until it is due."""

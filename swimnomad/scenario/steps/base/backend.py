@@ -36,6 +36,10 @@ class Usage(Value, frozen=True):
     bytes: int
     added_bytes: int = 0
     """The part of `bytes` that was not sent, but that the product would have sent."""
+    connections: int | None = None
+    """The TCP connections among `messages`; None if unknown."""
+    cross_zone_bytes: int | None = None
+    """The part of `bytes` that went to other zones; None if unknown, or if there is one zone."""
 
 
 class Alarm(Protocol):

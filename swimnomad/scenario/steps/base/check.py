@@ -98,6 +98,10 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
         """
         yield from ()
 
+    def with_own_limit(self, seconds: float) -> Self | None:
+        """Return the check with `within` as an argument, if that does not count from a step."""
+        return None
+
     def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
         """Return the seconds within which the check must pass again, with `count` nodes."""
         return cluster.bound(count).total
@@ -194,6 +198,11 @@ class Expectation(Value, frozen=True):
     within: float | Literal["bound"] | None = None
     of: str = ""
     always: bool = False
+
+    def __post_init__(self) -> None:
+        if isinstance(self.within, float | int) and (args := self.args.with_own_limit(self.within)):
+            msgspec.structs.force_setattr(self, "args", args)
+            msgspec.structs.force_setattr(self, "within", None)
 
     @property
     def word(self) -> str:

@@ -20,7 +20,7 @@ class Survey:
         self, cluster: ScenarioCluster, on: str, attached: AttachedCluster | None, has_outside: bool
     ) -> None:
         self.cluster = cluster
-        self._has_outside = has_outside
+        self.has_outside = has_outside
         self.on = on
         """The backend."""
         self.names = dict(cluster.node_regions)
@@ -47,7 +47,7 @@ class Survey:
     def matching(self, targets: Sequence[str]) -> set[str]:
         """Return the known nodes that match these names, globs, zones and regions."""
         names = {**self.names, **self.clients}
-        if self._has_outside:
+        if self.has_outside:
             names[OUTSIDE] = ""
         certain = (one for one in targets if not is_random(one))
         return {name for one in certain for name in matching(one, names, self.places)}

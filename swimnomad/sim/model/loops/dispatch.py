@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from swimnomad.sim.model.loops import lifecycle, probes, pushpull, serf, waiting
+from swimnomad.sim.model.loops import lifecycle, probes, pushpull, serf, updates, waiting
 from swimnomad.sim.model.loops.claims import apply_claim, expire_if_due, review_suspicions
+from swimnomad.sim.model.loops.holdings import add_update, hold
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ACK,
     ALARM,
     GOSSIP_TICKER,
+    HEARTBEAT,
     INDIRECT_PING,
     JOIN_TIMER,
     LEAVE,
@@ -16,7 +18,10 @@ from swimnomad.sim.model.loops.layout import (
     NACK,
     NEVER,
     NO_EVENT,
+    NO_MEMBER,
     NOT_LEAVING,
+    NOT_RELAYED,
+    OPEN_UPDATES,
     PAUSE,
     PAUSED,
     PING,
@@ -31,6 +36,7 @@ from swimnomad.sim.model.loops.layout import (
     QUEUE_CHECK_TIMER,
     REAP_TIMER,
     RECONNECT_TIMER,
+    REJOIN_SEEDS,
     REJOIN_TIMER,
     RELAY_ACK,
     RELAY_NACK,
@@ -39,6 +45,7 @@ from swimnomad.sim.model.loops.layout import (
     REVISIT,
     RUNNING,
     SEND_EVENT,
+    SEND_UPDATE,
     START,
     STOP,
     STOPPED,
@@ -149,6 +156,8 @@ def handle_message(pool: Pool, event: Event) -> None:
         pushpull.merge_view(pool, event.member, event.slot, event.value, status, ltime)
     elif event.kind != USER_EVENT:
         serf.on_intent(pool, event.member, event.kind, event.slot, event.value)
+    elif not pool.settings.has_serf:
+        updates.receive_update(pool, event.member, event.value, event.accuser != NOT_RELAYED)
     elif serf.receive_user_event(pool, event.member, event.slot):
         enqueue(pool, event.member, USER_EVENT, event.slot, event.value, 0)
 
@@ -196,6 +205,10 @@ def handle_timer(pool: Pool, event: Event) -> None:
         repeat_syn(pool, event)
     elif kind == LEAVE_STEP:
         lifecycle.advance_leave(pool, member, event.value)
+    elif kind == HEARTBEAT:
+        updates.send_heartbeat(pool, member, event.deadline)
+    elif kind == REJOIN_SEEDS:
+        pushpull.rejoin_seeds(pool, member, event.deadline)
 
 
 @loop
@@ -259,6 +272,12 @@ def handle_command(pool: Pool, event: Event) -> None:
         lifecycle.advance_leave(pool, member, NOT_LEAVING)
     elif kind == SEND_EVENT:
         serf.send_user_event(pool, member, event.target, event.value)
+    elif kind == SEND_UPDATE:
+        send_update(pool, member, event.target, event.value)
+    elif kind == OPEN_UPDATES:  # The slot looks like that of a user event, and is never freed.
+        pool.state.update_slot = serf.take_empty_slot(pool, NO_MEMBER)
+        pool.subjects[pool.state.update_slot].size = 1
+        pool.subjects[pool.state.update_slot].uses += 1
     elif kind == REVISIT:
         if pool.peers[member].life == STOPPED:
             track(pool, member)
@@ -266,6 +285,19 @@ def handle_command(pool: Pool, event: Event) -> None:
         sweep(pool)
     else:
         randomize_passes(pool)
+
+
+@loop
+def send_update(pool: Pool, member: int, key: int, size: int) -> None:
+    """Send an update of a stream. On Serf it is a user event, with a payload that is random."""
+    state = pool.state
+    value = add_update(pool, key, size, state.update_stream, False)
+    if pool.settings.has_serf:
+        state.event_savings[0] = state.event_savings[1] = 0.0
+        hold(pool, member, value, True)
+        serf.send_user_event(pool, member, -value, size)
+    else:
+        updates.send_update(pool, member, value)
 
 
 @loop

@@ -10,6 +10,9 @@ among those the newest. A packet takes runs from the top, and puts them back wit
 
 from __future__ import annotations
 
+from swimnomad.protocol.swim.datagrams import USER_PREFIX
+from swimnomad.protocol.wire.compound import PART_OVERHEAD_BYTES
+from swimnomad.sim.model.loops.holdings import holding, update_of
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ALIVE_MESSAGE,
@@ -25,6 +28,7 @@ from swimnomad.sim.model.loops.views import cell_of
 
 HOLES_MIN = 16
 """The number of holes that a lane may have in addition to one for each message."""
+UPDATE_OVERHEAD = len(USER_PREFIX) + PART_OVERHEAD_BYTES
 
 
 @loop
@@ -84,6 +88,8 @@ def compact(pool: Pool, member: int, kind: int) -> None:
         if entry.slot != NO_SLOT:
             if kind <= ACCUSATION and kept < place:
                 cell_of(pool, member, entry.slot).place = kept
+            elif kind == USER_EVENT and not pool.settings.has_serf:
+                pool.queued_at[holding(pool, member, update_of(pool, entry.value).key)] = kept
             pool.entries[kind][member * pool.state.entry_space[kind].size + kept] = entry
             kept += 1
     new_places[lane.end] = kept
@@ -139,6 +145,14 @@ def is_sent_before(run: Run, start: int, transmits: int) -> bool:
 
 
 @loop
+def own_size(pool: Pool, entry: Entry) -> int:
+    """Return the bytes that a user event or an update takes in a packet."""
+    if pool.settings.has_serf:
+        return entry.value
+    return update_of(pool, entry.value).size + UPDATE_OVERHEAD
+
+
+@loop
 def take_run(pool: Pool, member: int, kind: int, oldest: int, space: int) -> int:
     """Move messages from the top run into the packet, and return the bytes that are left.
 
@@ -151,7 +165,7 @@ def take_run(pool: Pool, member: int, kind: int, oldest: int, space: int) -> int
         entry = entry_at(pool, member, kind, place - 1)
         # Holes are copied too and then overwritten, which is faster than a mispredicted branch.
         is_message = int(entry.slot != NO_SLOT)
-        size = is_message * (entry.value if kind == USER_EVENT else part.size)
+        size = is_message * (own_size(pool, entry) if kind == USER_EVENT else part.size)
         if size > space:
             break
         sent[count] = entry

@@ -21,7 +21,7 @@ from swimnomad.sim.model_limits import CONFIRMATIONS_MAX, PEERS_MAX
 NEVER = math.inf
 HELD = 1e18
 """The arrival time of a packet that a stall holds. Adding a delay does not change it."""
-NO_SLOT = NO_MEMBER = NO_EVENT = -1
+NO_SLOT = NO_MEMBER = NO_EVENT = NO_KEY = NO_STREAM = -1
 
 # The process of a member.
 STOPPED, RUNNING, PAUSED = range(3)
@@ -43,12 +43,15 @@ BROADCASTS, INTENTS, EVENTS = range(3)
 IMPLIED_JOIN = 0
 """The type of an `Intent` whose Lamport time has come from a push/pull."""
 INTENT_BITS = 2
+NOT_RELAYED = 1
+"""The `accuser` of an event with an update that has come over TCP."""
 
 # The types of event, after those of the messages. They are inputs, timers and commands.
 PING, INDIRECT_PING, RELAYED_PING, ACK, NACK, PUSH_PULL, PUSHED_VIEW = range(5, 12)
 ALARM, SUSPICION_TIMEOUT, PROBE_TICK, PROBE_TIMEOUT, PROBE_DEADLINE = range(12, 17)
-RELAY_ACK, RELAY_NACK, SYN_AGAIN, LEAVE_STEP = range(17, 21)
-START, STOP, PAUSE, RESUME, LEAVE, SEND_EVENT, SWEEP, REVISIT, CONVERGE = range(21, 30)
+RELAY_ACK, RELAY_NACK, SYN_AGAIN, LEAVE_STEP, HEARTBEAT, REJOIN_SEEDS = range(17, 23)
+START, STOP, PAUSE, RESUME, LEAVE, SEND_EVENT, SWEEP, REVISIT, CONVERGE = range(23, 32)
+OPEN_UPDATES, SEND_UPDATE = range(32, 34)
 
 # The timers of a member that are usually far away.
 PUSH_PULL_TIMER, RECONNECT_TIMER, REAP_TIMER, QUEUE_CHECK_TIMER, SUSPICION_TIMER = range(5)
@@ -144,7 +147,7 @@ class Subject(Struct):
     listed: Annotated[list[Int32], 5]
     """The number of live members that list it with each status."""
     number: Int32
-    """The index of the member or of the user event."""
+    """The index of the member or of the user event, or the negated value of that event's update."""
     uses: Int32
     """The messages about it that are in flight or queued, except for queued alive messages."""
     suspecting: Int32
@@ -178,7 +181,8 @@ class Entry(Struct):
     """A queued message, or a hole if its slot is `NO_SLOT`."""
 
     value: Int32
-    """The rank of a claim, the Lamport time of an intent, or the size of a user event."""
+    """The rank of a claim, the Lamport time of an intent, the size of a user event, or the value
+    of an update."""
     slot: Int16
     accuser: Int8
 
@@ -355,6 +359,47 @@ class Member(Struct):
 
 
 @struct
+class Update(Struct):
+    """An application's update; see `holdings.py`."""
+
+    time: float
+    key: Int32
+    previous: Int32
+    """The value of the update before it with its key, or 0."""
+    size: Int32
+    stream: Int32
+    """The stream for which its deliveries are counted; `NO_STREAM` for a ring entry."""
+
+
+@struct
+class Carrier(Struct):
+    """The state of a member that only some runs need."""
+
+    held_bytes: int
+    """The size of all updates that it holds."""
+    direct_since: float
+    direct_until: float
+    direct_count: Int32
+    """The oversized updates that it sends one after the other, between those two times."""
+    last_unexpected: Int32
+    """The highest value that an update from before its start can have."""
+    inbox_bytes: Int32
+    """The part of its receive buffer that packets with news have filled during a pause."""
+    ring_key: Int32
+    is_seed: bool
+
+
+@struct
+class Sent(Struct):
+    """The traffic of one member."""
+
+    datagrams: int
+    streams: int
+    bytes: float
+    cross_zone_bytes: float
+
+
+@struct
 class Alarm(Struct):
     """The earliest of a member's `timers`. It has a table of its own, which each sweep reads."""
 
@@ -422,6 +467,7 @@ class Rules(Struct):
     """The limits and timeouts for a range of pool sizes, as the core computes them."""
 
     retransmit_limit: int
+    update_limit: int
     confirmations: int
     push_pull_interval: float
     suspicion_timeouts: Annotated[list[float], CONFIRMATIONS_MAX + 1]
@@ -554,6 +600,25 @@ class Settings(Struct):
     size_classes: Annotated[list[SizeClass], SIZE_CLASSES_MAX]
     """From the longest to the shortest."""
     size_class_count: int
+    counts_members: bool
+    """Whether the traffic of each member is counted in `Pool.sent_by`."""
+    state_bytes: int
+    keeps_updates: bool
+    relays_repairs: bool
+    replaces_queued: bool
+    direct_above: int
+    direct_queue_max: int
+    update_space: int
+    """The bytes of updates in one packet, if they do not share `packet_space`; otherwise 0."""
+    stream_expansion: float
+    """The bytes that one byte of an application's data takes on a TCP connection."""
+    plain_record_bytes: float
+    delay_bin_count: int
+    heartbeat_period: float
+    """0 without a ring."""
+    entry_bytes: int
+    tombstone_bytes: int
+    rejoin_interval: float
 
 
 @struct
@@ -617,6 +682,13 @@ class State(Struct):
     flights_due: float
     """A time before which none of them arrives."""
     flight_size: int
+    update_slot: int
+    update_stream: int
+    """The stream of the update that the caller is sending."""
+    update_count: int
+    update_mark: int
+    key_count: int
+    key_space: int
     picked: Annotated[list[int], PEERS_MAX]
     """The result of the latest random selection of members."""
 
@@ -664,3 +736,18 @@ class Pool(Struct):
     sides: list[Int8]
     """For each fault, the sides on which each member is."""
     numbers: list[float]
+    carriers: list[Carrier]
+    sent_by: list[Sent]
+    zones: list[Int32]
+    updates: list[Update]
+    newest: list[Int32]
+    """The value of the newest update of each key."""
+    held: list[Int32]
+    """`State.key_space` items for each member, as in the next table."""
+    queued_at: list[Int32]
+    """The place in the member's lane at which it has last queued an update with that key."""
+    missing: list[int]
+    """The deliveries that each stream still expects."""
+    delay_bins: list[float]
+    delays: list[int]
+    """For each stream, the number of deliveries in each of those bins."""

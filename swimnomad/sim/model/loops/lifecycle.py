@@ -6,12 +6,14 @@ Joins follow `protocol/serf/joins.py`, and leaves follow `protocol/serf/departur
 from __future__ import annotations
 
 from swimnomad.sim.model.loops.claims import HEARSAY, broadcast, mark_dead
+from swimnomad.sim.model.loops.holdings import forget_updates
 from swimnomad.sim.model.loops.lanes import entry_at
 from swimnomad.sim.model.loops.layout import (
     BROADCASTS,
     EVENTS,
     FULL_SNAPSHOT,
     HAS_LEFT,
+    HEARTBEAT,
     JOIN_TIMER,
     JOINS_SEED,
     LEAVE_INTENT,
@@ -27,6 +29,7 @@ from swimnomad.sim.model.loops.layout import (
     NOT_LISTED,
     PROPAGATING,
     PUSH_PULL_TIMER,
+    REJOIN_SEEDS,
     REJOINS,
     RUNNING,
     SENDING_DEAD,
@@ -49,6 +52,7 @@ from swimnomad.sim.model.loops.schedule import (
 )
 from swimnomad.sim.model.loops.serf import apply_leave, broadcast_join
 from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.updates import leave_ring, schedule_tick
 from swimnomad.sim.model.loops.views import cell_of, clear_slot, set_status, track, view_of
 
 FIRST_RANK = 1 << STATE_BITS
@@ -82,6 +86,19 @@ def start(pool: Pool, member: int, snapshot: int) -> None:
     if its.seed_count:
         its.seeds_tried = 0
         set_timer(pool, member, JOIN_TIMER, state.now)
+    start_application(pool, member)
+
+
+@loop
+def start_application(pool: Pool, member: int) -> None:
+    """Start the heartbeats and the rejoins of a new process, which misses no earlier update."""
+    settings, now = pool.settings, pool.state.now
+    pool.carriers[member].last_unexpected = 2 * pool.state.update_count + 1
+    if settings.heartbeat_period > 0:
+        schedule_tick(pool, member, HEARTBEAT, now)
+    if settings.rejoin_interval > 0:
+        due = now + random_fraction(pool) * settings.rejoin_interval
+        schedule_tick(pool, member, REJOIN_SEEDS, due)
 
 
 @loop
@@ -151,6 +168,8 @@ def advance_leave(pool: Pool, member: int, phase: int) -> None:
     slot, wait = track(pool, member), settings.leave_propagate_delay
     its.leave_phase += 1
     if its.leave_phase == SENDING_INTENT:
+        if settings.heartbeat_period > 0:
+            leave_ring(pool, member)
         ltime = its.clock
         apply_leave(pool, member, slot, ltime, False)
         is_sent = settings.has_serf and its.statuses[LISTED_ALIVE] > 0
@@ -192,5 +211,6 @@ def stop(pool: Pool, member: int) -> None:
             if slot != NO_SLOT:
                 remove(pool, member, kind, place, slot)
     its.backlog.depth = 0
+    forget_updates(pool, member)
     for queue in range(BROADCASTS, EVENTS + 1):
         note_if_empty(pool, member, queue)

@@ -9,6 +9,7 @@ loads the receiver's views, which is most of the cost of a packet.
 
 from __future__ import annotations
 
+from swimnomad.sim.model.loops.holdings import is_held
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ALIVE,
@@ -30,6 +31,7 @@ from swimnomad.sim.model.loops.layout import (
 from swimnomad.sim.model.loops.network import packet_arrival
 from swimnomad.sim.model.loops.schedule import schedule_input
 from swimnomad.sim.model.loops.structs import loop, prefetch
+from swimnomad.sim.model.loops.traffic import count_packet
 from swimnomad.sim.model.loops.views import cell_of, intent_of, ltime_of, stamp_of, view_of
 
 COUNTED_BITS = 31
@@ -77,18 +79,11 @@ def deliver(
 
 
 @loop
-def count_packet(pool: Pool, size: float) -> None:
-    """Add a packet to the traffic of the pool."""
-    pool.state.datagrams += 1
-    pool.state.bytes += size + pool.settings.packet_overhead
-
-
-@loop
 def send_message(
     pool: Pool, sent: float, sender: int, receiver: int, kind: int, slot: int, value: int
 ) -> None:
     """Send one message in a packet of its own, without queueing it."""
-    count_packet(pool, pool.settings.message_bytes[kind])
+    count_packet(pool, sender, receiver, pool.settings.message_bytes[kind])
     arrival = packet_arrival(pool, sent, sender, receiver)
     if arrival < NEVER:
         deliver(pool, arrival, sender, receiver, kind, slot, value)
@@ -120,6 +115,15 @@ def send_part(pool: Pool, sender: int, receiver: int, kind: int, arrival: float)
             prefetch(view_of(pool, receiver, sent[place].slot))
         else:
             prefetch(intent_of(pool, receiver, sent[place].slot))
+
+
+@loop
+def send_updates(pool: Pool, sender: int, receiver: int, arrival: float) -> None:
+    """Schedule the arrival of the packet's updates that a member lacks."""
+    sent, slot = pool.sent[USER_EVENT], pool.state.update_slot
+    for place in range(pool.state.parts[USER_EVENT].count - 1, -1, -1):
+        if not is_held(pool, receiver, sent[place].value):
+            deliver(pool, arrival, sender, receiver, USER_EVENT, slot, sent[place].value)
 
 
 @loop

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
 from swimnomad.sim.model.loops.backlogs import requeue_backlog
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
@@ -14,15 +15,17 @@ from swimnomad.sim.model.loops.layout import (
     INTENTS,
     JOIN_INTENT,
     LEAVE_INTENT,
+    LISTED_ALIVE,
     MESSAGE_TYPES,
     NEVER,
     NO_MEMBER,
+    PAUSED,
     STOPPED,
     USER_EVENT,
     Pool,
 )
 from swimnomad.sim.model.loops.network import packet_arrival
-from swimnomad.sim.model.loops.news import count_packet, send_part
+from swimnomad.sim.model.loops.news import send_part, send_updates
 from swimnomad.sim.model.loops.prefetching import prefetch_selection
 from swimnomad.sim.model.loops.queues import (
     note_if_empty,
@@ -32,6 +35,7 @@ from swimnomad.sim.model.loops.queues import (
 )
 from swimnomad.sim.model.loops.schedule import random_fraction
 from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.traffic import count_packet
 from swimnomad.sim.model.loops.views import rules_for, select_random
 
 CHECKSUM_BYTES = 5
@@ -54,15 +58,19 @@ def fill_packet(pool: Pool, sender: int, space: int) -> int:
     for queue in range(INTENTS + 1):
         if is_busy[queue]:
             left = take_messages(pool, sender, queue, left)
+    used = space - left
     if is_busy[EVENTS]:
-        left = take_user_events(pool, sender, left)
-    return space - left
+        space = pool.settings.update_space or left
+        used += space - take_user_events(pool, sender, space)
+    return used
 
 
 @loop
 def compressed_size(pool: Pool, size: int) -> float:
     """Estimate the size of the packet, which is `size` if uncompressed."""
     state, settings, saved = pool.state, pool.settings, 0.0
+    if state.parts[USER_EVENT].count and not settings.has_serf:
+        return size  # Updates do not compress.
     for kind in range(USER_EVENT):
         count = state.parts[kind].count
         plain = count * state.parts[kind].size
@@ -78,18 +86,38 @@ def compressed_size(pool: Pool, size: int) -> float:
 
 
 @loop
-def transmit(pool: Pool, sender: int, receiver: int, arrival: float) -> None:
-    """Send the packet to a member, where it arrives at `arrival`."""
-    if arrival < NEVER and pool.peers[receiver].life != STOPPED:
-        for turn in range(MESSAGE_TYPES):
-            if pool.state.parts[HANDLING_ORDER[turn]].count:
-                send_part(pool, sender, receiver, HANDLING_ORDER[turn], arrival)
+def transmit(pool: Pool, sender: int, receiver: int, size: float, arrival: float) -> None:
+    """Send the packet of `size` bytes to a member, where it arrives at `arrival`."""
+    count_packet(pool, sender, receiver, size)
+    life = pool.peers[receiver].life
+    if arrival == NEVER or life == STOPPED or (life == PAUSED and overflows(pool, receiver, size)):
+        return
+    for turn in range(MESSAGE_TYPES):
+        kind = HANDLING_ORDER[turn]
+        if pool.state.parts[kind].count == 0:
+            continue
+        if kind == USER_EVENT and not pool.settings.has_serf:
+            send_updates(pool, sender, receiver, arrival)
+        else:
+            send_part(pool, sender, receiver, kind, arrival)
+
+
+@loop
+def overflows(pool: Pool, member: int, size: float) -> bool:
+    """Put a packet into the receive buffer of a paused member, and return whether that is full."""
+    carrier = pool.carriers[member]
+    filled = carrier.inbox_bytes + int(size) + DATAGRAM_OVERHEAD_BYTES
+    if filled <= RECEIVE_BUFFER_BYTES:
+        carrier.inbox_bytes = filled
+    return filled > RECEIVE_BUFFER_BYTES
 
 
 @loop
 def retransmit_limit(pool: Pool, sender: int, kind: int) -> int:
     """Return how often a member sends a message. Each layer goes by the size of its own table."""
     its = pool.members[sender]
+    if kind == USER_EVENT and not pool.settings.has_serf:
+        return rules_for(pool, max(its.statuses[LISTED_ALIVE], 1)).update_limit
     return rules_for(pool, its.known if kind <= ACCUSATION else its.listed).retransmit_limit
 
 
@@ -129,11 +157,10 @@ def send_piggybacked(pool: Pool, sent: float, sender: int, receiver: int, size: 
     """Send a ping or an ack of `size` bytes with queued messages, and return its arrival time."""
     arrival = packet_arrival(pool, sent, sender, receiver)
     if not pool.peers[sender].has_news:
-        count_packet(pool, size)
+        count_packet(pool, sender, receiver, size)
         return arrival
     size += fill_packet(pool, sender, pool.settings.packet_space - size)
-    count_packet(pool, compressed_size(pool, size))
-    transmit(pool, sender, receiver, arrival)
+    transmit(pool, sender, receiver, compressed_size(pool, size), arrival)
     count_transmissions(pool, sender, 1)
     return arrival
 
@@ -154,7 +181,7 @@ def gossip(pool: Pool, sender: int) -> None:
         sent = compressed_size(pool, size) + CHECKSUM_BYTES
         for _ in range(packets):
             receiver = state.picked[turn]
-            count_packet(pool, sent)
-            transmit(pool, sender, receiver, packet_arrival(pool, state.now, sender, receiver))
+            arrival = packet_arrival(pool, state.now, sender, receiver)
+            transmit(pool, sender, receiver, sent, arrival)
             turn += 1
         count_transmissions(pool, sender, packets)

@@ -41,10 +41,11 @@ from swimnomad.sim.model.loops.network import (
     response_arrival,
     send_syn,
 )
-from swimnomad.sim.model.loops.news import count_packet, deliver
+from swimnomad.sim.model.loops.news import deliver
 from swimnomad.sim.model.loops.packets import send_piggybacked
 from swimnomad.sim.model.loops.schedule import log, random_below, schedule_input, schedule_timer
 from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.traffic import count_bytes, count_packet, count_stream
 from swimnomad.sim.model.loops.views import (
     cell_of,
     rank_of,
@@ -123,8 +124,8 @@ def on_probe_tick(pool: Pool, member: int) -> None:
     if target == NO_MEMBER:
         return
     if is_idle_round(pool, member, target):
-        count_packet(pool, pool.settings.ping_bytes)
-        count_packet(pool, pool.settings.ack_bytes + pool.settings.ack_payload)
+        count_packet(pool, member, target, pool.settings.ping_bytes)
+        count_packet(pool, target, member, pool.settings.ack_bytes + pool.settings.ack_payload)
     else:
         start_round(pool, member, target)
 
@@ -160,7 +161,7 @@ def start_round(pool: Pool, member: int, target: int) -> None:
 def ping_suspect(pool: Pool, member: int, target: int) -> float:
     """Send a suspect a ping with the suspicion instead of broadcasts; return its arrival time."""
     settings, slot = pool.settings, pool.peers[target].slot
-    count_packet(pool, settings.ping_bytes + settings.message_bytes[ACCUSATION])
+    count_packet(pool, member, target, settings.ping_bytes + settings.message_bytes[ACCUSATION])
     arrival = packet_arrival(pool, pool.state.now, member, target)
     if arrival < NEVER:
         deliver(pool, arrival, member, target, ACCUSATION, slot, view_of(pool, member, slot).rank)
@@ -177,7 +178,7 @@ def answer_ping(
     """
     life = pool.peers[target].life
     if arrival < limit and life == RUNNING:
-        pool.state.bytes += pool.settings.ack_payload
+        count_bytes(pool, target, sender, pool.settings.ack_payload)
         return send_piggybacked(pool, arrival, target, sender, pool.settings.ack_bytes)
     if arrival < NEVER and life != STOPPED:
         schedule_input(pool, arrival, PING, sender, target).value = sequence
@@ -187,7 +188,7 @@ def answer_ping(
 @loop
 def on_ping(pool: Pool, event: Event) -> None:
     """Answer a ping that was late, or that has waited for its target to resume."""
-    pool.state.bytes += pool.settings.ack_payload
+    count_bytes(pool, event.member, event.sender, pool.settings.ack_payload)
     reply(pool, event, ACK)
 
 
@@ -212,8 +213,8 @@ def ask_helpers(pool: Pool, member: int) -> None:
             event = schedule_input(pool, arrival, INDIRECT_PING, member, helper)
             event.target, event.value = round_.target, round_.sequence
     if settings.stream_pings:
-        pool.state.streams += 1
-        pool.state.bytes += settings.ping_bytes
+        count_stream(pool, member)
+        count_bytes(pool, member, round_.target, settings.ping_bytes)
         ping_over_tcp(pool, member, 0)
 
 
@@ -225,7 +226,7 @@ def ping_over_tcp(pool: Pool, member: int, attempt: int) -> None:
         request = request_arrival(pool, pool.state.now, member, round_.target)
         is_in_time = response_arrival(pool, request, round_.target, member) < round_.deadline
         round_.has_contact = is_in_time and pool.peers[round_.target].life == RUNNING
-        pool.state.bytes += pool.settings.ack_bytes * round_.has_contact
+        count_bytes(pool, round_.target, member, pool.settings.ack_bytes * round_.has_contact)
 
 
 @loop

@@ -31,6 +31,7 @@ from swimnomad.sim.model.loops.layout import (
     RECEIVED,
     RECONNECT_TIMER,
     RECONNECTS,
+    REJOIN_SEEDS,
     REJOIN_TIMER,
     REJOINS,
     RUNNING,
@@ -57,6 +58,8 @@ from swimnomad.sim.model.loops.schedule import (
 )
 from swimnomad.sim.model.loops.serf import merge_status, receive_user_event
 from swimnomad.sim.model.loops.structs import loop
+from swimnomad.sim.model.loops.traffic import count_bytes, count_stream
+from swimnomad.sim.model.loops.updates import next_tick, schedule_tick, share_updates, state_bytes
 from swimnomad.sim.model.loops.views import (
     cell_of,
     count_status,
@@ -73,7 +76,7 @@ from swimnomad.sim.model.loops.views import (
 def dial(pool: Pool, caller: int, peer: int, purpose: int) -> None:
     """Start a push/pull. It ends at its deadline, unless the peer ends it before that."""
     deadline = pool.state.now + pool.settings.tcp_timeout
-    pool.state.streams += 1
+    count_stream(pool, caller)
     end_dial(pool, caller, purpose, deadline)
     send_request(pool, caller, peer, purpose, 0, deadline)
 
@@ -125,9 +128,9 @@ def on_request(pool: Pool, request: Event) -> None:
     if pool.peers[peer].life == STOPPED:
         return
     pushed, pulled = pool.members[caller].known, pool.members[peer].known
-    state.bytes += pushed * settings.record_bytes
+    count_bytes(pool, caller, peer, state_bytes(pool, caller))
     if pushed <= settings.records_max:
-        state.bytes += pulled * settings.record_bytes
+        count_bytes(pool, peer, caller, state_bytes(pool, peer))
         is_read = is_in_time and pool.peers[caller].life == RUNNING
         is_slow = request.value == PERIODIC and 2 * (response - state.now) > settings.probe_timeout
         is_mutual = is_read and pulled <= settings.records_max
@@ -158,6 +161,16 @@ def reconnect(pool: Pool, member: int) -> None:
         if waits_for_reconnect(pool):
             return
     set_tick(pool, member, RECONNECT_TIMER, pool.settings.reconnect_interval, after)
+
+
+@loop
+def rejoin_seeds(pool: Pool, member: int, due: float) -> None:
+    """Run a push/pull with every seed whose process exists, including the member itself."""
+    for seed in range(pool.state.count):
+        if pool.carriers[seed].is_seed and pool.peers[seed].life != STOPPED:
+            dial(pool, member, seed, RECONNECTS)
+    wait = next_tick(pool.state.now - due, pool.settings.rejoin_interval)
+    schedule_tick(pool, member, REJOIN_SEEDS, due + wait)
 
 
 @loop
@@ -205,6 +218,10 @@ def exchange(
     share_roster(pool, caller, peer)
     if is_mutual:
         share_roster(pool, peer, caller)
+    if pool.settings.keeps_updates or pool.settings.state_bytes > 0:
+        share_updates(pool, caller, peer)
+        if is_mutual:
+            share_updates(pool, peer, caller)
 
 
 @loop

@@ -104,7 +104,7 @@ def note_growth(pool: Pool, member: int, queue: int) -> None:
     if depth > state.queues[queue].reported:
         state.queues[queue].reported = depth
         log(pool, DEPTH_SEEN, member, queue, depth)
-    if queue != BROADCASTS and depth > depth_limit(pool, its):
+    if queue != BROADCASTS and settings.has_serf and depth > depth_limit(pool, its):
         set_tick(pool, member, QUEUE_CHECK_TIMER, settings.queue_check_interval, state.now)
 
 

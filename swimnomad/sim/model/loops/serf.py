@@ -5,6 +5,7 @@ The rules are those of `membership.py`, `intent_traffic.py` and `user_events.py`
 
 from __future__ import annotations
 
+from swimnomad.sim.model.loops.holdings import hold, is_held
 from swimnomad.sim.model.loops.layout import (
     DELIVERED,
     DISCARDED,
@@ -173,8 +174,20 @@ def receive_user_event(pool: Pool, member: int, slot: int) -> bool:
         cell.status = DISCARDED
         return False
     cell.status, its.newest_event = RECEIVED, max(its.newest_event, subject.ltime)
-    log(pool, DELIVERED, member, subject.number, subject.ltime)
+    if subject.number >= 0:
+        log(pool, DELIVERED, member, subject.number, subject.ltime)
+    elif not is_held(pool, member, -subject.number):
+        hold(pool, member, -subject.number, False)
     return True
+
+
+@loop
+def take_empty_slot(pool: Pool, number: int) -> int:
+    """Return a slot for a user event that no member has received."""
+    slot = take_slot(pool, number)
+    for observer in range(pool.state.count):
+        clear_slot(pool, observer, slot)
+    return slot
 
 
 @loop
@@ -187,9 +200,7 @@ def send_user_event(pool: Pool, member: int, number: int, size: int) -> None:
             break
         slot += 1
     else:
-        slot = take_slot(pool, number)
-        for observer in range(state.count):
-            clear_slot(pool, observer, slot)
+        slot = take_empty_slot(pool, number)
     subject = pool.subjects[slot]
     subject.size, subject.ltime = size, pool.members[member].event_clock
     subject.savings[0], subject.savings[1] = state.event_savings[0], state.event_savings[1]

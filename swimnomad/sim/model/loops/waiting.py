@@ -36,7 +36,7 @@ def parked_events(pool: Pool, member: int, heap: int) -> Chain:
 @loop
 def pause(pool: Pool, member: int) -> None:
     """Pause a running member."""
-    pool.peers[member].life = PAUSED
+    pool.peers[member].life, pool.carriers[member].inbox_bytes = PAUSED, 0
     for heap in (INPUT_HEAP, TIMER_HEAP):
         parked_events(pool, member, heap).first = NO_EVENT
 

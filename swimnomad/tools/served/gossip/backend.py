@@ -63,5 +63,8 @@ class ServedBackend(SimBackend):
         else:
             await super().clear_fault(name, fault_name)
 
+    def _start_loads(self, cluster: ScenarioCluster) -> None:
+        """Start no ring and no rejoins, since real peers would not understand simulated updates."""
+
     def _make_cores(self, cluster: ScenarioCluster) -> NodeCores:
         return ServedCores(cluster, self._tags, self.admission)

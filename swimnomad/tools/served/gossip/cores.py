@@ -52,7 +52,7 @@ class ServedCores(NodeCores):
         # Every peer accepts uncompressed messages, and compression is slow in Python.
         swim = replace(config.swim, name=member, compression=False)
         serf = (SerfNode if self._product.serf else PlainNode)(
-            replace(config, swim=swim, tags={**config.tags, **self._tags}),
+            replace(config, swim=swim, tags={**config.tags, **self._tags}, updates=None),
             rng,
             member_filter=self._admission,
             keyring=self._keyring(name),

@@ -1,0 +1,97 @@
+"""Makes simulated nodes join their seeds again at an interval, as dskit's `rejoin_interval` does.
+
+Every rejoin is a push/pull with each address that the join addresses resolve to, including the
+node's own. Only the nodes whose process exists are resolved.
+
+Source: grafana/dskit, kv/memberlist/memberlist_client.go, running and joinMembersInBatches.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Mapping
+from functools import partial
+
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.inputs import Join
+from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.sim.cluster import SimCluster
+from swimnomad.sim.host import Host
+from swimnomad.sim.idle import UNSETTLED
+from swimnomad.sim.idle_traffic import IdleLoad, Increment, state_bytes
+
+
+class Rejoins(IdleLoad):
+    """The rejoins of all nodes of a cluster that has not booted any yet."""
+
+    def __init__(self, cluster: SimCluster, spec: ScenarioCluster, cores: NodeCores) -> None:
+        self._cluster, self._world, self._spec, self._cores = cluster, cluster.world, spec, cores
+        self._rng = random.Random(f"{self._world.seed}/rejoins")
+        self._due: dict[Host, float] = {}
+        """The time of each node's next rejoin."""
+        self._joining: set[str] = set()
+        self._world.boot_observers.append(self._on_boot)
+        self._world.exit_observers.append(self._joining.discard)
+
+    def _interval(self, host: Host) -> float:
+        return float(self._cores.settings_of(host.name).values["reconnect_interval"])
+
+    def _on_boot(self, host: Host) -> None:
+        self._due.pop(host, None)
+        if self._interval(host) and self._cores.settings_of(host.name).joins:
+            self._plan(host, self._world.now + self._rng.random() * self._interval(host))
+
+    def _plan(self, host: Host, due: float) -> None:
+        self._due[host] = due
+        self._world.schedule.at(due, self._rejoin, host, due)
+
+    def _rejoin(self, host: Host, due: float) -> None:
+        if self._due.get(host) != due or not host.is_running:
+            return
+        world, name, interval = self._world, host.name, self._interval(host)
+        if world.jump is not None:
+            world.jump.polls.append(partial(self._rejoin, host, due))
+            return
+        self._plan(host, due + interval * ((world.now - due) // interval + 1))
+        if world.now > due or host.is_paused or name in self._joining:
+            return
+        seeds = self._seeds(name)
+        self._rng.shuffle(seeds)
+        self._joining.add(name)
+        targets = self._cluster.join_targets(seeds)
+        self._cluster.command(
+            name, lambda number: Join(number, targets, False), lambda _: self._joining.discard(name)
+        )
+
+    def _seeds(self, name: str) -> list[str]:
+        spec, label = self._spec, self._spec.label_of(name)
+        return [
+            other
+            for other, host in self._world.hosts.items()
+            if host.is_running
+            and not other.endswith(TWIN_MARK)
+            and spec.selects(spec.seeds, other)
+            and spec.label_of(other) == label
+        ]
+
+    def obstacle(self, nodes: Mapping[Host, SerfNode]) -> str:
+        """Refuse a jump while a rejoin could still add a member to a list."""
+        for host in self._due.keys() & nodes.keys():
+            names = (self._cluster.specs[seed].member_name for seed in self._seeds(host.name))
+            if not all((one := nodes[host].swim.table.get(name)) and one.is_live for name in names):
+                return UNSETTLED
+        return ""
+
+    def freeze(self, nodes: Mapping[Host, SerfNode]) -> Iterator[Increment]:
+        """Yield the requests of each node's rejoins, and its answers to those of all nodes."""
+        rejoining = [host for host in nodes if host in self._due]
+        for host, node in nodes.items() if rejoining else ():
+            seeds, size = self._seeds(host.name), state_bytes(node)
+            clock = host if host in self._due else rejoining[0]
+            add = partial(Increment, host, self._due[clock], self._interval(clock))
+            requests = len(seeds) * (host in self._due)
+            yield add("streams_opened", requests)
+            yield add(
+                "stream_bytes_sent", size * (requests + len(rejoining) * (host.name in seeds))
+            )

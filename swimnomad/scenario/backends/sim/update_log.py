@@ -1,0 +1,146 @@
+"""Sends the updates of `broadcast` steps on the simulator, and counts their deliveries."""
+
+from __future__ import annotations
+
+import random
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from swimnomad.products.product import Product
+from swimnomad.protocol.serf.events import UpdateReceived, UserEventReceived
+from swimnomad.protocol.serf.inputs import SendUpdate, SendUserEvent, Update
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK
+from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.facts.updates import COUNT_INTERVAL, UpdatesCounted, delay_bins
+from swimnomad.scenario.spec.payloads import STREAM_EVENT
+from swimnomad.sim.cluster import SimCluster
+
+
+@dataclass(eq=False)
+class _Stream:
+    """The updates of one step."""
+
+    sent: int = 0
+    last_sent: float = 0.0
+    missing: Counter[str] = field(default_factory=Counter)
+    """The number of updates that each node has yet to receive."""
+    delays: Counter[float] = field(default_factory=Counter)
+    """The deliveries since the last report."""
+    keys: dict[int, int] = field(default_factory=dict)
+    """The cluster-wide number of each of the step's keys."""
+
+
+class _Sent(NamedTuple):
+    time: float
+    stream: _Stream
+    number: int
+    """Its place among all updates of the run."""
+
+
+class UpdateLog:
+    """The updates of one run. `on_count` is called whenever their progress is reported."""
+
+    def __init__(
+        self,
+        cluster: SimCluster,
+        product: Product,
+        stream: EventStream,
+        on_count: Callable[[], None],
+    ) -> None:
+        self._cluster, self._world, self._product = cluster, cluster.world, product
+        self._emit, self._on_count = stream.emit, on_count
+        self._rng = random.Random(f"{self._world.seed}/updates")
+        self._streams: dict[str, _Stream] = {}
+        self._versions: list[list[_Sent]] = []
+        """The updates with each key. The version of one is its index."""
+        self._count = 0
+        self._event_keys: dict[bytes, int] = {}
+        """On Serf, the key that stands for each payload."""
+        self._held: dict[str, dict[int, int]] = {}
+        """For each existing process, the number of versions of each key that it has had."""
+        self._first_expected: dict[str, int] = {}
+        """For each of those, the number of the first update that was sent after its start."""
+        self._is_due = False
+        for host in self._world.hosts.values():
+            if host.is_running:
+                self._on_boot(host.name)
+        self._world.boot_observers.append(lambda host: self._on_boot(host.name))
+        self._world.exit_observers.append(self._on_exit)
+        self._world.observers.append(self._on_event)
+
+    def send(self, name: str, place: str, size: int, its_key: int | None) -> None:
+        """Make a node send an update; see `Broadcasting`."""
+        now, key = self._world.now, len(self._versions)
+        stream = self._streams.get(place) or self._streams.setdefault(place, _Stream())
+        if its_key is not None:
+            key = stream.keys.setdefault(its_key, key)
+        if key == len(self._versions):
+            self._versions.append([])
+        version = len(self._versions[key])
+        self._versions[key].append(_Sent(now, stream, self._count))
+        self._count += 1
+        stream.sent, stream.last_sent = stream.sent + 1, now
+        stream.missing.update(self._held.keys())
+        self._receive(now, name, key, version, is_sender=True)
+        if self._product.serf:
+            content, unique = self._rng.randbytes(size), self._rng.randbytes(16)
+            event, payload = self._product.user_event(STREAM_EVENT, content, unique)
+            self._event_keys[payload] = key
+            self._cluster.command(
+                name, lambda number: SendUserEvent(number, event, payload), lambda _: None
+            )
+        else:
+            self._cluster.host(name).give(SendUpdate(Update(key, version, size)))
+        if stream.sent == 1:
+            self.report()
+
+    def report(self) -> None:
+        """Emit the progress of every stream."""
+        for place, stream in self._streams.items():
+            delays, stream.delays = stream.delays, Counter()
+            counts = stream.sent, stream.last_sent, stream.missing.total()
+            self._emit(UpdatesCounted(self._world.now, place, *counts, delays))
+        self._on_count()
+
+    def _report_soon(self) -> None:
+        def report() -> None:
+            self._is_due = False
+            self.report()
+
+        if not self._is_due:
+            self._is_due = True
+            self._world.schedule.at(self._world.now + COUNT_INTERVAL, report)
+
+    def _on_boot(self, name: str) -> None:
+        if not name.endswith(TWIN_MARK):
+            self._held[name], self._first_expected[name] = {}, self._count
+
+    def _on_exit(self, name: str) -> None:
+        if self._held.pop(name, None) is not None:
+            for stream in self._streams.values():
+                del stream.missing[name]
+            self._report_soon()
+
+    def _on_event(self, now: float, node: str, event: Event) -> None:
+        if type(event) is UpdateReceived:
+            self._receive(now, node, event.key, event.version)
+        elif type(event) is UserEventReceived and event.payload in self._event_keys:
+            self._receive(now, node, self._event_keys[event.payload], 0)
+
+    def _receive(
+        self, now: float, node: str, key: int, version: int, *, is_sender: bool = False
+    ) -> None:
+        """Count the deliveries of a version and of the older ones, but not one to its sender."""
+        if (held := self._held.get(node)) is None or (first := held.get(key, 0)) > version:
+            return
+        held[key], bins = version + 1, delay_bins()
+        for sent in self._versions[key][first : version + 1]:
+            if sent.number >= self._first_expected[node]:
+                sent.stream.missing[node] -= 1
+                if not (is_sender and sent.number == self._count - 1):
+                    sent.stream.delays[bins[bisect_left(bins, now - sent.time)]] += 1
+        self._report_soon()

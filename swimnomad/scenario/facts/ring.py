@@ -1,0 +1,204 @@
+"""The health of a hash ring: which entries were unhealthy, and when requests had no quorum.
+
+Every running node has its own copy of the ring, and would route requests by it. An entry is of no
+use to a node if its last heartbeat is too old, or if its owner is down, paused or partitioned from
+that node. A node counts from the first time that its copy allows all requests, as a readiness probe
+would ensure.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, NamedTuple
+
+from swimnomad.protocol.cluster_events import RunEvent
+from swimnomad.scenario.facts.faults import FaultInjected, FaultLog, FaultRemoved
+from swimnomad.scenario.facts.node_set import NodeSet
+from swimnomad.scenario.facts.nodes import NodeTable, ProcessChanged
+from swimnomad.scenario.facts.topic import on
+
+if TYPE_CHECKING:
+    from swimnomad.products.ring import Request, RingSettings
+
+SAMPLE_INTERVAL = 1.0
+"""Timestamps are whole seconds, so an entry can turn unhealthy only at a whole second."""
+
+
+class RingView(NamedTuple):
+    """The copy of the ring that `observers` have. Each field is the `bits` of a `NodeSet`."""
+
+    observers: int
+    listed: int
+    unhealthy: int
+
+
+class RingSampled(RunEvent, frozen=True):
+    """The copies of the ring on all running nodes.
+
+    `is_ageing` says whether any healthy entry is older than `RingSettings.fresh_for`.
+    """
+
+    time: float
+    settings: RingSettings
+    views: Sequence[RingView]
+    is_ageing: bool
+
+
+@dataclass(eq=False)
+class Episode:
+    """A time in which something was wrong on at least one node."""
+
+    start: float
+    end: float | None = None
+    peers: int = 0
+    """The most nodes on which it was wrong at once."""
+
+    def length(self, now: float) -> float:
+        """Return its length so far, in seconds."""
+        return (now if self.end is None else self.end) - self.start
+
+
+@dataclass(eq=False)
+class UnhealthyEpisode(Episode):
+    """A time in which the entry of `node` was unhealthy."""
+
+    node: str = ""
+    was_running: bool = False
+    """Whether the node was running when the episode started."""
+
+
+@dataclass(eq=False)
+class QuorumLoss(Episode):
+    """A time in which some requests would have failed."""
+
+    failing: tuple[str, ...] = ()
+    """The entries that one of the nodes could not use when it started."""
+
+
+class Ring:
+    """The hash ring of one run."""
+
+    def __init__(self, nodes: NodeTable, faults: FaultLog) -> None:
+        self._nodes, self._faults = nodes, faults
+        self.settings: RingSettings | None = None
+        """None if no ring is simulated."""
+        self.unhealthy: list[UnhealthyEpisode] = []
+        self.losses: dict[Request, list[QuorumLoss]] = {"writes": [], "reads": []}
+        self.had_quorum = False
+        """Whether any node's copy has ever allowed all requests."""
+        self.is_ageing = False
+        self.may_recover = False
+        """Whether a node has an unhealthy entry of a peer that it can reach."""
+        self._sample: RingSampled | None = None
+        self._sampled = self._ready = nodes.numbering.none()
+        """The nodes whose present process is in that sample, and those that have had a quorum."""
+        self._open: dict[str, UnhealthyEpisode] = {}
+        self._zones: dict[str, NodeSet] = {}
+        self._zoned_count = 0
+
+    @on(ProcessChanged)
+    def _on_process(self, change: ProcessChanged) -> None:
+        if self._sample is not None:
+            if change.is_start:
+                self._ready = self._ready.without(change.node)
+                self._sampled = self._sampled.without(change.node)
+            self._judge(self._sample, change.time)
+
+    @on(FaultInjected)
+    @on(FaultRemoved)
+    def _on_fault(self, event: FaultInjected | FaultRemoved) -> None:
+        if self._sample is not None:
+            self._judge(self._sample, event.time)
+
+    @on(RingSampled, "ring")
+    def _on_sample(self, event: RingSampled) -> None:
+        self.settings, self.is_ageing = event.settings, event.is_ageing
+        self._sample, self._sampled = event, self._nodes.with_life("running")
+        self._judge(event, event.time)
+
+    def _judge(self, event: RingSampled, now: float) -> None:
+        """Update the episodes from the latest copies, and the processes and faults of now."""
+        numbering, self.may_recover = self._nodes.numbering, False
+        counted = self._sampled & self._nodes.with_life("running")
+        sides = list(self._sides(now))
+        by_entries: Counter[NodeSet] = Counter()
+        lacking: dict[Request, list[tuple[int, NodeSet]]] = {"writes": [], "reads": []}
+        for view in event.views:
+            everyone, listed, unhealthy = (NodeSet(numbering, bits) for bits in view)
+            if not (everyone := everyone & counted):
+                continue
+            by_entries[unhealthy] += len(everyone)
+            for side, reachable in sides:
+                if not (observers := everyone & side):
+                    continue
+                self.may_recover |= bool(unhealthy & reachable)
+                failing = unhealthy | (listed - reachable)
+                requests = self._failing_requests(event.settings, listed, failing)
+                if not requests:
+                    self._ready, self.had_quorum = self._ready | observers, True
+                for request in requests if (count := len(observers & self._ready)) else ():
+                    lacking[request].append((count, failing))
+        self._note_unhealthy(by_entries, now)
+        for request, groups in lacking.items():
+            _note_loss(self.losses[request], groups, now)
+
+    def _sides(self, now: float) -> Iterator[tuple[NodeSet, NodeSet]]:
+        """Yield the groups that partitions have formed, each with the nodes that it can reach."""
+        running, set_of = self._nodes.with_life("running"), self._nodes.numbering.set_of
+        sides = [(running, running)]
+        for fault in self._faults.since(now):
+            if fault.end > now and fault.nodes is not None and fault.other_side is not None:
+                one, other = set_of(fault.nodes), set_of(fault.other_side)
+                parts = ((one, other), (other, one), (running - one - other, one & other))
+                sides = [
+                    (side & part, reachable - cut_off)
+                    for side, reachable in sides
+                    for part, cut_off in parts
+                    if side & part
+                ]
+        yield from sides
+
+    def _failing_requests(
+        self, settings: RingSettings, listed: NodeSet, failing: NodeSet
+    ) -> list[Request]:
+        zones = self._nodes_by_zone() if settings.zone_awareness_enabled else []
+        if len(zones) < 2:
+            return settings.failing_requests(len(listed), len(failing), are_zones=False)
+        counts = (sum(bool(zone & nodes) for zone in zones) for nodes in (listed, failing))
+        return settings.failing_requests(*counts, are_zones=True)
+
+    def _nodes_by_zone(self) -> list[NodeSet]:
+        numbering, places = self._nodes.numbering, self._nodes.places
+        for name in numbering.names[self._zoned_count :]:
+            known = self._zones.get(places[name], numbering.none())
+            self._zones[places[name]] = known | numbering.set_of((name,))
+        self._zoned_count = len(numbering.names)
+        return list(self._zones.values())
+
+    def _note_unhealthy(self, by_entries: Counter[NodeSet], now: float) -> None:
+        peers: Counter[str] = Counter()
+        for entries, count in by_entries.items():
+            peers.update(dict.fromkeys(entries, count))
+        for name in self._open.keys() - peers.keys():
+            self._open.pop(name).end = now
+        for name, count in peers.items():
+            if name not in self._open:
+                is_running = self._nodes.lives[name] == "running"
+                self._open[name] = UnhealthyEpisode(now, node=name, was_running=is_running)
+                self.unhealthy.append(self._open[name])
+            self._open[name].peers = max(self._open[name].peers, count)
+
+
+def _note_loss(losses: list[QuorumLoss], groups: list[tuple[int, NodeSet]], now: float) -> None:
+    """Extend, start or end a loss. Each group is a number of nodes, and the entries they lack."""
+    is_open = bool(losses) and losses[-1].end is None
+    if groups:
+        if not is_open:
+            losses.append(QuorumLoss(now, failing=tuple(max(groups, key=lambda one: one[0])[1])))
+        losses[-1].peers = max(losses[-1].peers, sum(count for count, _ in groups))
+    elif is_open and losses[-1].start == now:  # Steps at the same time have replaced a node.
+        losses.pop()
+    elif is_open:
+        losses[-1].end = now

@@ -1,0 +1,109 @@
+"""The deliveries of the updates that `broadcast` steps send.
+
+A stream can have millions of deliveries, so backends report only their number for each delay. An
+update is expected on every peer whose process existed when it was sent, until that process ends. A
+newer update with the same key counts as a delivery of the older one.
+"""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from functools import cache
+from itertools import accumulate
+
+from swimnomad.protocol.cluster_events import RunEvent
+from swimnomad.scenario.facts.topic import on
+
+COUNT_INTERVAL = 1.0
+"""Seconds between a backend's reports while updates are spreading."""
+
+
+@cache
+def delay_bins() -> list[float]:
+    """Return the values to which delays are rounded up: all with three digits, from 1 ms on."""
+    return [float(f"{digits}e{power}") for power in range(-5, 5) for digits in range(100, 1000)]
+
+
+class UpdatesCounted(RunEvent, frozen=True):
+    """The progress of the updates of the `broadcast` step at `place`.
+
+    Attributes:
+        sent: The updates so far, the latest of which was sent at `last_sent`.
+        missing: The deliveries that are still expected.
+        delays: The number of deliveries since the previous event, by their entry of `delay_bins`.
+    """
+
+    time: float
+    place: str
+    sent: int
+    last_sent: float
+    missing: int
+    delays: Mapping[float, int]
+
+
+@dataclass(eq=False)
+class UpdateStream:
+    """The updates of one or more steps."""
+
+    sent: int = 0
+    last_sent: float = -math.inf
+    missing: int = 0
+    delays: Counter[float] = field(default_factory=Counter)
+
+    @property
+    def expected(self) -> int:
+        """The number of deliveries, including those that are missing."""
+        return self.delays.total() + self.missing
+
+    def delivered_within(self, seconds: float) -> int:
+        """Return the number of deliveries that took at most this long."""
+        return sum(count for delay, count in self.delays.items() if delay <= seconds)
+
+    def times_to(self, fractions: Iterable[float]) -> list[float | None]:
+        """Return the delay within which each fraction was delivered; None if it never was."""
+        delays, expected = sorted(self.delays), self.expected
+        totals = list(accumulate(map(self.delays.__getitem__, delays)))
+        places = (bisect_left(totals, count_of(fraction, expected)) for fraction in fractions)
+        return [delays[place] if place < len(delays) else None for place in places]
+
+
+def count_of(fraction: float, total: int) -> int:
+    """Return the least whole number that is at least a fraction of a total."""
+    return math.ceil(round(fraction * total, 6))
+
+
+class Updates:
+    """The streams of updates in one run."""
+
+    def __init__(self) -> None:
+        self.streams: dict[str, UpdateStream] = {}
+        """The updates of each step, by its place in the file."""
+        self.changed_at = -math.inf
+        """When an update was last sent or delivered, to within `COUNT_INTERVAL`."""
+
+    def are_missing(self) -> bool:
+        """Return whether any delivery is still expected."""
+        return any(stream.missing for stream in self.streams.values())
+
+    def of_step(self, place: str = "") -> UpdateStream:
+        """Return the updates of a step and of the steps inside it; by default, all updates."""
+        total = UpdateStream()
+        for its_place, stream in self.streams.items():
+            if not place or f"{its_place}.".startswith(f"{place}."):
+                total.sent += stream.sent
+                total.last_sent = max(total.last_sent, stream.last_sent)
+                total.missing += stream.missing
+                total.delays.update(stream.delays)
+        return total
+
+    @on(UpdatesCounted, "updates")
+    def _on_counted(self, event: UpdatesCounted) -> None:
+        stream = self.streams.setdefault(event.place, UpdateStream())
+        if event.delays or event.sent > stream.sent:
+            self.changed_at = event.time
+        stream.sent, stream.last_sent, stream.missing = event.sent, event.last_sent, event.missing
+        stream.delays.update(event.delays)

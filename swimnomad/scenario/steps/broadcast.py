@@ -1,0 +1,126 @@
+"""The step that sends an application's updates."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping
+from functools import partial
+from typing import ClassVar, Protocol, runtime_checkable
+
+from swimnomad.base.prose import plural
+from swimnomad.protocol.serf.config import UPDATE_BYTES_MAX, UPDATE_BYTES_MIN, UPDATES_MAX
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import Duration, Size
+from swimnomad.scenario.steps.base.agenda import nothing, to_nanoseconds
+from swimnomad.scenario.steps.base.backend import ability
+from swimnomad.scenario.steps.base.step import StepKind
+from swimnomad.scenario.steps.base.step_context import StepContext
+from swimnomad.scenario.steps.base.step_traits import ROUNDING
+from swimnomad.scenario.steps.base.survey import Survey
+
+
+@runtime_checkable
+class Broadcasting(Protocol):
+    """A backend whose nodes can send an application's updates. It emits `UpdatesCounted`."""
+
+    def send_update(self, name: str, place: str, size: int, key: int | None) -> None:
+        """Send an update of the step at `place`. It replaces that step's last one with its key."""
+        ...
+
+
+class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
+    """Gossips an application's updates of `size` bytes, while the following steps run.
+
+    It sends `count` updates at once (default: 1), or `rate` per second, `for` a time or until it
+    has sent `count`. Each comes from a random running node of `target` (default: all). With `keys`,
+    the updates take that many keys in turn, and each replaces the previous one with its key. On a
+    product with Serf, they are user events with a payload of `size` bytes.
+    """
+
+    NEEDS_MEMBER: ClassVar[bool] = True
+    NEEDS: ClassVar = Broadcasting
+    SHORT: ClassVar[str] = "count"
+    RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {
+        "count": (1, UPDATES_MAX),
+        "keys": (1, UPDATES_MAX),
+    }
+    DISTURBS: ClassVar[bool] = False
+    size: Size = 100
+    count: int | None = None
+    rate: float | None = None
+    lasting: Duration | None = None
+    keys: int | None = None
+    target: Targets = ("*",)
+
+    @property
+    def total(self) -> int:
+        """The number of updates."""
+        if self.rate and self.lasting:
+            return max(int(self.lasting * self.rate + ROUNDING), 1)
+        return self.count or 1
+
+    @property
+    def length(self) -> float:
+        return self.lasting or (self.total / self.rate if self.rate else 0.0)
+
+    def problems(self, survey: Survey, key: str) -> Problems:
+        from swimnomad.scenario.spec.validate_payloads import size_problem
+
+        if self.rate is not None and not self.rate:
+            yield Problem(f"{key}.rate", "must be greater than 0")
+        elif self.rate and (self.count is None) == (not self.lasting):
+            yield Problem(key, "with `rate`, expected exactly one of `for` and `count`")
+        elif self.lasting and not self.rate:
+            yield Problem(f"{key}.for", "requires `rate`, the number of updates per second")
+        earlier = (one for one in survey.steps.values() if isinstance(one, BroadcastStep))
+        total = self.total + sum(one.total for one in earlier if one is not self)
+        if total > UPDATES_MAX:
+            yield Problem(key, f"a run can send up to {UPDATES_MAX:,} updates, got {total:,}")
+        if not UPDATE_BYTES_MIN <= self.size <= UPDATE_BYTES_MAX:
+            text = f"expected {UPDATE_BYTES_MIN}B to {UPDATE_BYTES_MAX}B, got {self.size}B"
+            yield Problem(f"{key}.size", text)
+        elif text := size_problem(survey.cluster, self.size, total):
+            yield Problem(f"{key}.size", text)
+        product = survey.cluster.definition
+        if self.keys and product.serf:
+            text = f"{product.title} sends user events, of which none replaces another"
+            yield Problem(f"{key}.keys", text)
+        if survey.cluster.app or survey.has_outside:
+            yield Problem(key, "not supported with `app`, or with gossip ports for real programs")
+        elif survey.cluster.raft and not product.serf:
+            yield Problem(key, f"not supported with Raft on {product.title}")
+
+    def text(self, who: str) -> str:
+        if self.rate:
+            return f"send updates of {self.size:,} bytes at {self.rate:g} per second"
+        return f"send {plural(self.total, 'update')} of {self.size:,} bytes"
+
+    async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
+        """Schedule the updates. The sender of each is picked when it is due."""
+        names, nodes = run.choose(self.target), run.facts.nodes
+        backend, start = run.backend, run.backend.now
+        rng = random.Random(run.rng.getrandbits(64))
+
+        def send(number: int) -> None:
+            sender = rng.choice(names)
+            if nodes.lives[sender] != "running":
+                if not (running := nodes.numbering.set_of(names) & nodes.with_life("running")):
+                    return
+                sender = running[rng.randrange(len(running))]
+            key = None if self.keys is None else number % self.keys
+            ability(backend, Broadcasting).send_update(sender, place, self.size, key)
+
+        async def send_at_rate(number: int, rate: float) -> None:
+            send(number)
+            if number + 1 < self.total:
+                due = to_nanoseconds(start + (number + 1) / rate)
+                backend.do_at(due, partial(send_at_rate, number + 1, rate))
+
+        if self.rate:
+            await send_at_rate(0, self.rate)
+            run.agenda.add(start + self.length, f"{place} (broadcast)", nothing, disturbs=False)
+        else:
+            for number in range(self.total):
+                send(number)
+        return ()

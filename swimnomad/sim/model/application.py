@@ -1,0 +1,123 @@
+"""What the application of a modelled pool does: its updates, its hash ring and its rejoins."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Sequence
+
+import numpy as np
+
+from swimnomad.sim.model.arrays import Ints, where
+from swimnomad.sim.model.cluster import ModelCluster
+from swimnomad.sim.model.loops import layout
+from swimnomad.sim.model.loops.updates import schedule_tick
+
+
+class ModelApplication:
+    """The application on all members of a cluster. Create it before any member starts.
+
+    Args:
+        cluster: The cluster.
+        delay_bins: The ascending values to which the delays of deliveries are rounded up.
+    """
+
+    def __init__(self, cluster: ModelCluster, delay_bins: Sequence[float]) -> None:
+        self._cluster, self._tables, self._state = cluster, cluster.tables, cluster.state
+        self._settings = cluster.tables.pool.settings
+        self._settings.delay_bin_count, self._streams = len(delay_bins), 0
+        self._tables.allocate("delay_bins", len(delay_bins))[:] = delay_bins
+        self._ring_members: list[int] = []
+        self._ring_keys: list[int] = []
+        if not self._settings.has_serf:
+            cluster.command(layout.OPEN_UPDATES, [0])
+
+    def add_key(self) -> int:
+        """Return a new key for updates."""
+        self._tables.reserve_keys(self._state.key_count + 1)
+        self._state.key_count += 1
+        return self._state.key_count - 1
+
+    def add_stream(self) -> int:
+        """Return the number of a new stream, whose deliveries are counted apart."""
+        known, bins = self._streams, self._settings.delay_bin_count
+        self._streams += 1
+        self._tables.extend("missing", self._streams, known)
+        self._tables.extend("delays", self._streams * bins, known * bins)
+        return known
+
+    def send(self, member: int, stream: int, key: int, size: int) -> None:
+        """Send an update. On Serf, `size` is that of its user event in a packet."""
+        self._state.update_stream = stream
+        self._cluster.command(layout.SEND_UPDATE, [member], size, key)
+
+    def missing(self, stream: int) -> int:
+        """Return the number of deliveries that are still expected."""
+        return int(self._tables["missing"][stream])
+
+    def take_delays(self, stream: int) -> dict[float, int]:
+        """Return the number of deliveries with each delay since the previous call."""
+        bins = self._settings.delay_bin_count
+        counts = self._tables["delays"][stream * bins : (stream + 1) * bins]
+        used = where(counts)
+        delays = self._tables["delay_bins"][used].tolist()
+        taken = dict(zip(delays, counts[used].tolist(), strict=True))
+        counts[used] = 0
+        return taken
+
+    # --- the ring and the rejoins -----------------------------------------------------------------
+
+    def set_heartbeats(self, period: float, entry_bytes: int, tombstone_bytes: int) -> None:
+        """Describe the heartbeats of all members of the ring; see `StartHeartbeats`."""
+        settings = self._settings
+        settings.heartbeat_period = period
+        settings.entry_bytes, settings.tombstone_bytes = entry_bytes, tombstone_bytes
+
+    def set_rejoins(self, interval: float) -> None:
+        """Make each member join all seeds at this interval."""
+        self._settings.rejoin_interval = interval
+
+    def add_member(self, member: int, *, is_in_ring: bool, is_seed: bool) -> None:
+        """Give a member its roles, before it first starts."""
+        carrier = self._tables.pool.carriers[member]
+        carrier.is_seed, carrier.ring_key = is_seed, self.add_key() if is_in_ring else layout.NO_KEY
+        if is_in_ring:
+            self._ring_members.append(member)
+            self._ring_keys.append(carrier.ring_key)
+
+    def converge(self, rng: np.random.Generator) -> None:
+        """Start the timers of a pool that has long been running, with its last heartbeats."""
+        tables, state, settings, pool = self._tables, self._state, self._settings, self._tables.pool
+        for member in range(state.count if settings.rejoin_interval else 0):
+            schedule_tick(
+                pool, member, layout.REJOIN_SEEDS, rng.random() * settings.rejoin_interval
+            )
+            tables.reserve_events()
+        if not (count := len(self._ring_keys)):
+            return
+        order, phases = (
+            rng.permutation(count),
+            np.sort(rng.random(count)) * settings.heartbeat_period,
+        )
+        keys, values = np.array(self._ring_keys)[order], 2 * np.arange(1, count + 1)
+        state.update_count = count
+        tables.reserve()
+        updates = tables["updates"][1 : count + 1]
+        updates["time"], updates["key"] = phases - settings.heartbeat_period, keys
+        updates["size"], updates["stream"] = settings.entry_bytes, layout.NO_STREAM
+        tables["newest"][keys] = tables.held[: state.count, keys] = values
+        tables["carriers"]["held_bytes"][: state.count] = count * settings.entry_bytes
+        for place, phase in zip(order.tolist(), phases.tolist(), strict=True):
+            schedule_tick(pool, self._ring_members[place], layout.HEARTBEAT, phase)
+            tables.reserve_events()
+
+    def ring_entries(self, observers: Ints) -> tuple[Ints, Ints]:
+        """Return the members of the ring, and the value that each observer holds for each."""
+        held = self._tables.held[:, : self._state.key_count]
+        if len(self._ring_keys) < self._state.key_count:
+            held = held[:, self._ring_keys]
+        return np.array(self._ring_members, int), held[observers]
+
+    def first_value_from(self, time: float) -> int:
+        """Return a value that only the updates from this time on reach."""
+        times = self._tables["updates"]["time"][1 : self._state.update_count + 1]
+        return 2 * (bisect_left(times, time) + 1)

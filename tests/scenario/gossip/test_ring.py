@@ -1,0 +1,166 @@
+"""Loki, Mimir and Tempo gossip a hash ring, and results say when it would have failed requests."""
+
+import pytest
+
+from swimnomad.products.catalog import product_named
+from swimnomad.products.configuration.settings import read_configuration
+from swimnomad.products.ring import ring_settings
+from swimnomad.tools.batch.rollouts import rollout_outcome
+from tests.scenario.gossip.test_updates import BOTH, outcomes, run
+
+QUICK = "heartbeat_period: 2s, heartbeat_timeout: 10s"
+
+
+def loki(nodes="nodes: 4", settings=QUICK):
+    return f"product: loki, {nodes}, overrides: {{{settings}}}"
+
+
+@BOTH
+def test_twelve_idle_nodes_send_what_real_dskit_sends(on):
+    """Real nodes sent 14,980 bytes and opened 11.4 to 13.7 connections per second."""
+    result = run(
+        "product: loki, zones: {a: 4, b: 4, c: 4}",
+        expect=[
+            "load: {bytes-per-second: 1000}, at: 20s",
+            "load: {connections-per-second: 15}, at: 20s",
+        ],
+        on=on,
+    )
+    assert outcomes(result) == ["failed", "passed"]
+    assert result.load.bytes == pytest.approx(14_980, rel=0.1)
+    assert result.load.connections == pytest.approx(12, rel=0.15)
+    assert result.load.cross_zone_bytes / result.load.bytes == pytest.approx(8 / 11, rel=0.1)
+
+
+@BOTH
+def test_only_the_members_of_the_ring_send_heartbeats(on):
+    def sent(ring):
+        return run(f"product: loki, nodes: 6{ring}", on=on, more="duration: 20s").bytes
+
+    everyone, some, none = sent(""), sent(", ring: 2"), sent(", ring: 0")
+    assert (some - none) / (everyone - none) == pytest.approx(1 / 3, rel=0.2)
+
+
+@BOTH
+@pytest.mark.parametrize(("seeds", "per_rejoin"), [("", 10), (", seeds: 3", 3)])
+def test_rejoin_is_a_push_pull_with_every_seed(seeds, per_rejoin, on):
+    """Ten real nodes that listed each other started 301 push/pulls in 30 s."""
+    cluster = f"product: memberlist, nodes: 10, rejoin: 10s{seeds}"
+    result = run(cluster, on=on, more="duration: 30s")
+    assert result.load.connections * 10 * 30 == pytest.approx(30 * per_rejoin + 10, abs=4)
+
+
+def test_rejoin_interval_of_dskit_contacts_every_node():
+    def connections(settings):
+        cluster = loki("nodes: 10, ring: 0", settings)
+        return run(cluster, more="duration: 30s\nsettle: 1ms").load.connections * 10 * 30
+
+    assert connections("rejoin_interval: 10s") - connections("") == pytest.approx(300, abs=15)
+
+
+@BOTH
+def test_entry_of_a_killed_node_turns_unhealthy_after_the_timeout(on):
+    result = run(
+        loki(),
+        "at: 3s, kill: {target: node-2, for: 20s}",
+        expect=["unhealthy-entries: 0", "unhealthy-entries: {of: node-1}", "ring-quorum: "],
+        on=on,
+    )
+    assert outcomes(result) == ["failed", "passed", "passed"]
+    (period,) = result.unhealthy_periods
+    assert (period.subject, period.peers, period.is_lower_bound) == ("node-2", 3, False)
+    assert 3 - 2 - 1 + 10 < period.start_s <= 3 + 10
+    assert period.start_s + period.length_s == pytest.approx(24, abs=1)
+    assert "the ring entry of node-2 was unhealthy on 3 nodes" in result.headline
+
+
+@BOTH
+@pytest.mark.parametrize(("unregisters", "unhealthy"), [("true", 0), ("false", 1)])
+def test_graceful_leave_removes_the_entry_only_if_the_node_unregisters(unregisters, unhealthy, on):
+    cluster = loki(settings=f"{QUICK}, unregister_on_shutdown: {unregisters}")
+    assert run(cluster, "at: 1s, leave: node-2", on=on).unhealthy_entries == unhealthy
+
+
+@BOTH
+@pytest.mark.parametrize(
+    ("down", "is_zone_aware", "outage"), [("a-*", True, 0), ("a-*", False, 2), ("'*-1'", True, 2)]
+)
+def test_two_stopped_ingesters_fail_requests_unless_they_share_a_zone(
+    down, is_zone_aware, outage, on
+):
+    cluster = loki("zones: {a: 2, b: 2, c: 2}", f"zone_awareness_enabled: {is_zone_aware}")
+    step = f"at: 1500ms, pause: {{target: {down}, for: 2s}}"
+    result = run(cluster, step, on=on, more="duration: 5s")
+    assert result.ring_write_outage_s == result.ring_read_outage_s == pytest.approx(outage, abs=0.5)
+    assert rollout_outcome(result) == ("failed" if outage else "passed")
+
+
+def test_quorum_that_is_lost_between_two_samples_is_noticed():
+    steps = "at: 1100ms, kill: [node-1, node-2]", "at: 1200ms, restart: node-1"
+    (writes, _) = run(loki(), *steps, more="duration: 3s").ring_outages
+    assert (writes.subject, writes.start_s, writes.length_s) == ("writes", 1.1, pytest.approx(0.1))
+
+
+def test_minority_of_a_partition_loses_its_quorum_and_marks_the_others_unhealthy():
+    result = run(loki(), "at: 1s, partition: {side: node-4, for: 15s}", expect=["ring-quorum: "])
+    assert {one.subject: one.peers for one in result.ring_outages} == {"writes": 1, "reads": 1}
+    peers = {one.subject: one.peers for one in result.unhealthy_periods}
+    assert peers == {"node-1": 1, "node-2": 1, "node-3": 1, "node-4": 3}
+    assert "writes and reads had no quorum on 1 node" in result.checks[0].measured
+
+
+def test_ring_check_is_unknown_if_the_run_ends_before_an_entry_can_time_out():
+    step, checks = "at: 1s, kill: node-2", ["unhealthy-entries: 0"]
+    assert outcomes(run(loki(settings=""), step, expect=checks, more="duration: 55s")) == [
+        "unknown"
+    ]
+
+
+def test_ring_that_never_has_a_quorum_passes_no_check():
+    result = run("product: loki, nodes: 3, ring: 1", expect=["ring-quorum: "], more="duration: 5s")
+    assert (outcomes(result), rollout_outcome(result)) == (["unknown"], "unknown")
+
+
+@pytest.mark.parametrize("rejoin", ["", "rejoin_interval: 20s"])
+def test_skipping_idle_time_keeps_the_ring_healthy_and_its_traffic(rejoin):
+    cluster, step = loki("zones: {a: 2, b: 2}", rejoin), "at: 200s, kill: a-1"
+    full = run(cluster, step, more="duration: 400s")
+    skipped = run(cluster, step, more="duration: 400s\nskip-idle: true")
+    assert skipped.skipped.seconds > 200
+    for result in (full, skipped):
+        ((node, start),) = [(one.subject, one.start_s) for one in result.unhealthy_periods]
+        assert (node, start) == ("a-1", pytest.approx(257, abs=3))
+    for rate in ("bytes", "connections", "cross_zone_bytes"):
+        assert getattr(skipped.load, rate) == pytest.approx(getattr(full.load, rate), rel=0.1)
+
+
+@pytest.mark.parametrize(
+    ("factor", "listed", "failing", "requests"),
+    [
+        (3, 9, 1, []),
+        (3, 9, 2, ["writes", "reads"]),
+        (3, 2, 0, []),
+        (3, 2, 1, ["writes", "reads"]),
+        (3, 1, 0, ["writes", "reads"]),
+        (2, 9, 1, ["writes"]),
+        (1, 9, 1, ["writes", "reads"]),
+        (5, 9, 2, []),
+    ],
+)
+def test_quorum_follows_the_replication_factor(factor, listed, failing, requests):
+    settings = ring_settings({**product_named("loki").agent_values(), "replication_factor": factor})
+    assert settings.failing_requests(listed, failing, are_zones=False) == requests
+
+
+@pytest.mark.parametrize("name", ["loki", "mimir", "tempo"])
+def test_ring_settings_are_rendered_where_the_product_reads_them(name, tmp_path):
+    product, path = product_named(name), tmp_path / "config.yaml"
+    settings = {"heartbeat_period": 7.0, "heartbeat_timeout": 90.0, "gossip_nodes": 5}
+    path.write_text(product.render(settings))
+    assert read_configuration(path, product).settings == settings
+
+
+def test_ring_settings_of_other_components_are_not_taken_for_those_of_the_ingesters(tmp_path):
+    path = tmp_path / "mimir.yaml"
+    path.write_text("ruler: {ring: {heartbeat_period: 1s}}\ningester: {ring: {num_tokens: 512}}\n")
+    assert read_configuration(path, product_named("mimir")).settings == {"num_tokens": 512}

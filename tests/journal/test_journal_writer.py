@@ -84,7 +84,7 @@ def test_file_matches_hash_and_has_one_json_object_per_line(tmp_path: Path) -> N
     data = path.read_bytes()
     assert hashlib.sha256(data).hexdigest() == digest
     first, *lines, last = [json.loads(line) for line in data.splitlines()]
-    assert first == {"journal": 8, "seed": 3, "program": __version__}
+    assert first == {"journal": 9, "seed": 3, "program": __version__}
     assert last == {"end": 1 + len(lines)}
     assert {"input", "effect", "fault"} == {
         kind for line in lines for kind in ("input", "effect", "fault") if kind in line

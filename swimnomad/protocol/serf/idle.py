@@ -26,7 +26,8 @@ ROUTINE_TIMERS: Final = (
 
 def is_quiet(node: SerfNode) -> bool:
     """Return whether a node is healthy, is not leaving and has nothing to gossip."""
-    is_busy = node.has_broadcasts or node.swim.health_score or node.swim.is_probe_overdue
+    has_news = node.has_broadcasts if node.speaks_serf else node.swim.queue_length
+    is_busy = has_news or node.swim.health_score or node.swim.is_probe_overdue
     return node.lifecycle is Lifecycle.ALIVE and not is_busy
 
 

@@ -71,7 +71,7 @@ def test_entry_of_a_killed_node_turns_unhealthy_after_the_timeout(on):
     assert (period.subject, period.peers, period.is_lower_bound) == ("node-2", 3, False)
     assert 3 - 2 - 1 + 10 < period.start_s <= 3 + 10
     assert period.start_s + period.length_s == pytest.approx(24, abs=1)
-    assert "the ring entry of node-2 was unhealthy on 3 nodes" in result.headline
+    assert "The ring entry of node-2 was unhealthy on 3 nodes" in result.headline
 
 
 @BOTH

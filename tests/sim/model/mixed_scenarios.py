@@ -10,7 +10,7 @@ import json
 import random
 
 from swimnomad.errors import ConfigError
-from swimnomad.products.catalog import PRODUCTS
+from swimnomad.products.catalog import PRODUCTS, product_named
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.model_vocabulary import CHECK_WORDS, SETTINGS, STEP_WORDS
 from tests.properties import random_scenarios
@@ -31,6 +31,10 @@ OVERRIDES = {
     "tombstone_timeout": ["20s"],
 }
 ATTEMPTS_MAX = 200
+LOAD_WORDS = ("broadcast", "delivered", "stable-queues", "load", "unhealthy-entries", "ring-quorum")
+"""The step and the checks that `with_load` adds to a finished draft."""
+MEMBERSHIP_STEPS = tuple(word for word in STEP_WORDS if word not in LOAD_WORDS)
+MEMBERSHIP_CHECKS = tuple(word for word in CHECK_WORDS if word not in LOAD_WORDS)
 
 
 def scenario_text(number, sizes=SIZES):
@@ -38,7 +42,8 @@ def scenario_text(number, sizes=SIZES):
     rng = random.Random(number)
     product = rng.choice(["", "", "consul", *(product.name for product in PRODUCTS)])
     for _ in range(ATTEMPTS_MAX):  # Not every product has every step and setting.
-        text = _as_yaml(_Draft(rng, product, rng.choice(sizes)).document())
+        document = _Draft(rng, product, rng.choice(sizes)).document()
+        text = _as_yaml(with_load(document, random.Random(f"{number}/load")))
         try:
             for on in ("model", "sim"):
                 load_text(text, on)
@@ -46,6 +51,31 @@ def scenario_text(number, sizes=SIZES):
             continue
         return text
     return scenario_text(f"{number} again", sizes)  # The product does not have these sizes.
+
+
+def with_load(document, rng):
+    """Give some drafts a stream of updates, members with a size, and the checks of those."""
+    product = product_named(document["cluster"].get("product", "swimnomad"))
+    if rng.random() >= (0.5 if product.dskit else 0.2):
+        return document
+    stream = {"rate": rng.choice([0.5, 3, 12]), "size": rng.choice(["20B", "300B"]), "for": "15s"}
+    sizes = [{"name-length": 60}, {"tags": {"team": "payments"}} if product.serf else {}]
+    checks = [
+        {"delivered": rng.choice(["50%", "95%"]), "within": rng.choice(["1s", "30s"])},
+        {"stable-queues": {}},
+        {"load": {"bytes-per-second": rng.choice([500, 100_000])}, "at": "20s"},
+    ]
+    if not product.serf:
+        stream |= rng.choice([{}, {"keys": 5}])
+        sizes += [{"metadata": "300B"}, {"state": "5kB"}]
+    if product.dskit:
+        checks += [{"unhealthy-entries": 0}, {"ring-quorum": {}}]
+    return {
+        **document,
+        "cluster": document["cluster"] | rng.choice(sizes),
+        "steps": [{"broadcast": stream}, *document["steps"]],
+        "expect": [*document["expect"], *checks],
+    }
 
 
 def _as_yaml(document):
@@ -133,9 +163,9 @@ class _Draft:
     # --- steps ------------------------------------------------------------------------------------
 
     def timed_step(self):
-        word = self.pick(STEP_WORDS)
+        word = self.pick(MEMBERSHIP_STEPS)
         while (arguments := getattr(self, f"step_{word}")()) is None:
-            word = self.pick(STEP_WORDS)
+            word = self.pick(MEMBERSHIP_STEPS)
         timing = {"after": self.pick(GAPS)}
         timing |= self.sometimes(0.1, after=self.pick(["converged", "agree"]), timeout="90s")
         if word in ("leave", "replace", "repeat", "rolling"):
@@ -245,9 +275,9 @@ class _Draft:
 
     def expectation(self):
         # Few scenarios have an event, so those should usually check it.
-        word = self.pick([*CHECK_WORDS, *["event-delivered"] * 3])
+        word = self.pick([*MEMBERSHIP_CHECKS, *["event-delivered"] * 3])
         while (arguments := getattr(self, f"check_{word.replace('-', '_')}")()) is None:
-            word = self.pick(CHECK_WORDS)
+            word = self.pick(MEMBERSHIP_CHECKS)
         steps = self.earlier("kill", "pause", "partition") if word == "detected" else self.words
         step = {"of": self.pick(list(steps))}
         within, at = {"within": self.pick(LIMITS), **step}, {"at": self.pick(LIMITS)}

@@ -11,6 +11,7 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.files import model_vocabulary as vocabulary
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
+from tests.sim.model.mixed_scenarios import MEMBERSHIP_CHECKS
 
 ROOT = Path(__file__).parents[3]
 PARTS = {"cluster": "nodes: 8", "network": "", "steps": "kill: node-1", "expect": "converged"}
@@ -67,7 +68,8 @@ def test_every_check_can_pass_and_fail() -> None:
     )
     cluster = "nodes: 8, overrides: {retransmit_mult: 8}"  # So that every peer hears of the crash.
     for result in on_both(cluster=cluster, steps=steps, expect=", ".join(checks)):
-        assert {check.name for check in result.checks} == set(vocabulary.CHECK_WORDS)
+        # The tests of updates and of the ring have the other checks, also on both simulators.
+        assert {check.name for check in result.checks} == set(MEMBERSHIP_CHECKS)
         assert [check.passed for check in result.checks] == [True, False] * 10
         assert result.detection.count == 7
 

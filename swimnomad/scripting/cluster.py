@@ -92,7 +92,7 @@ class Cluster(StepMethods[StepResult]):
         listen: On `sim`, the first of the loopback addresses at which the nodes open real ports, so
             that programs can join them on port 4648. They then run in real time.
         join: With `listen`, the real members to join, as `IP` or `IP:PORT`.
-        tags: With `listen`, tags for all nodes, such as Consul's `dc`.
+        tags: Serf tags for all simulated nodes, such as Consul's `dc`.
         seed: Random seed.
         name: Title of the report and of the saved scenario.
         network: The `network` section of a scenario file, or the name of a network file or of a
@@ -136,8 +136,8 @@ class Cluster(StepMethods[StepResult]):
         )
         has_attach_options = any((key_file, datacenter, keep_faults, allow_remote_engine))
         backend = backend_of(on, attach, has_attach_options=has_attach_options)
-        if listen is None and (join or tags):
-            raise ConfigError('join and tags require `listen`, such as listen="127.0.0.1"')
+        if listen is None and join:
+            raise ConfigError('join requires `listen`, such as listen="127.0.0.1"')
         if listen is not None and backend != "sim":
             raise ConfigError("listen: requires simulated nodes; real agents always have ports")
         if skip_idle and (backend != "sim" or listen):
@@ -149,6 +149,8 @@ class Cluster(StepMethods[StepResult]):
         self._seed = operator.index(seed)
         functions = function_keys("app-members", members) | function_keys("app", app)
         section = given({"nodes": nodes, **functions, **cluster_section(cluster)})
+        if tags and listen is None:
+            section["tags"] = tags
         with files_read() as self._inputs:
             top = {"name": name, "network": network, "skip-idle": skip_idle}
             setup = parse_setup(top, section, backend)

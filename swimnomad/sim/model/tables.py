@@ -88,7 +88,8 @@ class Tables:
     @property
     def held(self) -> Ints:
         """The values of the updates, by member and key."""
-        return self._arrays["held", None].reshape(self._settings.capacity, self._state.key_space)
+        held: Ints = self["held"].reshape(self._settings.capacity, self._state.key_space)
+        return held
 
     def allocate(self, name: str, length: int, index: int | None = None) -> Any:  # noqa: ANN401
         """Replace a table, or the one at `index` in a list of tables, with zeros, and return it."""

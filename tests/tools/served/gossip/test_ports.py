@@ -207,7 +207,7 @@ def test_memberlist_nodes_show_nothing_of_serf(first):
         ({"product": "memberlist", "tags": {"a": "b"}}, "no tags"),
         ({"join": "10.77.0.1"}, "only addresses in 127"),
         ({"listen": "0.0.0.0"}, "only addresses in 127"),
-        ({"listen": None, "join": "127.0.0.9"}, "require `listen`"),
+        ({"listen": None, "join": "127.0.0.9"}, "requires `listen`"),
         ({"on": "live"}, "requires simulated nodes"),
     ],
 )

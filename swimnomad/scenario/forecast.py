@@ -31,11 +31,13 @@ JOIN_COST = 4e-4
 RAFT_COST, WRITE_COST = 3e-4, 1e-3
 """CPU seconds for one server and one simulated second, and what writes add to that."""
 START_COST, STOP_COST = 8e-4, 4e-4
-"""CPU seconds for each node that must learn of a process that a step starts, or stops."""
+"""CPU seconds for each node that must learn of a node that a step adds, or of a process that stops.
+The second also covers a restart of that process, whose gossip replaces that about the stop."""
 MODEL_COST, MODEL_NODE_COST = 1e-3, 1e-7
 """CPU seconds for one simulated second on the model, and what each node adds to that."""
 MODEL_START_COST, MODEL_STOP_COST = 1.5e-6, 1e-6
-"""As `START_COST` and `STOP_COST`. `python -m bench storms` prints the estimates that they give."""
+"""CPU seconds for each node that must learn of a process that starts, or stops, on the model.
+`python -m bench storms` prints the estimates that they give."""
 MODEL_SILENCE_COST = 7e-6
 """The same for a node that is paused or partitioned for long enough to be marked failed."""
 UNCOMPILED_FACTOR = 300
@@ -77,7 +79,8 @@ def run_cost(scenario: Scenario, on: str) -> float:
     rate = nodes * GOSSIP_COST * (1 + LOSS_FACTOR * loss)
     rate += len(cluster.server_names) * (RAFT_COST + WRITE_COST * has_writes)
     joins = JOIN_COST * nodes**2 if cluster.start == "empty" else 0.0
-    churn = nodes * (storm.starts * START_COST + storm.stops * STOP_COST + updates * UPDATE_COST)
+    added = storm.nodes - nodes
+    churn = nodes * (added * START_COST + storm.stops * STOP_COST + updates * UPDATE_COST)
     return seconds * rate + joins + churn + PROGRAM_COST * nodes * cluster.runs_commands
 
 

@@ -95,3 +95,13 @@ def test_run_prints_progress_to_a_pipe(capsys, monkeypatch) -> None:
     done = CommandLine(capsys, monkeypatch)("run", "kill-one", "--on", "model", "--json", "-")
     assert done.json()["passed"]
     assert done.err.startswith("progress: ")
+
+
+def test_restarts_on_sim_are_estimated_to_cost_less_than_half_as_much_as_replacements() -> None:
+    cluster = "cluster: {nodes: 40, start: converged}"
+    repeat = "{repeat: {times: 200, every: 100ms, steps: [%s]}}"
+    restarts, replacements = (
+        run_cost(load_text(f"{cluster}\nsteps: [{repeat % step}]"), "sim")
+        for step in ("{restart: random}", "{replace: {target: random, how: kill}}")
+    )
+    assert restarts < replacements / 2

@@ -117,7 +117,9 @@ class ModelCluster:
 
     def depths(self, queue: int) -> Ints:
         """Return the depth of one kind of queue on each member."""
-        depths: Ints = self.members["lanes"]["length"][:, 2 * queue : 2 * queue + 2].sum(1)
+        # Adding whole columns is several times faster than summing each short row.
+        lanes = self.members["lanes"]["length"].T[2 * queue : 2 * queue + 2]
+        depths: Ints = sum(lanes, np.zeros(self.capacity, int))
         return depths + self.members["backlog"]["depth"] if queue == layout.BROADCASTS else depths
 
     def run_until(self, time: float, must_stop: Callable[[], object] | None = None) -> bool:

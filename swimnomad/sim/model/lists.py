@@ -59,7 +59,7 @@ class ModelLists:
         A member's own entry is not counted.
         """
         counts = np.zeros(len(subjects), np.int64)
-        if not len(observers):
+        if not (len(observers) and len(subjects)):
             return counts
         forbidden, slots = ~allowed.astype(np.int8), self._peers["slot"][subjects]
         tracked, settled = where(slots != NO_SLOT), where(slots == NO_SLOT)
@@ -76,10 +76,17 @@ class ModelLists:
         return counts - own
 
     def count_listing(self, subjects: Ints, status: int) -> Ints:
-        """Return how many live members list each of these live members as failed, or as left."""
+        """Return how many live members list each of these members in flux as failed, or as left."""
         slots = self._peers["slot"][subjects]
         counts: Ints = self._tables["subjects"]["listed"][slots, status] * (slots != NO_SLOT)
         return counts
+
+    def maybe_listed_as(self, status: int) -> Ints:
+        """Return the members that a live member may list as failed, or as left."""
+        slots = self._peers["slot"]
+        subjects = where((slots != NO_SLOT) | (self._peers["life"] == STOPPED))
+        is_settled = (slots[subjects] == NO_SLOT) & (self._settled["status"][subjects] == status)
+        return subjects[is_settled | (self.count_listing(subjects, status) > 0)]
 
     def has_suspicions(self, members: Ints) -> bool:
         """Return whether any of these live members suspects another of them."""

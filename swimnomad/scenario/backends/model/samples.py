@@ -25,13 +25,13 @@ class PoolSampler:
         """Return the state of the pool now, and its traffic since the previous sample."""
         cluster, running, state = self._cluster, self._nodes.running, self._cluster.state
         nodes = max(int(np.count_nonzero(running)), 1)
-        listed = cluster.members["statuses"][running].sum(0) / nodes
+        listed = np.array([its[running].sum() for its in cluster.members["statuses"].T[1:]]) / nodes
         since, packets, size = self._previous
         self._previous = cluster.now, state.datagrams + state.streams, state.bytes
         node_seconds = nodes * (cluster.now - since) or 1.0
         return PoolSampled(
             cluster.now,
-            statuses=dict(zip(STATUS_NAMES[1:], listed[1:].round(1).tolist(), strict=True)),
+            statuses=dict(zip(STATUS_NAMES[1:], listed.round(1).tolist(), strict=True)),
             stale=self._stale(),
             depths={
                 name: int(cluster.depths(queue).max()) if state.queues[queue].busy else 0

@@ -63,7 +63,7 @@ class ArrayTables:
 
     def failed_members(self) -> list[str]:
         nodes, lists = self._nodes, self._lists
-        subjects = where((lists.in_flux() | ~nodes.live)[: len(nodes.names)])
+        subjects = lists.maybe_listed_as(LISTED_FAILED)
         allowed = np.full(len(subjects), ANY_STATUS - status_bits(("failed",)), np.uint8)
         failed = subjects[lists.count_other(where(nodes.running), subjects, allowed) > 0]
         return [nodes.names[number] for number in failed.tolist()]

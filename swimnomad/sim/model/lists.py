@@ -86,7 +86,8 @@ class ModelLists:
         slots = self._peers["slot"]
         subjects = where((slots != NO_SLOT) | (self._peers["life"] == STOPPED))
         is_settled = (slots[subjects] == NO_SLOT) & (self._settled["status"][subjects] == status)
-        return subjects[is_settled | (self.count_listing(subjects, status) > 0)]
+        listed: Ints = subjects[is_settled | (self.count_listing(subjects, status) > 0)]
+        return listed
 
     def has_suspicions(self, members: Ints) -> bool:
         """Return whether any of these live members suspects another of them."""

@@ -76,6 +76,7 @@ ALERTMANAGER = Product(
         retransmits_by_fanout=True,
         direct_above=700,
         direct_queue_max=200,
+        grows_on_streams=False,  # Its updates are mostly text: silence/silencepb/silence.proto.
     ),
     note="Alertmanager gossiped only the silences and notifications of `broadcast` steps.",
     aliases=("prometheus-alertmanager",),

@@ -151,7 +151,13 @@ DSKIT = Product(
     ),
     note="Only the ingesters' ring was simulated; the rings of other components add traffic.",
     # Source: kv/memberlist/memberlist_client.go, MergeRemoteState and buildMemberlistConfig.
-    updates=UpdateRules(keeps_updates=True, relays_repairs=True, packet_bytes_max=10 << 20),
+    updates=UpdateRules(
+        keeps_updates=True,
+        relays_repairs=True,
+        packet_bytes_max=10 << 20,
+        # It sends a stream uncompressed if that is shorter: grafana/memberlist, rawSendMsgStream.
+        grows_on_streams=False,
+    ),
     dskit=True,
     ingesters=Ingesters(
         directory_at=(

@@ -22,6 +22,8 @@ UPDATE_BYTES_MAX = 65_000
 """A compound message stores the length of each part in 16 bits."""
 UPDATES_MAX = 1_000_000
 """The most updates in a run. A member keeps twice as many keys, to have space for a ring."""
+LZW_EXPANSION = 1.37
+"""The factor by which LZW enlarges random bytes. memberlist compresses a stream even then."""
 
 
 class UpdateRules(Value, frozen=True, kw_only=True):
@@ -43,11 +45,17 @@ class UpdateRules(Value, frozen=True, kw_only=True):
     """The size above which an update is sent to each peer over TCP; 0 if all are gossiped."""
     direct_queue_max: int = 0
     """The number of such updates that can wait for their turn. Further ones are not sent."""
+    grows_on_streams: bool = True
+    """Whether the compression of a TCP connection enlarges its data, as it does random bytes."""
 
     @property
     def has_state(self) -> bool:
         """Whether a push/pull delivers the updates that gossip has missed."""
         return self.state_bytes > 0 or self.keeps_updates
+
+    def stream_expansion(self, swim: SwimConfig) -> float:
+        """Return the factor by which the application's data is larger on a TCP connection."""
+        return LZW_EXPANSION if swim.compression and self.grows_on_streams else 1.0
 
     def multiplier(self, swim: SwimConfig) -> int:
         """Return the multiplier for the number of times that an update is transmitted."""

@@ -39,18 +39,11 @@ _HEADER: Final = struct.Struct(">ii")
 _COUNT: Final = struct.Struct(">I")
 _STATE_ENTRY: Final = struct.Struct(">iiH")
 """The key, the version and the size of an update in a state."""
-STREAM_EXPANSION: Final = 1.37
-"""The factor by which LZW enlarges random bytes. memberlist compresses a stream even then."""
 
 
 def entry_version(now: float, *, has_left: bool = False) -> int:
     """Return the version of a ring entry. Timestamps are whole seconds, and a leave wins a tie."""
     return 2 * math.floor(now) + has_left
-
-
-def bytes_on_stream(size: float, *, is_compressed: bool) -> int:
-    """Return the bytes that an application's data takes on a TCP connection."""
-    return round(size * STREAM_EXPANSION if is_compressed else size)
 
 
 class Updates:
@@ -169,11 +162,10 @@ class Updates:
 
     def _padded(self, data: bytes, size: int) -> bytes:
         """Return data with the length that `size` bytes have on a TCP connection."""
-        length = bytes_on_stream(size, is_compressed=self._swim.config.compression)
-        return data.ljust(length, b"\0")
+        return data.ljust(round(size * self.rules.stream_expansion(self._swim.config)), b"\0")
 
     def _size_before_stream(self, length: int) -> int:
-        return round(length / STREAM_EXPANSION) if self._swim.config.compression else length
+        return round(length / self.rules.stream_expansion(self._swim.config))
 
     # -- ring heartbeats
 

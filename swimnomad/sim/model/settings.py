@@ -13,7 +13,6 @@ from statistics import fmean
 from typing import Literal, NamedTuple
 
 from swimnomad.protocol.serf.config import SerfConfig, UpdateRules
-from swimnomad.protocol.serf.updates import STREAM_EXPANSION
 from swimnomad.protocol.swim.broadcasts import retransmit_limit
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.pushpull import push_pull_interval
@@ -101,7 +100,7 @@ def store_settings(
     _store_sizes(settings, swim, sizes)
     _store_size_classes(tables, sizes.roster or [round(sizes.gossip[ALIVE_MESSAGE])])
     settings.update_space = updates.packet_bytes_max
-    settings.stream_expansion = STREAM_EXPANSION if swim.compression else 1.0
+    settings.stream_expansion = updates.stream_expansion(swim)
     _store_rules(tables, swim, updates.multiplier(swim))
 
 

@@ -50,6 +50,13 @@ def test_rejoin_is_a_push_pull_with_every_seed(seeds, per_rejoin, on):
     assert result.load.connections * 10 * 30 == pytest.approx(30 * per_rejoin + 10, abs=4)
 
 
+@BOTH
+@pytest.mark.parametrize(("product", "factor"), [("loki, ring: 0", 1), ("memberlist", 1.37)])
+def test_compression_enlarges_a_state_except_on_dskit(product, factor, on):
+    result = run(f"product: {product}, nodes: 3, state: 100kB", on=on, more="duration: 30s")
+    assert result.bytes == pytest.approx(3 * 2 * 100_000 * factor, rel=0.02)
+
+
 def test_rejoin_interval_of_dskit_contacts_every_node():
     def connections(settings):
         cluster = loki("nodes: 10, ring: 0", settings)
@@ -68,10 +75,25 @@ def test_entry_of_a_killed_node_turns_unhealthy_after_the_timeout(on):
     )
     assert outcomes(result) == ["failed", "passed", "passed"]
     (period,) = result.unhealthy_periods
-    assert (period.subject, period.peers, period.is_lower_bound) == ("node-2", 3, False)
+    assert (period.subject, period.peers, period.is_lower_bound) == ("node-2", 4, False)
     assert 3 - 2 - 1 + 10 < period.start_s <= 3 + 10
-    assert period.start_s + period.length_s == pytest.approx(24, abs=1)
-    assert "The ring entry of node-2 was unhealthy on 3 nodes" in result.headline
+    assert period.start_s + period.length_s == pytest.approx(23 + 2 + 1, abs=1)
+    assert "The ring entry of node-2 was unhealthy on 4 nodes" in result.headline
+
+
+@pytest.mark.parametrize(
+    ("stop", "address", "delay", "on"),
+    [
+        *(("kill", "", 5, on) for on in ("sim", "model")),
+        *(("leave", "", 0, on) for on in ("sim", "model")),
+        ("kill", ", address: new", 0, "sim"),
+    ],
+)
+def test_restart_writes_the_entry_at_once_only_if_that_has_changed(stop, address, delay, on):
+    cluster = loki(settings="heartbeat_timeout: 12s, unregister_on_shutdown: false")
+    steps = f"at: 1s, {stop}: node-2", f"at: 20s, restart: {{target: node-2{address}}}"
+    period = run(cluster, *steps, on=on, more="duration: 28s").unhealthy_periods[0]
+    assert period.start_s + period.length_s == pytest.approx(21 + delay, abs=1)
 
 
 @BOTH

@@ -170,6 +170,7 @@ class ModelBackend(Backend):
         has_left = self.cluster.members["leave_phase"][member] != layout.NOT_LEAVING
         rejoins = not (product.serf and has_left) or values["rejoin_after_leave"]
         snapshot = layout.FULL_SNAPSHOT if rejoins else layout.CLOCK_ONLY
+        self.cluster.tables["carriers"]["keeps_entry"][member] = not has_left
         self.cluster.start(
             member, self._numbers(join), snapshot if same_data else layout.NO_SNAPSHOT
         )

@@ -7,11 +7,12 @@ import random
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 
+from swimnomad.base.names import Address
 from swimnomad.products.ring import RingSettings, ring_settings
 from swimnomad.protocol.serf.inputs import LoadUpdates, StartHeartbeats, Update
 from swimnomad.protocol.serf.node import SerfNode
 from swimnomad.protocol.serf.timers import HeartbeatTick
-from swimnomad.protocol.serf.updates import entry_version
+from swimnomad.protocol.serf.updates import Updates, entry_version
 from swimnomad.scenario.backends.sim.node_cores import TWIN_MARK, NodeCores
 from swimnomad.scenario.facts.ring import SAMPLE_INTERVAL, RingSampled, RingView
 from swimnomad.scenario.facts.stream import EventStream
@@ -44,6 +45,8 @@ class SimRing(IdleLoad):
         self._measured_from: tuple[float, list[int]] | None = None
         """The time since which the cluster has been idle, and the sums of `_COUNTERS` then."""
         self._rates: list[float] = []
+        self._registered: dict[str, tuple[Address, Updates | None]] = {}
+        """The address and the updates of the latest process of each member of the ring."""
         world.boot_observers.append(self._on_boot)
         world.schedule.at(world.now + SAMPLE_INTERVAL, self._sample)
 
@@ -52,15 +55,26 @@ class SimRing(IdleLoad):
         if name.endswith(TWIN_MARK) or not self._spec.selects(self._spec.ring, name):
             return
         settings, length = self._settings_of(name), self._spec.name_length or len(name)
-        has_been_running = self._spec.start != "empty" and not self._world.now and host.boots == 1
         command = StartHeartbeats(
             key=-1 - self._nodes.numbering.numbers[name],
             size=settings.entry_bytes(length),
             tombstone_size=settings.tombstone_bytes(length),
             period=settings.heartbeat_period,
-            delay=self._rng.random() * settings.heartbeat_period if has_been_running else 0.0,
+            delay=self._first_delay(host, settings.heartbeat_period),
         )
         host.give(command)
+        self._registered[name] = host.address, serf_node(host.core).updates
+
+    def _first_delay(self, host: Host, period: float) -> float:
+        """Return the time from a node's start to its first heartbeat.
+
+        After a crash, a node with the same address finds its entry correct, and does not write it.
+        Source: grafana/dskit, ring/lifecycler.go, initRing.
+        """
+        if self._spec.start != "empty" and not self._world.now and host.boots == 1:
+            return self._rng.random() * period
+        address, before = self._registered.get(host.name, (None, None))
+        return period if address == host.address and before and before.heartbeats else 0.0
 
     def _settings_of(self, name: str) -> RingSettings:
         return ring_settings(self._cores.settings_of(name).values)

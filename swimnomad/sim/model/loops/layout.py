@@ -387,6 +387,8 @@ class Carrier(Struct):
     """The part of its receive buffer that packets with news have filled during a pause."""
     ring_key: Int32
     is_seed: bool
+    keeps_entry: bool
+    """Whether its process has started after a crash, and so need not rewrite its ring entry."""
 
 
 @struct

@@ -95,7 +95,8 @@ def start_application(pool: Pool, member: int) -> None:
     settings, now = pool.settings, pool.state.now
     pool.carriers[member].last_unexpected = 2 * pool.state.update_count + 1
     if settings.heartbeat_period > 0:
-        schedule_tick(pool, member, HEARTBEAT, now)
+        delay = settings.heartbeat_period if pool.carriers[member].keeps_entry else 0.0
+        schedule_tick(pool, member, HEARTBEAT, now + delay)
     if settings.rejoin_interval > 0:
         due = now + random_fraction(pool) * settings.rejoin_interval
         schedule_tick(pool, member, REJOIN_SEEDS, due)

@@ -11,7 +11,7 @@ from __future__ import annotations
 import math
 import random
 from bisect import bisect_right
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from functools import lru_cache
 from types import MappingProxyType
 from typing import Annotated, Literal
@@ -601,6 +601,13 @@ def _check_range(field: str, value: float, low: float, high: float) -> None:
         raise UsageError(f"{field} must be {low:g} to {high:g}, got {value:g}")
 
 
+def check_sides(first: Iterable[str], second: Container[str]) -> None:
+    """Raise `UsageError` if a node is on both sides of a partition."""
+    for name in first:
+        if name in second:
+            raise UsageError(f"node {name} cannot be on both sides of a partition")
+
+
 def partition_faults(
     first: Mapping[str, str], second: Mapping[str, str], *, one_way: bool = False
 ) -> dict[str, LinkFault]:
@@ -614,9 +621,7 @@ def partition_faults(
     Raises:
         UsageError: If a node is in both groups.
     """
-    for name in first:
-        if name in second:
-            raise UsageError(f"node {name} cannot be on both sides of a partition")
+    check_sides(first, second)
     way_out: Direction = "out" if one_way else "both"
     way_in: Direction = "in" if one_way else "both"
     on_first = LinkFault(hosts=tuple(second.values()), direction=way_out, blocked=True)

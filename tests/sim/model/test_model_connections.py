@@ -99,3 +99,10 @@ duration: 60s
         for on, runs in (("sim", 16), ("model", 40))
     )
     assert modelled == pytest.approx(exact, rel=0.4)
+
+
+@BOTH
+def test_partition_fails_if_a_random_side_has_a_node_of_the_other(on) -> None:
+    steps = ["{partition: {side: random 3, against: [node-1, node-2], for: 1s}}"]
+    failed = failed_checks(on, steps, "{converged: true}", cluster="nodes: 4")
+    assert "cannot be on both sides of a partition" in failed[0]

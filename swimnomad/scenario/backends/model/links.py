@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 
+from swimnomad.base.faults import check_sides
 from swimnomad.scenario.backends.model.nodes import NodeArrays
 from swimnomad.scenario.steps.base.links import LinkRule
 from swimnomad.sim.model.network import ModelFault, ModelNetwork
@@ -28,6 +29,8 @@ class ModelLinks:
                 self._network.add(self._active[name][1])
 
     def _fault_of(self, rule: LinkRule) -> ModelFault:
+        if rule.is_partition:
+            check_sides(rule.targets, set(rule.peers))
         nodes, fault = self._nodes, rule.fault
         targets = ~nodes.none() if rule.for_all else nodes.mask_of(rule.targets)
         peers = ~nodes.none() if rule.with_all else nodes.mask_of(rule.peers)

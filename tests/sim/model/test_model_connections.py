@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from statistics import fmean
+from statistics import fmean, median
 
 import pytest
 
@@ -106,3 +106,13 @@ def test_partition_fails_if_a_random_side_has_a_node_of_the_other(on) -> None:
     steps = ["{partition: {side: random 3, against: [node-1, node-2], for: 1s}}"]
     failed = failed_checks(on, steps, "{converged: true}", cluster="nodes: 4")
     assert "cannot be on both sides of a partition" in failed[0]
+
+
+@BOTH
+def test_membership_converges_only_when_a_resumed_node_has_read_its_input(on) -> None:
+    text = """\
+cluster: {nodes: 12, start: converged, profile: lan}
+steps: [{at: 0s, kill: node-2}, {at: 4500ms, pause: {target: node-1, for: 4s}}]
+"""
+    # The other nodes usually agree during the pause. The time counts from its end.
+    assert median(run_on(on, text, seed).convergence_s for seed in range(1, 6)) < 0.1

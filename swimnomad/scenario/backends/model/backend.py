@@ -200,6 +200,7 @@ class ModelBackend(Backend):
         self._observer.update()
 
     async def resume(self, name: str) -> None:
+        self._observer.update()  # Its outdated list counts, although its input repairs it at once.
         self.cluster.resume(self._numbers([name]))
         self._observer.update()
 

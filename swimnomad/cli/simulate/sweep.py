@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import shlex
 import sys
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -17,7 +18,7 @@ from swimnomad.base.outputs import check_outputs
 from swimnomad.base.prose import plural
 from swimnomad.cli.common.attaching import echo_notes, like_option, read_like
 from swimnomad.cli.common.failures import OPERATION_FAILED, Unwritten
-from swimnomad.cli.common.options import option
+from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.engine_options import (
     cache_option,
     engine_options,
@@ -36,10 +37,13 @@ from swimnomad.cli.simulate.run_options import (
     skip_idle_option,
 )
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
+from swimnomad.errors import UsageError
 
 if TYPE_CHECKING:
     from swimnomad.tools.engines import Engine
     from swimnomad.tools.sweep.grid import Setting
+    from swimnomad.tools.sweep.limit.runs import LimitSweep
+    from swimnomad.tools.sweep.limit.values import Range
     from swimnomad.tools.sweep.store import RunStore
     from swimnomad.tools.sweep.sweep import Sweep
 
@@ -52,17 +56,31 @@ CONFIRM_MIN_SECONDS = 600.0
 """Minimum estimated duration, in seconds, that triggers a confirmation prompt."""
 
 
+@option_reader
+def _parse_limit(text: str) -> Range:
+    from swimnomad.tools.sweep.limit.values import parse_range
+
+    return parse_range(text)
+
+
 @click.command("sweep")
 @click.argument("file", metavar="SCENARIO", type=ScenarioType())
 @option(
     "--set",
     "settings",
     multiple=True,
-    required=True,
     callback=parse_settings,
     metavar="KEY=VALUE,...",
     help="Scenario key and the values to try, such as cluster.overrides.probe_interval=1s,3s or"
     " steps[0].loss.rate=1%,5%. Repeat to try every combination.",
+)
+@option(
+    "--limit",
+    "span",
+    callback=_parse_limit,
+    metavar="KEY=LOW..HIGH",
+    help="Find the value of a scenario key at which the checks stop passing, such as"
+    " steps[0].pause.for=1s..2m. With --set, find it for every combination.",
 )
 @seeds_option(default=SEEDS, show_default=True)
 @like_option
@@ -93,6 +111,7 @@ def command(
     *,
     file: ScenarioFile,
     settings: tuple[Setting, ...],
+    span: Range | None,
     seeds: range,
     like: str | None,
     on: str,
@@ -117,17 +136,27 @@ def command(
     table shows the median and the worst run for times, means for counts, and 95% confidence
     intervals.
 
+    With --limit, the sweep bisects a range, and then uses more seeds only near the boundary. It
+    gives a 95% confidence interval for the value at which half of the runs pass.
+
     Ctrl-C and SIGTERM print the results so far. They are cached, so a sweep that is resumed or
     extended runs only what is missing.
 
     Exit status: 0 if every run passes, 1 if a run fails, is unknown or does not finish, 2 for
-    invalid usage or an invalid file.
+    invalid usage or an invalid file. With --limit, 0 means that every search found a limit or
+    passed over the whole range.
     """
-    from swimnomad.cli.simulate.sweep_output import SweepFiles
+    from swimnomad.cli.simulate.sweep_output import SweepFiles, write_limit_report, write_report
     from swimnomad.scenario.forecast import speed_hints
     from swimnomad.tools.sweep.grid import choose_grid
+    from swimnomad.tools.sweep.limit.runs import LimitSweep
+    from swimnomad.tools.sweep.limit.text import limit_table
     from swimnomad.tools.sweep.sweep import Sweep
 
+    if span is None and not settings:
+        raise click.UsageError("expected --set KEY=VALUE,... or --limit KEY=LOW..HIGH")
+    if span is not None and any(setting.key == span.key for setting in settings):
+        raise click.UsageError(f"{span.key} cannot be given to both --set and --limit")
     files = SweepFiles(json_path, csv_path, parquet_path, each_run=each_run)
     if open_browser and report is None:
         raise click.UsageError("--open requires --report DIR")
@@ -136,12 +165,14 @@ def command(
     if app:
         on = "sim" if on == "auto" else on
         programs.check_backends(on)
-    with files_read(file.path) as inputs:
-        grid, which = choose_grid(file.path, settings, on, skip_idle=skip_idle, like=likeness)
+    with files_read(file.path) as inputs, _blaming_limit(span):
+        varied = (*settings, span.ends) if span else settings
+        grid, which = choose_grid(file.path, varied, on, skip_idle=skip_idle, like=likeness)
         if app:
             grid.adapt = programs.apply
         store = open_store(cache_dir, "sweep")
         sweep = Sweep(grid, seeds, store, "" if allow_commands or app else "add --allow-commands")
+        search = LimitSweep(sweep, span) if span else None
     fix_hash_seed(sweep.scenarios, inputs)
     check_outputs(inputs, files.outputs)
     echo_notes(max(sweep.scenarios, key=lambda scenario: len(scenario.notes)))
@@ -156,41 +187,87 @@ def command(
     is_complete, unwritten = False, Unwritten()
     try:
         with opened_engine(jobs, cluster, sweep.scenarios, grid.on) as engine:
-            is_complete = _run(sweep, engine, sweep.store, confirm=not yes)
+            if search is None:
+                is_complete = _run(sweep, engine, sweep.store, confirm=not yes)
+            else:
+                with _blaming_limit(span):
+                    is_complete = _search(search, engine, sweep.store)
     finally:  # Write even if a run crashed: the other results are still useful.
-        files.write(sweep.outcomes, unwritten)
+        limits = limit_table(search) if search else None
+        files.write(search.outcomes() if search else sweep.outcomes, unwritten, limits)
     if report is not None:
         words = ["swimnomad", "sweep", file.word, "--seeds", f"{seeds[0]}..{seeds[-1]}"]
         words += ["--like", like] if like else []
         words += ["--on", on] if on != "auto" else []
         words += ["--skip-idle"] if skip_idle else []
         words += programs.arguments
+        for setting in settings:
+            words += ["--set", setting.argument]
+        words += ["--limit", span.argument] if span else []
         with unwritten.deferred(report):
-            _report(sweep, report, jobs, words, is_complete=is_complete, open_browser=open_browser)
+            if search is not None and limits is not None:
+                page = write_limit_report(report, search, limits, shlex.join(words))
+            else:  # Run reports need extra runs, so skip them after Ctrl-C.
+                page = write_report(report, sweep, jobs, shlex.join(words), has_pages=is_complete)
+            _announce(page, open_browser=open_browser)
     unwritten.raise_any()
+    if limits is not None:
+        return 0 if all(limit.is_answered for limit in limits.limits) else OPERATION_FAILED
     return 0 if is_complete and sweep.outcomes.have_all_passed else OPERATION_FAILED
 
 
-def _report(
-    sweep: Sweep,
-    directory: Path,
-    jobs: int | None,
-    words: list[str],
-    *,
-    is_complete: bool,
-    open_browser: bool,
-) -> None:
-    from swimnomad.cli.simulate.report import open_page
-    from swimnomad.cli.simulate.sweep_output import write_report
+@contextmanager
+def _blaming_limit(span: Range | None) -> Iterator[None]:
+    """Name `--limit` in errors about its key. The grid treats that key as one more `--set`."""
+    try:
+        yield
+    except UsageError as error:
+        option_name, _, rest = str(error).partition(" ")
+        key = rest.partition(":")[0]
+        if span is None or option_name != "--set" or not span.key.startswith(key):
+            raise
+        raise UsageError(f"--limit {rest}") from None
 
-    for setting in sweep.grid.settings:
-        words += ["--set", setting.argument]
-    # Run reports need extra runs, so skip them after Ctrl-C.
-    index = write_report(directory, sweep, jobs, shlex.join(words), has_pages=is_complete)
+
+def _announce(index: Path | None, *, open_browser: bool) -> None:
+    from swimnomad.cli.simulate.report import open_page
+
     if index is not None:
         click.echo(f"report: {index}", err=True)
         if open_browser:
             open_page(index)
+
+
+def _search(search: LimitSweep, engine: Engine, store: RunStore | None) -> bool:
+    """Execute the runs of `--limit`, and return whether all searches have ended."""
+    from swimnomad.cli.simulate.batch_progress import SLOW_SECONDS, batch_progress
+    from swimnomad.tools.engines import JobCrashed
+
+    def status() -> str:
+        runs = plural(search.finished, "run")
+        return f"{runs}, {search.cached:,} of them cached" if search.cached else runs
+
+    if store is not None:
+        click.echo(f"cache: {store.path.parent}", err=True)
+    try:
+        # The number of runs is not known in advance, so the display is that of a single run.
+        with (
+            batch_progress(1, lambda: f"searching: {status()}") as progress,
+            closing(search.run(engine)) as results,
+        ):
+            for values, result in results:
+                line = f"{values}, seed {result.seed}: {result.outcome}"
+                progress.bar.set_status(f"{status()}; {line}")
+                if result.wall_seconds >= SLOW_SECONDS:
+                    progress.say(line)
+    except KeyboardInterrupt:
+        click.echo(f"swimnomad sweep: interrupted after {status()}", err=True)
+        return False
+    except JobCrashed:
+        click.echo(f"swimnomad sweep: internal error while running {search.crashed}", err=True)
+        raise
+    click.echo(status(), err=True)
+    return True
 
 
 def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool) -> bool:

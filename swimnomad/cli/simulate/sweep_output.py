@@ -5,7 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from itertools import product
@@ -24,6 +24,9 @@ from swimnomad.errors import UsageError
 from swimnomad.tools.batch.measures import MEASURES
 from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.engines import open_engine
+from swimnomad.tools.sweep.limit.page import limit_page
+from swimnomad.tools.sweep.limit.text import LEGEND as LIMIT_LEGEND
+from swimnomad.tools.sweep.limit.text import limit_rows
 from swimnomad.tools.sweep.outcomes import (
     CellValue,
     Outcomes,
@@ -37,6 +40,8 @@ if TYPE_CHECKING:
     from rich.text import Text
 
     from swimnomad.tools.sweep.grid import Grid
+    from swimnomad.tools.sweep.limit.results import LimitTable
+    from swimnomad.tools.sweep.limit.runs import LimitSweep
     from swimnomad.tools.sweep.sweep import Sweep
 
 GAP = 2
@@ -76,13 +81,21 @@ class SweepFiles:
             Output("--parquet", self._parquet, SWEEP_PARQUET),
         ]
 
-    def write(self, outcomes: Outcomes, unwritten: Unwritten) -> None:
-        """Print the results so far and write them to the output files."""
+    def write(
+        self, outcomes: Outcomes, unwritten: Unwritten, limits: LimitTable | None = None
+    ) -> None:
+        """Print the results so far and write them to the output files.
+
+        The `limits` of a search take the place of the table in the terminal and in JSON.
+        """
         table = outcomes.table()
         if STDOUT not in (self._json, self._csv) and table.combinations:
-            _print_table(table, outcomes.grid)
+            if limits is None:
+                _print_table(table, outcomes.grid, outcomes.checked_measures)
+            else:
+                _print_limits(limits, outcomes.grid)
         if self._json is not None:
-            unwritten.write(self._json, SWEEP_JSON, table.to_json() + b"\n")
+            unwritten.write(self._json, SWEEP_JSON, (limits or table).to_json() + b"\n")
         if self._csv is not None:
             unwritten.write(self._csv, SWEEP_CSV, _csv(self._rows(outcomes, table)))
         if self._parquet is not None:
@@ -92,10 +105,29 @@ class SweepFiles:
         return outcomes.rows() if self._has_runs else summary_rows(table)
 
 
-def _print_table(table: SweepTable, grid: Grid) -> None:
+def _print_limits(limits: LimitTable, grid: Grid) -> None:
+    """Print the conclusion and, if there are settings, one row per combination."""
+    from swimnomad.cli.common.output import echo_table, echo_wrapped
+
+    for sentence in limits.conclusion:
+        echo_wrapped(sentence)
+    if limits.settings:
+        rows = limit_rows(limits, _headings(grid))
+        click.echo()
+        echo_table(list(rows[0]), [list(row.values()) for row in rows], folds=True)
+        click.echo()
+        echo_wrapped(LIMIT_LEGEND)
+
+
+def _headings(grid: Grid) -> dict[str, str]:
+    return dict(zip((setting.key for setting in grid.settings), grid.headings, strict=True))
+
+
+def _print_table(table: SweepTable, grid: Grid, checked: Container[str]) -> None:
     """Print the conclusion, then one row per combination with its confidence intervals.
 
     Measures that are equal in all rows, or do not fit the terminal, are listed below the table.
+    The `checked` measures, which the file's checks judge, are always shown if they differ.
     """
     from swimnomad.cli.common.output import echo_table, echo_wrapped, result_width
 
@@ -110,7 +142,7 @@ def _print_table(table: SweepTable, grid: Grid) -> None:
     settings = [column for column in settings if column not in constants]
     if table.is_ranked:
         settings.append(_Column("rank", [[str(one.rank)] for one in found]))
-    measured = list(_columns(table))
+    measured = list(_columns(table, checked))
     # A single row has nothing to differ from.
     differing = [column for column in measured if len(set(column.values)) > 1 or len(found) == 1]
     shown = _fitting(differing, result_width() + GAP - sum(column.width for column in settings))
@@ -136,6 +168,8 @@ class _Column:
     """The lines of each cell."""
     is_significant: bool = True
     """Whether it decides a rank, or a row differs significantly from the first."""
+    is_checked: bool = False
+    """Whether it shows the outcome of the file's checks, or a figure that they judge."""
 
     @property
     def values(self) -> list[str]:
@@ -149,22 +183,28 @@ class _Column:
 
 
 def _fitting(columns: Sequence[_Column], width: int) -> list[_Column]:
-    """Return the columns that fit, at least one, preferring those with significant differences."""
-    chosen: list[_Column] = []
-    for column in sorted(columns, key=lambda column: not column.is_significant):
+    """Return the columns of the checks, and the others that fit, but at least one.
+
+    Those with significant differences are preferred.
+    """
+    chosen = [column for column in columns if column.is_checked]
+    width -= sum(column.width for column in chosen)
+    others = [column for column in columns if not column.is_checked]
+    for column in sorted(others, key=lambda column: not column.is_significant):
         if column.width <= width or not chosen:
             chosen.append(column)
             width -= column.width
     return [column for column in columns if column in chosen]
 
 
-def _columns(table: SweepTable) -> Iterator[_Column]:
+def _columns(table: SweepTable, checked: Container[str]) -> Iterator[_Column]:
     found = table.combinations
     passed = ([f"{one.runs_passed} of {one.runs}", _percent(one.passed)] for one in found)
-    yield _Column("passed", list(passed))
+    yield _Column("passed", list(passed), is_checked=True)
     for name in table.shown:
         is_significant = any(one.changes.get(name) or one.worse_in == name for one in found)
-        yield _Column(MEASURES[name].title, [one.cell(name) for one in found], is_significant)
+        cells = [one.cell(name) for one in found]
+        yield _Column(MEASURES[name].title, cells, is_significant, is_checked=name in checked)
 
 
 def _cell(lines: Sequence[str]) -> Text:
@@ -249,10 +289,25 @@ def write_report(
             pages = slowest.pages
             _write_pages(slowest, table, grid, jobs)
     finally:
-        headings = dict(zip((one.key for one in grid.settings), grid.headings, strict=True))
         with writing(index):
-            text = sweep_page(table, headings, pages, command, sweep.scenarios[0].description)
+            description = sweep.scenarios[0].description
+            text = sweep_page(table, _headings(grid), pages, command, description)
             write_output(index, OVERVIEW_PAGE, text)
+    return index
+
+
+def write_limit_report(
+    directory: Path, search: LimitSweep, limits: LimitTable, command: str
+) -> Path | None:
+    """Write the report of `--limit` and return its path, or return None if no run has finished."""
+    combinations = search.outcomes().table().combinations
+    if not combinations:
+        return None
+    directory.mkdir(parents=True, exist_ok=True)
+    index = directory / INDEX
+    with writing(index):
+        text = limit_page(limits, combinations, _headings(search.grid), command, search.description)
+        write_output(index, OVERVIEW_PAGE, text)
     return index
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from copy import copy
 from functools import partial
 from itertools import pairwise, product
 from math import prod
@@ -23,11 +24,13 @@ from swimnomad.base.suggestions import choices
 from swimnomad.base.yaml_nodes import compose, is_empty, plain_bool
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.products.catalog import BY_NAME
+from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_tree, read_adaptation, read_tree
 from swimnomad.scenario.files.network_file import network_tree
 from swimnomad.scenario.files.reading import TRACES, show
 from swimnomad.scenario.files.validate_form import TOP_KEYS, accepts_true
+from swimnomad.scenario.files.writing import written_value
 from swimnomad.scenario.spec.cluster import Adaptation, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.spec.quantities import LARGE
@@ -172,11 +175,7 @@ class Grid:
         notes: Sequence[str] = (),
     ) -> Scenario:
         """Apply changes to a file and load it. An error names the combination `values`."""
-        for key, value in (*self._fixed, *changes.items()):
-            parts = _parts(key)
-            if parts[0] == "network" and len(parts) > 1:
-                root = _with_network(root, self.path.parent)
-            root = _replaced(root, parts, _value_node(key, value), "")
+        root = self._edited(root, changes)
         assert isinstance(root, yaml.MappingNode)
         try:
             scenario = self._load(root)
@@ -188,6 +187,14 @@ class Grid:
             if first.startswith(own):
                 raise UsageError(f"--set {first.removeprefix(own)}") from None
             raise UsageError(f"with {self.describe(values)}: {first}") from None
+
+    def _edited(self, root: yaml.Node, changes: Mapping[str, str]) -> yaml.Node:
+        for key, value in (*self._fixed, *changes.items()):
+            parts = _parts(key)
+            if parts[0] == "network" and len(parts) > 1:
+                root = _with_network(root, self.path.parent)
+            root = _replaced(root, parts, _value_node(key, value), "")
+        return root
 
     def _adapted(self, rules: Adaptation, changes: dict[str, str]) -> tuple[yaml.Node, list[str]]:
         """Return the file for a size and product, with notes. The size is removed from `changes`.
@@ -212,6 +219,41 @@ class Grid:
         file.extend_times()
         return file.edited(), file.notes
 
+    def with_last(self, setting: Setting) -> Grid:
+        """Return a grid of the same file in which the last setting has other values."""
+        grid = copy(self)
+        grid.settings = (*self.settings[:-1], setting)
+        return grid
+
+    def own_value(self, key: str, choices: Sequence[str]) -> str | None:
+        """Return the value of the last setting's key if only the others are set, to `choices`.
+
+        For a gossip setting that the file omits, this is the default. For any other omitted key,
+        it is None.
+        """
+        others = copy(self)
+        others.settings = self.settings[:-1]
+        changes = dict(zip((setting.key for setting in others.settings), choices, strict=True))
+        node: yaml.Node | None = self._edited(self._root, changes)
+        parts, at = _parts(key), ""
+        if parts[0] == "network":
+            node = _with_network(self._edited(self._root, changes), self.path.parent)
+        for part in parts:
+            if isinstance(part, int):
+                node = next(iter(_items(node)[part:]), None)
+            else:
+                pairs = _pairs(node, part, at)
+                node = next((value for name, value in pairs if name.value == part), None)
+                at = f"{at}.{part}"
+        if isinstance(node, yaml.ScalarNode):
+            return str(node.value)
+        if parts[:-1] != ["cluster", "overrides"]:
+            return None
+        try:
+            return _gossip_value(others.scenario(choices).cluster, str(parts[-1]))
+        except UsageError:  # The other settings are valid only with another value of this one.
+            return None
+
     def describe(self, values: Sequence[str]) -> str:
         """Format a combination in command-line syntax."""
         pairs = zip(self.settings, values, strict=True)
@@ -226,6 +268,14 @@ class Grid:
             short if shortest.count(short) == 1 else key
             for key, short in zip(keys, shortest, strict=True)
         )
+
+
+def _gossip_value(cluster: ScenarioCluster, name: str) -> str | None:
+    """Return a cluster's value of a numeric gossip setting, as a file would have it."""
+    value = getattr(gossip_settings(cluster.profile, cluster.scale, cluster.settings), name, None)
+    if value is None:
+        return None
+    return str(written_value(value, SETTING_KINDS[name]))
 
 
 def _is_size(text: str) -> bool:

@@ -22,6 +22,7 @@ from swimnomad.scenario.results.result import (
     Result,
     SkippedTime,
 )
+from swimnomad.tools.batch.check_measures import measures_of_check
 from swimnomad.tools.batch.harm import Standing, rank
 from swimnomad.tools.batch.measures import (
     DETECTION,
@@ -197,6 +198,8 @@ class Outcomes:
         self.combinations = list(product(*(setting.values for setting in self.settings)))
         """The values of each combination as they are shown, with secrets masked."""
         self.scenario_name = ""
+        self.checked_measures: set[str] = set()
+        """The names of the measures that the checks of the runs judge."""
         self._skipped: set[SkippedTime] = set()
         """The distinct outcomes of `skip-idle`, without their amounts."""
         self._timings: dict[int, tuple[str | None, str | None]] = {}
@@ -214,6 +217,8 @@ class Outcomes:
         """Record the result of a run."""
         numbers = [float(result.passed), *(one.value(result) for one in MEASURES.values())]
         self._failed_checks[combination].update(dict.fromkeys(failed_checks(result)))
+        for check in result.checks:
+            self.checked_measures.update(measures_of_check(check.name))
         for check in result.deciding_checks:
             key, example = (check.outcome, check.name), (combination, result.seed, check)
             if key not in self._examples or example[:2] < self._examples[key][:2]:

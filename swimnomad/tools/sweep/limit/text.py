@@ -1,0 +1,172 @@
+"""States the results of `sweep --limit` in sentences and as a table."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import groupby
+
+from swimnomad.base.prose import listed, plural
+from swimnomad.scenario.results.result import Quantity
+from swimnomad.tools.batch.measures import show_number
+from swimnomad.tools.batch.statistics import CONFIDENCE
+from swimnomad.tools.sweep.limit.results import Limit, LimitTable, Tally, limit_of
+from swimnomad.tools.sweep.limit.runs import LimitSweep
+
+LEGEND = (
+    "The interval contains the value at which half of the runs pass, with at least"
+    f" {CONFIDENCE:.0%} confidence. The limit is its passing end. The margin is the limit divided"
+    " by the file's value. Bytes and CPU are per node, in the median run at the limit, or at the"
+    " high end if all values pass. CPU is an estimate, and – where there is none."
+)
+_STATUS = {
+    "passes": "all pass",
+    "fails": "all fail",
+    "not-monotonic": "not monotonic",
+}
+"""The text in the table's column for the limit, where that is not the status itself."""
+
+
+def limit_table(sweep: LimitSweep) -> LimitTable:
+    """Summarize the searches so far."""
+    limits = tuple(limit_of(sweep, question) for question in sweep.questions)
+    *names, name = sweep.grid.headings
+    ends = sweep.span.ends.values
+    conclusion: list[str] = []
+    for limit in limits:
+        first, *others = _sentences(limit, name, ends)
+        pairs = zip(names, limit.settings.values(), strict=True)
+        if choices := ", ".join(f"{heading}={value}" for heading, value in pairs):
+            first = f"With {choices}, {first[0].lower()}{first[1:]}"
+        conclusion += [first, *others]
+    return LimitTable(
+        scenario=sweep.questions[0].scenario(0).name,
+        seeds=(sweep.seeds[0], sweep.seeds[-1]),
+        key=sweep.span.key,
+        range=ends,
+        confidence=CONFIDENCE,
+        settings=tuple(setting.masked for setting in sweep.grid.settings[:-1]),
+        limits=limits,
+        backend=sweep.grid.on,
+        conclusion=tuple(conclusion),
+    )
+
+
+def _sentences(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
+    whole = f"the whole range of {name}, from {ends[0]} to {ends[1]}"
+    runs = plural(sum(tally.runs for tally in limit.tried), "run")
+    tried = f"{runs} at {plural(len(limit.tried), 'value')}"
+    if limit.passing is not None and limit.failing is not None:
+        yield from _bounded(limit, name, ends)
+        return
+    match limit.status:
+        case "passes":
+            yield f"{_subject(limit.tried)} pass over {whole}."
+            yield (
+                f"This rests on {tried}. With {CONFIDENCE:.0%} confidence, most runs pass at both"
+                " ends. To find a limit, widen the range."
+            )
+        case "fails":
+            yield f"The checks fail over {whole}, judging by {tried}."
+        case "unknown":
+            yield f"The checks are unknown over {whole}, judging by {tried}."
+        case "not-monotonic":
+            yield f"The checks are not monotonic in {name}, so there is no single limit."
+            yield f"{_stretches(limit.tried)} Search a range that passes at one end only."
+        case "unconfirmed":
+            yield f"No limit of {name} is confirmed, because the runs are too few or disagree."
+            yield f"{_stretches(limit.tried)} Add seeds with --seeds, or widen the range."
+        case _:
+            yield f"The search for the limit of {name} has not finished, after {tried}."
+            yield f"{_stretches(limit.tried)} Repeat the command to continue.".lstrip()
+    if check := limit.check:
+        verb = "is unknown" if check.unknown else "failed"
+        run = f"At {check.value} with seed {check.seed}"
+        yield f"{run}, `{check.name}` {verb}: {check.measured.rstrip('.')}."
+
+
+def _bounded(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
+    """Describe a search that has confirmed a value on each side."""
+    passing, failing, check = limit.tally(limit.passing), limit.tally(limit.failing), limit.check
+    assert check is not None
+    is_upper = limit.passes_at == "low"
+    outwards = limit.tried if is_upper else limit.tried[::-1]
+    subject = _subject(outwards[: outwards.index(passing) + 1])
+    reach = "up to" if is_upper else "down to"
+    yield f"{subject} pass {reach} {name}={passing.value}{_margin(limit)}."
+    verb = "is unknown" if check.unknown else "fails first"
+    yield (
+        f"At {check.value}, `{check.name}` {verb}:"
+        f" {check.measured.rstrip('.')} (seed {check.seed})."
+    )
+    if check.unknown:
+        yield "The limit is therefore unknown, and may be further out."
+    else:
+        low, high = _interval(limit)
+        yield (
+            f"With {CONFIDENCE:.0%} confidence, the value at which half of the runs pass is between"
+            f" {low} and {high}: {passing.passed} of {passing.runs} runs passed at {passing.value},"
+            f" and {failing.passed} of {failing.runs} at {failing.value}."
+        )
+    if (furthest := outwards[-1].value) not in ends:
+        yield f"Values {'above' if is_upper else 'below'} {furthest} were not run."
+
+
+def _subject(tallies: Sequence[Tally]) -> str:
+    """Return what is said to pass. A single run that did not pass weakens the claim."""
+    return "The checks" if all(one.passed == one.runs for one in tallies) else "Most runs"
+
+
+def _margin(limit: Limit) -> str:
+    if limit.margin is None:
+        return ""
+    if limit.margin == 1:
+        return ", which is the file's value, so there is no margin"
+    text = f", {_factor(limit.margin)} times the file's {limit.own}"
+    has_margin = limit.margin > 1 if limit.passes_at == "low" else limit.margin < 1
+    return text if has_margin else f"{text}, so the file has no margin"
+
+
+def _factor(margin: float) -> str:
+    return f"{margin:,.0f}" if margin >= 100 else f"{margin:.3g}"
+
+
+def _interval(limit: Limit) -> tuple[str | None, str | None]:
+    if limit.passes_at == "low":
+        return limit.passing, limit.failing
+    return limit.failing, limit.passing
+
+
+def _stretches(tried: Sequence[Tally]) -> str:
+    """Say how many runs passed in each stretch of values that have the same majority."""
+    parts = []
+    for _, group in groupby(tried, key=lambda tally: 2 * tally.passed > tally.runs):
+        tallies = list(group)
+        first, last = tallies[0].value, tallies[-1].value
+        passed, runs = sum(one.passed for one in tallies), sum(one.runs for one in tallies)
+        where = f"at {first}" if first == last else f"from {first} to {last}"
+        parts.append(f"{passed} of {runs} {where}")
+    return f"The runs that passed are {listed(parts)}." if parts else ""
+
+
+def limit_rows(table: LimitTable, headings: Mapping[str, str]) -> list[dict[str, str]]:
+    """Return the cells of one row for each combination of settings, by column title."""
+    rows = []
+    for limit in table.limits:
+        is_found = limit.status == "limit"
+        reach = "≤" if limit.passes_at == "low" else "≥"
+        status = _STATUS.get(limit.status, limit.status)
+        cells = {
+            "limit": f"{reach} {limit.passing}" if is_found else status,
+            "interval": "{} … {}".format(*_interval(limit)) if is_found else "–",
+            "margin": f"{_factor(limit.margin)}×" if is_found and limit.margin else "–",
+            "check": limit.check.name if limit.check else "–",
+            "bytes": show_number(limit.bytes_per_node_second, Quantity.BYTES),
+            "CPU": "–" if limit.cpu is None else f"{limit.cpu:.2%}",
+        }
+        # A key such as `broadcast.bytes` must not replace the column of the same name.
+        settings = {
+            key if headings[key] in cells else headings[key]: value
+            for key, value in limit.settings.items()
+        }
+        rows.append(settings | cells)
+    return rows

@@ -10,6 +10,7 @@ from tests.interop.oracle.measures import compare
 from tests.interop.oracle.recorded import record_figures
 from tests.interop.oracle.runs import build_oracle, run_memberlist, run_simulator
 from tests.interop.oracle.tables import mean_and_error, print_row, rounded
+from tests.interop.oracle.updates import print_updates
 
 
 def print_faults(program):
@@ -36,14 +37,19 @@ def print_churn(program):
 
 
 def main():
-    actions = {"faults": print_faults, "churn": print_churn, "record": record_figures}
+    actions = {
+        "faults": print_faults,
+        "churn": print_churn,
+        "updates": print_updates,
+        "record": record_figures,
+    }
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument(
         "action",
         nargs="?",
         choices=actions,
         default="faults",
-        help="The table to print, or `record` to store Serf's figures for the small cases.",
+        help="The table to print, or `record` to store the real figures for the small cases.",
     )
     action = actions[parser.parse_args().action]
     with TemporaryDirectory() as directory:

@@ -26,13 +26,20 @@ const (
 
 var errRefused = errors.New("connection refused")
 
-// experiment and fault mirror the classes in runs.py. Times are in seconds.
+// experiment, fault and updates mirror the classes in runs.py. Times are in seconds.
 type experiment struct {
 	Members        int
 	Duration, Loss float64
 	Faults         []fault
 	EventBuffer    int  `json:"event_buffer"`
 	IsDetailed     bool `json:"is_detailed"`
+	Updates        *updates
+}
+
+type updates struct {
+	Rate, Length          float64
+	Size, Metadata, State int
+	RetransmitMult        int `json:"retransmit_mult"`
 }
 
 type fault struct {

@@ -35,6 +35,7 @@ const (
 type result struct {
 	totals
 	details
+	deliveries
 	Changes [][4]any `json:"changes"` // time, observer, subject, whether it is now failed
 }
 
@@ -184,7 +185,7 @@ func run(t *testing.T, e experiment) result {
 	}
 	time.Sleep(time.Hour) // Let every timer expire, so that all goroutines exit.
 	close(c.done)
-	return result{c.totals, c.details, c.changes}
+	return result{totals: c.totals, details: c.details, Changes: c.changes}
 }
 
 // TestOracle is the entry point, because synctest is only available to tests.
@@ -198,6 +199,10 @@ func TestOracle(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer file.Close()
+	run := run
+	if e.Updates != nil {
+		run = runUpdates
+	}
 	for range *runs {
 		synctest.Test(t, func(t *testing.T) {
 			if err := json.NewEncoder(file).Encode(run(t, e)); err != nil {

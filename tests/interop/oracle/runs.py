@@ -14,6 +14,15 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import RunOptions, run_scenario
 from tests.interop.oracle.details import Recorder
 
+GO_VARIABLES = {
+    # Virtual time advances only when all goroutines wait, so more threads only add overhead.
+    "GOMAXPROCS": "1",
+    # memberlist allocates a compressor for each packet, so by default a third of the time goes
+    # to the garbage collector. The limit is for 1,000 members, whose live heap exceeds 1 GB.
+    "GOGC": "600",
+    "GOMEMLIMIT": "3GiB",
+}
+
 
 class Fault(msgspec.Struct, frozen=True):
     kind: str
@@ -28,6 +37,17 @@ class Fault(msgspec.Struct, frozen=True):
     """The nodes to join."""
 
 
+class Updates(msgspec.Struct, frozen=True):
+    """The step `broadcast` from the start of a run, and the sizes of the members, in bytes."""
+
+    rate: float
+    length: float
+    size: int = 300
+    metadata: int = 0
+    state: int = 0
+    retransmit_mult: int = 4
+
+
 class Experiment(msgspec.Struct, frozen=True):
     members: int
     duration: float
@@ -36,6 +56,8 @@ class Experiment(msgspec.Struct, frozen=True):
     event_buffer: int = 512
     is_detailed: bool = False
     """Whether to record the deliveries, the queue depths and the wrong entries."""
+    updates: Updates | None = None
+    """If given, the members run plain memberlist instead of Serf, and there are no faults."""
 
 
 class Run(msgspec.Struct):
@@ -43,7 +65,7 @@ class Run(msgspec.Struct):
     """UDP packets and TCP connections."""
     bytes: int
     push_pull_bytes: int
-    kinds: dict[str, int]
+    kinds: dict[str, int] | None
     """Number of messages of each kind; a packet can carry several."""
     changes: list[tuple[float, int, int, bool]] | None
     """Status changes: time, observer, subject, and whether it failed or recovered."""
@@ -55,6 +77,10 @@ class Run(msgspec.Struct):
     """The times at which the calls to leave or to change tags returned."""
     wrong_entries: int = 0
     """Entries in all member lists that are missing, or have a wrong status or tags, at the end."""
+    delays: dict[int, int] = {}
+    """The number of deliveries of updates, by their delay in milliseconds."""
+    update_depths: list[int] = []
+    """The greatest depth of the queue of updates on any node, once per sample interval."""
 
 
 def build_oracle(directory):
@@ -72,12 +98,9 @@ def run_memberlist(program, experiment, count, wrapper=()):
         output = Path(directory) / "runs.jsonl"
         command = [*wrapper, program, f"-experiment={msgspec.json.encode(experiment).decode()}"]
         command += [f"-runs={count}", f"-output={output}", "-test.timeout=20m"]
-        # Virtual time advances only when all goroutines wait, so more threads only add overhead.
-        env = {**os.environ, "GOMAXPROCS": "1"}
-        # memberlist allocates a compressor for each packet, so by default a third of the time goes
-        # to the garbage collector. The limit is for 1,000 members, whose live heap exceeds 1 GB.
-        env |= {"GOGC": "600", "GOMEMLIMIT": "3GiB"}
-        done = subprocess.run(command, env=env, capture_output=True, text=True)
+        done = subprocess.run(
+            command, env=os.environ | GO_VARIABLES, capture_output=True, text=True
+        )
         assert done.returncode == 0, done.stdout + done.stderr
         return msgspec.json.Decoder(Run).decode_lines(output.read_bytes())
 
@@ -88,6 +111,8 @@ def run_simulator(experiment, count):
 
 
 def scenario_of(experiment):
+    if experiment.updates:
+        return load_text(updates_file(experiment))
     cluster = {"nodes": experiment.members, "profile": "lan", "compat": "upstream"}
     # Serf's defaults apply to the Go program, and swimnomad's own agent rejoins after a leave.
     overrides = {"event_buffer": experiment.event_buffer, "rejoin_after_leave": False}
@@ -99,6 +124,21 @@ def scenario_of(experiment):
         "steps": [step for fault in faults for step in _steps(fault)],
     }
     return load_text(json.dumps(document))
+
+
+def updates_file(experiment):
+    """Return the scenario file of an experiment with updates."""
+    load = experiment.updates
+    sizes = {key: f"{size}B" for key in ("metadata", "state") if (size := getattr(load, key))}
+    cluster = {"product": "memberlist", "nodes": experiment.members, "start": "converged", **sizes}
+    step = {"rate": load.rate, "size": f"{load.size}B", "for": f"{load.length}s"}
+    document = {
+        "cluster": {**cluster, "overrides": {"retransmit_mult": load.retransmit_mult}},
+        "network": {"loss": experiment.loss},
+        "duration": f"{experiment.duration}s",
+        "steps": [{"broadcast": step}],
+    }
+    return json.dumps(document)
 
 
 def _names(numbers):

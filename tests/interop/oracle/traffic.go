@@ -51,7 +51,9 @@ func (t *traffic) countWrite(data []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.totals.Bytes += len(data)
-	t.countKinds(data, len(data))
+	if t.totals.Kinds != nil { // Without this work, the CPU time is that of memberlist.
+		t.countKinds(data, len(data))
+	}
 }
 
 func (t *traffic) countKinds(message []byte, wireSize int) {

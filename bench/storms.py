@@ -6,7 +6,7 @@
     python -m bench storms --fraction 0.05           # a quick trial with fewer nodes
 
 Each figure is for the whole command, with the compiled loops in the cache. The programs run one
-after the other. The row with memberlist needs Go. The estimate is the one that `run` and `sweep`
+after the other. The rows with memberlist need Go. The estimate is the one that `run` and `sweep`
 print before many runs. It omits the start of Python, and should be right within a factor of 3.
 """
 
@@ -27,7 +27,15 @@ import msgspec
 from bench.speed import ROOT, export, python_in
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.forecast import run_cost
-from tests.interop.oracle.runs import Experiment, Fault, build_oracle
+from tests.interop.oracle.runs import (
+    GO_VARIABLES,
+    Experiment,
+    Fault,
+    Updates,
+    build_oracle,
+    updates_file,
+)
+from tests.interop.oracle.storms import WITHOUT_NETWORK
 
 BASELINE = "c0bb507c"
 """The release 0.9.0."""
@@ -50,6 +58,8 @@ class Storm(NamedTuple):
     on: str = "model"
     tenfold: str = ""
     """The file with ten times as much churn."""
+    experiment: Experiment | None = None
+    """The same storm for Go's memberlist."""
 
 
 def _file(cluster: str, *lines: str, start: str = "converged") -> str:
@@ -72,7 +82,38 @@ def _upstream_crash(nodes: int) -> Storm:
         "steps: [{at: 2s, kill: random 10%}]",
         "duration: 60s",
     )
-    return Storm(f"10% of {nodes:,} crash", nodes, text, ("memberlist",))
+    experiment = Experiment(nodes, 60, (Fault("kill", tuple(range(10, nodes + 1, 10)), 2),))
+    return Storm(f"10% of {nodes:,} crash", nodes, text, ("memberlist",), experiment=experiment)
+
+
+def _updates(nodes: int) -> Storm:
+    """Return the five minutes of load in `examples/load/updates.yaml`."""
+    experiment = Experiment(nodes, 300, (), updates=Updates(50, 300, 300, 200, 1_000_000))
+    text = updates_file(experiment)  # type: ignore[no-untyped-call]
+    label = f"15,000 updates among {nodes:,}"
+    return Storm(label, nodes, text, ("memberlist",), experiment=experiment)
+
+
+def _thirds(nodes: int) -> str:
+    first, second, third = ((nodes + rest) // 3 for rest in (2, 1, 0))
+    return f"zones: {{az-a: {first}, az-b: {second}, az-c: {third}}}"
+
+
+def _ring_rollout(nodes: int) -> Storm:
+    """Return ten minutes in which one zone restarts, with the settings of Mimir's Helm chart."""
+    settings = (
+        "rejoin_interval: 60s, compression_enabled: false, num_tokens: 512, "
+        "unregister_on_shutdown: false, zone_awareness_enabled: true"
+    )
+    restart = "[{leave: each}, {after: 30s, restart: each}]"
+    rolling = f"target: az-a, batch: {max(nodes // 20, 1)}, wait: 30s, steps: {restart}"
+    text = _file(
+        f"product: mimir, {_thirds(nodes)}, overrides: {{{settings}}}",
+        f"steps: [{{at: 5s, rolling: {{{rolling}}}}}]",
+        "duration: 10m",
+        "expect: [ring-quorum]",
+    )
+    return Storm(f"a rollout among {nodes:,} Mimir members", nodes, text, ())
 
 
 def _leave(nodes: int, comparison: Comparison) -> Storm:
@@ -125,9 +166,8 @@ def _large_churn(nodes: int) -> Storm:
 
 
 def _zone_cut(nodes: int, *comparisons: Comparison) -> Storm:
-    first, second, third = ((nodes + rest) // 3 for rest in (2, 1, 0))
     text = _file(
-        f"product: consul, zones: {{az-a: {first}, az-b: {second}, az-c: {third}}}",
+        f"product: consul, {_thirds(nodes)}",
         "steps: [{at: 5s, partition: {side: az-c, for: 2m}}]",
         "expect: [{converged: true, within: 30m}]",
     )
@@ -138,6 +178,9 @@ STORMS: dict[str, tuple[int, Callable[[int], Storm]]] = {
     "crash": (2000, _crash),
     "scale-in": (2000, lambda nodes: _leave(nodes, "sim")),
     "memberlist": (1000, _upstream_crash),
+    # For more members, the queues of Go would not fit in its memory limit.
+    "updates": (300, _updates),
+    "ring-rollout": (1000, _ring_rollout),
     "leave": (10_000, lambda nodes: _leave(nodes, "baseline")),
     "join": (5000, _join),
     "million": (1_000_000, _one_crash),
@@ -217,7 +260,7 @@ class Bench:
         elif comparison == "memberlist":
             if not shutil.which("go"):
                 return "  memberlist needs Go"
-            label, other = "memberlist in virtual time", self._run_memberlist(storm.nodes)
+            label, other = "memberlist in virtual time", self._run_memberlist(storm.experiment)
         elif checkout := self._baseline_checkout():
             label, other = self._against, self.run(storm.text, storm.on, checkout)
         else:
@@ -236,12 +279,11 @@ class Bench:
             self._baseline = checkout
         return self._baseline
 
-    def _run_memberlist(self, nodes: int) -> Cost:
-        experiment = Experiment(nodes, 60, (Fault("kill", tuple(range(10, nodes + 1, 10)), 2),))
+    def _run_memberlist(self, experiment: Experiment | None) -> Cost:
         options = [f"-experiment={msgspec.json.encode(experiment).decode()}", "-runs=1"]
         options += [f"-output={self._directory / 'runs'}", "-test.timeout=30m"]
         program = build_oracle(self._directory)  # type: ignore[no-untyped-call]
-        return cost_of([program, *options], GOMAXPROCS="1")
+        return cost_of([*WITHOUT_NETWORK, program, *options], **GO_VARIABLES)
 
 
 def _floor_line(nodes: int, own: Cost) -> str:

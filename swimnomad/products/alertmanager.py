@@ -78,6 +78,7 @@ ALERTMANAGER = Product(
         direct_queue_max=200,
         grows_on_streams=False,  # Its updates are mostly text: silence/silencepb/silence.proto.
     ),
+    has_cpu_estimate=True,
     note="Alertmanager gossiped only the silences and notifications of `broadcast` steps.",
     aliases=("prometheus-alertmanager",),
     defaults={

@@ -87,6 +87,7 @@ MEMBERLIST = Product(
     agent_settings=_NODE_FIELDS,
     not_simulated=_MEMBERLIST_OTHERS,
     syntax=_memberlist,
+    has_cpu_estimate=True,
     needs_more="",
 )
 

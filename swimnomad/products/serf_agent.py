@@ -88,6 +88,7 @@ SERF_AGENT = Product(
     name="serf",
     title="the Serf agent",
     aliases=("serf-agent",),
+    has_cpu_estimate=True,
     profiles=("lan", "wan", "local"),
     defaults={"name_conflict_vote": True, "protocol_version": 5},
     settings={name: name for name in _SETTINGS},

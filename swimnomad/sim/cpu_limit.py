@@ -16,6 +16,7 @@ from __future__ import annotations
 import random
 from collections import deque
 
+from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.sim.schedule import Schedule
 from swimnomad.sim.starvation import Action
 from swimnomad.sim.traffic import Traffic
@@ -32,11 +33,24 @@ COLLECTION = 0.0007
 """Minimum CPU seconds for a garbage collection; the mean is twice this."""
 COLLECTION_EVERY = 16
 """Mean datagrams per garbage collection; memberlist reads each into a new 64 KiB buffer."""
+MESSAGE_BYTES_MAX = 1500
+CONNECTIONS_MAX = 0.1
+"""The mean size of a message, and the fraction of TCP connections, up to which these costs apply.
+They are those of UDP packets, and omit the work of encoding and merging a large push/pull."""
 
 
-def estimated_cpu(messages: float) -> float:
-    """Return the CPU seconds of a member that sends this many messages, and receives as many."""
-    return messages * (SEND + WAKE + READ + 2 * COLLECTION / COLLECTION_EVERY)
+def estimated_cpu(messages: float, swim: SwimConfig) -> float:
+    """Return the cores used by a member that sends and receives this many messages per second."""
+    ticks = sum(
+        1 / interval for interval in (swim.gossip_interval, swim.probe_interval) if interval
+    )
+    per_message = SEND + WAKE + READ + 2 * COLLECTION / COLLECTION_EVERY
+    return ticks * (WAKE + FIRE) + messages * per_message
+
+
+def is_mostly_udp(messages: float, size: float, connections: float) -> bool:
+    """Return whether `estimated_cpu` applies to messages with `size` bytes in total."""
+    return size <= MESSAGE_BYTES_MAX * messages and connections <= CONNECTIONS_MAX * messages
 
 
 class LimitedProcess:

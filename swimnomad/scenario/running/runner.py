@@ -66,7 +66,7 @@ class Run(Generic[B_co]):
         rng = random.Random(f"{seed}/scenario")
         self._context = context = StepContext(scenario.cluster, backend, stream, Agenda(), rng)
         self.lasting = context.lasting
-        self._traffic = TrafficMeter(backend, stream, scenario.cluster.definition)
+        self._traffic = TrafficMeter(backend, stream, scenario.cluster)
         self.checker = checker(scenario, backend, stream)
         self.log = StepLog(context)
         self.lateness = Lateness(stream.emit)

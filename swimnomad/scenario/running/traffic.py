@@ -10,11 +10,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from swimnomad.products.product import Product
+from swimnomad.protocol.gossip_settings import gossip_settings
 from swimnomad.scenario.facts.stream import EventStream
 from swimnomad.scenario.facts.updates import UpdatesCounted
 from swimnomad.scenario.results.result import Load
 from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.base.backend import Backend, PoolTraffic, Usage, ability, run_to_end
 
 UPDATES_TIME_MIN = 5.0
@@ -24,8 +25,8 @@ UPDATES_TIME_MIN = 5.0
 class TrafficMeter:
     """Measures the traffic between two points in time."""
 
-    def __init__(self, backend: Backend, stream: EventStream, product: Product) -> None:
-        self._backend, self._facts, self._product = backend, stream.facts, product
+    def __init__(self, backend: Backend, stream: EventStream, cluster: ScenarioCluster) -> None:
+        self._backend, self._facts, self._cluster = backend, stream.facts, cluster
         self._start = 0.0
         self._before: dict[str, Usage] = {}
         self._pool_before: tuple[Usage, float] | None = None
@@ -81,18 +82,23 @@ class TrafficMeter:
                 return None
             return float(sum(now - was for now, was in readings) / seconds)
 
-        messages, cpu = rate("messages"), None
-        is_simulated = capabilities(self._backend.name).is_simulated
-        if messages is not None and is_simulated and self._product.has_cpu_estimate:
-            from swimnomad.sim.cpu_limit import estimated_cpu
-
-            cpu = estimated_cpu(messages)
+        messages, size, connections = rate("messages"), rate("bytes") or 0.0, rate("connections")
         return Load(
             nodes=nodes,
             messages=messages,
-            bytes=rate("bytes") or 0.0,
+            bytes=size,
             added_bytes=rate("added_bytes") or 0.0,
-            connections=rate("connections"),
+            connections=connections,
             cross_zone_bytes=rate("cross_zone_bytes"),
-            cpu=cpu,
+            cpu=self._cpu(messages, size, connections or 0.0) if messages else None,
         )
+
+    def _cpu(self, messages: float, size: float, connections: float) -> float | None:
+        """Return the estimate for these rates; None where it has not matched a real program."""
+        cluster, is_simulated = self._cluster, capabilities(self._backend.name).is_simulated
+        if not (is_simulated and cluster.definition.has_cpu_estimate):
+            return None
+        from swimnomad.sim.cpu_limit import estimated_cpu, is_mostly_udp
+
+        swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
+        return estimated_cpu(messages, swim) if is_mostly_udp(messages, size, connections) else None

@@ -117,7 +117,8 @@ def measure(experiment: Experiment, on: str, seed: int = 1) -> Figures:
     if on == "hosts":
         cluster["program"] = _real_program(experiment)
     else:
-        cluster["overrides"] = dict(experiment.settings)
+        # Simulated nodes that start together would all send their heartbeats at the same time.
+        cluster |= {"overrides": dict(experiment.settings), "start": "converged"}
     document = {"expect": ["agree"], **yaml.safe_load(experiment.scenario), "cluster": cluster}
     scenario = load_text(yaml.safe_dump(document), on)
     lines: list[tuple[str, str]] = []

@@ -34,6 +34,7 @@ PROGRAMS = {
     "serf": "serf",
     "alertmanager": "prometheus-alertmanager",
     "dskit": "dskit-node",
+    "memberlist": "memberlist-node",
 }
 _START_TIME = 180.0
 _TABLE = "ip testbed"
@@ -66,7 +67,8 @@ class Testbed:
     def __init__(self, product: str, hosts: int, key: str = "", label: str = "") -> None:
         self.product, self.key, self.label = product, key, label
         self.port = product_named(product).joining.port
-        self.hosts = HostNetwork(hosts).hosts
+        self.network = HostNetwork(hosts)
+        self.hosts = self.network.hosts
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         self.drop()
 
@@ -117,6 +119,8 @@ class Testbed:
             flags = [f"--config.file={config}", f"--storage.path={data}", f"--cluster.peer={peer}"]
             flags.append(f"--cluster.listen-address={address}:{self.port}")
             return flags, {"route": {"receiver": "none"}, "receivers": [{"name": "none"}]}
+        if self.product == "memberlist":
+            return [f"-name={name}", f"-bind={address}", f"-join={peer}"], {}
         flags = [f"-addr={address}", f"-memberlist.nodename={name}", f"-memberlist.join={peer}"]
         flags += [f"-ingester.lifecycler.ID={name}", f"-memberlist.cluster-label={self.label}"]
         return flags, {}
@@ -125,6 +129,10 @@ class Testbed:
         """Start nodes on the first hosts, and wait until all list each other."""
         for host in range(size):
             self.start(host)
+        self.wait_for_members(size)
+
+    def wait_for_members(self, size: int) -> None:
+        """Wait until the nodes on the first hosts all list each other."""
         self.wait(lambda: all(len(live_members(self.view(one))) == size for one in range(size)))
 
     def view(self, host: int) -> View:

@@ -30,8 +30,8 @@ from swimnomad.scenario.files.masking import without_keys
 from swimnomad.scenario.files.network_file import read_network
 from swimnomad.scenario.files.programs import for_simulator
 from swimnomad.scenario.files.reading import Reader
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec
-from swimnomad.scenario.spec.quantities import LARGE, Share
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec, size_of
+from swimnomad.scenario.spec.quantities import LARGE, Nodes, Share
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration
 from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -163,8 +163,21 @@ class Targets(Value, frozen=True):
         cluster = ScenarioCluster(nodes=members, product=self.product, start="converged")
         if self.scenario is not None and members == self.members:
             cluster = self.scenario.cluster
+        elif self.scenario is not None and (zones := self.scenario.cluster.zones):
+            # The links of the network may name the zones.
+            cluster = msgspec.structs.replace(cluster, zones=_resized(zones, members))
         overrides = {**self.settings, **timings.changes_from(self.timings_of(timings.profile))}
         return msgspec.structs.replace(cluster, profile=timings.profile, overrides=overrides)
+
+
+def _resized(zones: Mapping[str, Nodes], members: int) -> dict[str, Nodes]:
+    """Divide `members` among the zones in proportion to their sizes, with at least one in each."""
+    sizes = {zone: size_of(nodes) for zone, nodes in zones.items()}
+    spare, total = max(members - len(sizes), 0), sum(sizes.values())
+    counts = {zone: 1 + spare * size // total for zone, size in sizes.items()}
+    largest = max(sizes, key=sizes.__getitem__)
+    counts[largest] += max(members - sum(counts.values()), 0)
+    return dict(counts)
 
 
 def parse_rate(text: str) -> float:

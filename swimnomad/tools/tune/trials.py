@@ -71,10 +71,11 @@ def choose_simulator(targets: Targets, on: str) -> str:
         raise UsageError(f"--on sim: expected at most {LARGE} members, got {targets.members}")
     if on != "model" and targets.members <= LARGE:
         return "sim"
+    if targets.scenario is not None:  # This covers its network, whose links may name its zones.
+        check_scenario(targets.scenario, "model")
+        return "model"
     for problem in model_network_problems(_for_model(targets.network), ("global",)):
         raise UsageError(f"{problem.key}: {problem.text}; sim supports up to {LARGE} members")
-    if targets.scenario is not None:
-        check_scenario(targets.scenario, "model")
     return "model"
 
 

@@ -218,3 +218,19 @@ def test_search_that_is_stopped_before_the_scenario_has_run_proves_nothing(targe
     assert (advice.state, advice.outcome) == ("time is over", "unknown")
     assert advice.recommended.unknown == ("flaps",)
     assert "Whether the targets are met is unknown, because runs are missing." in advice.conclusion
+
+
+def test_large_scenario_may_have_links_between_its_zones(tmp_path):
+    path = tmp_path / "zones.yaml"
+    path.write_text(
+        "cluster: {product: consul, zones: {az-a: 4000, az-b: 3999, az-c: 1}, start: converged}\n"
+        "network: {links: [{between: [az-a, az-b], latency: 1ms}]}\n"
+        "steps: [{replace: {target: random 100, how: leave}}]\n"
+    )
+    targets = read_targets(None, {}, scenario=path)
+    trials = Trials(targets, targets.current)
+    assert trials.scenario(1).on == "model"
+    # A trial that needs `sim` has fewer members, but the links still need their zones.
+    smaller = trials.quiet(1, is_for_bursts=True).scenario
+    assert list(smaller.cluster.zones) == ["az-a", "az-b", "az-c"]
+    assert sum(smaller.cluster.sizes.values()) == trials.storm_members

@@ -42,6 +42,7 @@ nav:
       - how-to/replace-nodes.md
       - how-to/load.md
       - how-to/sweeps.md
+      - how-to/limits.md
       - how-to/tuning.md
       - how-to/measure.md
       - how-to/explore.md

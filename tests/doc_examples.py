@@ -25,6 +25,7 @@ PAGES = (
     "docs/how-to/first-scenario.md",
     "docs/how-to/rolling-restart.md",
     "docs/how-to/ci.md",
+    "docs/how-to/limits.md",
     "docs/reference/results.md",
     "docs/explanation/swim.md",
 )

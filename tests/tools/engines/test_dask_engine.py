@@ -61,6 +61,7 @@ def test_cluster_results_match_local_results_despite_a_worker_crash(
         errors_and_interrupts_reach_the_caller(cluster, tmp_path)
         results_survive_a_worker_crash(cluster, tmp_path)
         journals_and_records_are_returned(cluster, tmp_path, CommandLine(capsys, monkeypatch))
+        limit_matches_the_local_one(cluster, tmp_path, CommandLine(capsys, monkeypatch))
 
 
 def errors_and_interrupts_reach_the_caller(cluster: DaskCluster, tmp_path: Path) -> None:
@@ -106,6 +107,21 @@ def journals_and_records_are_returned(
         assert (there / name).read_bytes() == (here / name).read_bytes()
     pages = {str(path.relative_to(here)) for path in here.rglob("*")}
     assert {str(path.relative_to(there)) for path in there.rglob("*")} == pages
+
+
+def limit_matches_the_local_one(
+    cluster: DaskCluster, tmp_path: Path, swimnomad: CommandLine
+) -> None:
+    path = tmp_path / "pause.yaml"
+    path.write_text(
+        "cluster: {nodes: 3, start: converged}\n"
+        "steps: [pause: {target: node-2, for: 2s}]\nexpect: [flaps: 0]\n"
+    )
+    words = ("sweep", str(path), "--limit", "steps[0].pause.for=1s..30s", "--json", "-")
+    there = swimnomad(*words, "--cluster", cluster.address, "--cache-dir", str(tmp_path / "dask"))
+    here = swimnomad(*words, "--jobs", "1", "--cache-dir", str(tmp_path / "local"))
+    assert there.status == here.status == 0
+    assert there.out == here.out
 
 
 @pytest.mark.live

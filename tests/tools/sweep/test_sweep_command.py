@@ -125,6 +125,23 @@ def test_one_table_has_the_columns_that_differ_and_fit(
     assert "Too wide for the terminal: messages, convergence" in narrow
 
 
+def test_narrow_terminal_keeps_the_columns_of_the_checks(
+    swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Path("burst.yaml").write_text(
+        "cluster: {nodes: 3, product: serf, start: converged}\n"
+        "steps: [broadcast: {count: 4, target: node-1}]\n"
+        "expect: [queues: {events: 30}]\n"
+    )
+    monkeypatch.setattr(output, "TEXT_WIDTH", 50)
+    words = ("--set", "steps[0].broadcast.count=20,40", "--seeds", "1..1", "--jobs", "1")
+    text = swimnomad("sweep", "burst.yaml", *words).out
+    heading = next(line for line in text.splitlines() if line.startswith("count "))
+    assert "passed" in heading
+    assert "deepest queue" in heading
+    assert "Too wide for the terminal" in text
+
+
 def test_sweep_metrics_match_the_run_command(swimnomad: CommandLine) -> None:
     """Compare with `run` on a file with the swept value hard-coded."""
     Path("slow.yaml").write_text(TEXT.replace("3,", "3, overrides: {probe_interval: 2s},"))

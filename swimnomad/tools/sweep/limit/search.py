@@ -82,11 +82,11 @@ class Search:
     def steps(self) -> Steps[Finding]:
         """Request runs until there is a finding. The same run may be requested again."""
         ascending = range(self._count)
-        for order in (ascending, ascending[::-1]):
-            if (yield from self._clearly_passes(order[0])):
-                return (yield from self._search_from(order))
-        if (yield from self._majority(0)):  # Only the first seed failed there.
+        # One unlucky run at the low end must not lead to a storm at the high end.
+        if (yield from self._majority(ascending[0])):
             return (yield from self._search_from(ascending))
+        if (yield from self._clearly_passes(ascending[-1])):
+            return (yield from self._search_from(ascending[::-1]))
         inner = {self._count * part // SCAN_PARTS for part in range(1, SCAN_PARTS)}
         for position in sorted(inner):
             if (yield from self._clearly_passes(position)):

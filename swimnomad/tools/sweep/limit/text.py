@@ -9,7 +9,7 @@ from swimnomad.base.prose import listed, plural
 from swimnomad.scenario.results.result import Quantity
 from swimnomad.tools.batch.measures import show_number
 from swimnomad.tools.batch.statistics import CONFIDENCE
-from swimnomad.tools.sweep.limit.results import Limit, LimitTable, Tally, limit_of
+from swimnomad.tools.sweep.limit.results import DecidingCheck, Limit, LimitTable, Tally, limit_of
 from swimnomad.tools.sweep.limit.runs import LimitSweep
 
 LEGEND = (
@@ -54,6 +54,7 @@ def limit_table(sweep: LimitSweep) -> LimitTable:
 def _sentences(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
     whole = f"the whole range of {name}, from {ends[0]} to {ends[1]}"
     runs = plural(sum(tally.runs for tally in limit.tried), "run")
+    passed = sum(tally.passed for tally in limit.tried)
     tried = f"{runs} at {plural(len(limit.tried), 'value')}"
     if limit.passing is not None and limit.failing is not None:
         yield from _bounded(limit, name, ends)
@@ -66,22 +67,29 @@ def _sentences(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
                 " ends. To find a limit, widen the range."
             )
         case "fails":
-            yield f"The checks fail over {whole}, judging by {tried}."
+            yield f"The checks fail over {whole}: {passed or 'none'} of {tried} passed."
         case "unknown":
-            yield f"The checks are unknown over {whole}, judging by {tried}."
+            yield f"The checks are unknown over {whole}: {passed or 'none'} of {tried} passed."
         case "not-monotonic":
             yield f"The checks are not monotonic in {name}, so there is no single limit."
             yield f"{_stretches(limit.tried)} Search a range that passes at one end only."
         case "unconfirmed":
-            yield f"No limit of {name} is confirmed, because the runs are too few or disagree."
+            yield f"No limit is confirmed for {name}, because the runs are too few or disagree."
+            if limit.passing is not None:
+                yield f"With {CONFIDENCE:.0%} confidence, most runs pass at {limit.passing}."
             yield f"{_stretches(limit.tried)} Add seeds with --seeds, or widen the range."
         case _:
             yield f"The search for the limit of {name} has not finished, after {tried}."
             yield f"{_stretches(limit.tried)} Repeat the command to continue.".lstrip()
-    if check := limit.check:
-        verb = "is unknown" if check.unknown else "failed"
-        run = f"At {check.value} with seed {check.seed}"
-        yield f"{run}, `{check.name}` {verb}: {check.measured.rstrip('.')}."
+    if limit.check is not None:
+        yield _quoted(limit.check)
+
+
+def _quoted(check: DecidingCheck, subject: str = "") -> str:
+    subject = subject or f"`{check.name}`"
+    verb = "is unknown" if check.unknown else "failed"
+    run = f"At {check.value} with seed {check.seed}"
+    return f"{run}, {subject} {verb}: {check.measured.rstrip('.')}."
 
 
 def _bounded(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
@@ -93,14 +101,11 @@ def _bounded(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
     subject = _subject(outwards[: outwards.index(passing) + 1])
     reach = "up to" if is_upper else "down to"
     yield f"{subject} pass {reach} {name}={passing.value}{_margin(limit)}."
-    verb = "is unknown" if check.unknown else "fails first"
-    yield (
-        f"At {check.value}, `{check.name}` {verb}:"
-        f" {check.measured.rstrip('.')} (seed {check.seed})."
-    )
     if check.unknown:
-        yield "The limit is therefore unknown, and may be further out."
+        yield "The limit itself is unknown, because a check is undecided beyond that value."
+        yield _quoted(check)
     else:
+        yield f"The first check to fail is `{check.name}`. {_quoted(check, 'it')}"
         low, high = _interval(limit)
         yield (
             f"With {CONFIDENCE:.0%} confidence, the value at which half of the runs pass is between"

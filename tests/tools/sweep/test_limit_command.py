@@ -56,7 +56,7 @@ def test_limit_is_given_with_its_margin_check_and_interval(limit):
     done = limit(f"{COUNT}=1..40")
     assert done.status == 0
     text = sentences(done)
-    assert text.startswith("The checks pass up to count=20, 5 times the file's 4.")
+    assert text.startswith("The checks pass up to count=20, which is 5 times the file's 4.")
     assert "The first check to fail is `queues`. At 22 with seed" in text
     assert "95% confidence, the value at which half of the runs pass is between 20 and 22" in text
 
@@ -64,8 +64,9 @@ def test_limit_is_given_with_its_margin_check_and_interval(limit):
 def test_lower_limit_that_the_file_violates(limit):
     done = limit("expect[0].queues.events=1..40", text=BURST.replace("20", "2"))
     assert done.status == 0
-    assert "pass down to events=4, 2 times the file's 2, so the file has no margin" in sentences(
-        done
+    assert (
+        "pass down to events=4, which is 2 times the file's 2, so the file has no margin"
+        in sentences(done)
     )
 
 

@@ -33,6 +33,9 @@ def limit_page(
         description: The scenario's description.
     """
     answer, *details = limits.conclusion
+    if len(limits.limits) > 1:  # No combination's answer is more important than another's.
+        answer = f"The limit of `{limits.key}` for {len(limits.limits)} combinations of settings."
+        details = list(limits.conclusion)
     rows = limit_rows(limits, headings)
     runs = sum(combination.runs for combination in combinations)
     sections = (

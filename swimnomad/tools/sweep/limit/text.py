@@ -126,7 +126,7 @@ def _margin(limit: Limit) -> str:
         return ""
     if limit.margin == 1:
         return ", which is the file's value, so there is no margin"
-    text = f", {_factor(limit.margin)} times the file's {limit.own}"
+    text = f", which is {_factor(limit.margin)} times the file's {limit.own}"
     has_margin = limit.margin > 1 if limit.passes_at == "low" else limit.margin < 1
     return text if has_margin else f"{text}, so the file has no margin"
 

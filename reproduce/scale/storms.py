@@ -85,6 +85,8 @@ def figures_of(case: Case, on: str, seed: int) -> Figures:
     }
     for name in QUEUE_NAMES:
         queue = getattr(result.queues, name)
+        if queue.peak is None:  # The product has no such queue.
+            continue
         figures[f"{name}: peak"] = queue.peak
         figures[f"{name}: drained (s)"] = seconds if queue.drained_s is None else queue.drained_s
     return {name: round(value, 3) for name, value in figures.items()}

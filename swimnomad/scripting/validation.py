@@ -10,7 +10,6 @@ from typing import Self
 from msgspec.structs import replace
 
 from swimnomad.scenario.files.validate import Validator
-from swimnomad.scenario.spec.targets import NodePlaces
 from swimnomad.scenario.steps.base.check import Expectation
 from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting.arguments import raise_first
@@ -52,7 +51,7 @@ class ScriptValidator(Validator):
         """Yield a copy for a step that may never run, such as one that the cluster rejects."""
         trial = copy(self)
         trial.names, trial.stopped = dict(self.names), set(self.stopped)
-        trial.places = NodePlaces(self.places, self.places.servers)
+        trial.places = self.places.copy()
         # These tables grow with the script, so the copy shares them. Entries are only appended.
         sizes = [(table, len(table)) for table in (self.steps, self.ids, self._begins)]
         try:

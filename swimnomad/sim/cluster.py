@@ -87,15 +87,18 @@ class NodeSpec(Value, frozen=True):
 
 
 def node_names(sizes: Mapping[str, int]) -> dict[str, str]:
-    """Map the short name of each node to its region, in boot order.
-
-    Nodes are named `node-1` and so on, or `<region>-1` if there are several regions.
-    """
+    """Map the short name of each node to its region, in boot order."""
+    prefixes = {region: name_prefix(region, len(sizes)) for region in sizes}
     return {
-        f"{region if len(sizes) > 1 else 'node'}-{number}": region
+        f"{prefixes[region]}-{number}": region
         for region, size in sizes.items()
         for number in range(1, size + 1)
     }
+
+
+def name_prefix(region: str, region_count: int) -> str:
+    """Return the start of a region's node names: its own name, or `node` if there is no region."""
+    return "node" if (region, region_count) == ("global", 1) else region
 
 
 class GossipCore(Core, Protocol):
@@ -162,6 +165,8 @@ class SimCluster:
 
             self.servers = region.Servers(world, raft, self._force_leave, self.stop)
         self.specs: dict[str, NodeSpec] = {}
+        self.inherited_addresses: dict[str, Address] = {}
+        """The freed address of each node that is about to start with one."""
         self.app_lists: Mapping[str, Mapping[str, str]] = {}
         """The status of each peer, for the running nodes that have their own protocol."""
         self.join_retry = JOIN_RETRY_INTERVAL
@@ -228,7 +233,9 @@ class SimCluster:
 
         With `copy_of`, it starts with a copy of that server's disk, including the node ID.
         """
-        self.world.add_host(spec.name, spec.region)
+        host = self.world.add_host(spec.name, spec.region)
+        if spec.name in self.inherited_addresses:
+            host.move(self.inherited_addresses.pop(spec.name))
         self.specs[spec.name] = spec
         if copy_of and self.servers is not None:
             self.servers.copy_disk(self.servers.disk(copy_of), spec.name)

@@ -20,6 +20,10 @@ MEMBER_BYTES = 900
 """The other memory for one member, including its name."""
 CONFIRMATIONS_MAX = 40
 """Maximum number of suspicion confirmations, well below the number of distinguishable accusers."""
+FEW_CONFIRMATIONS = 10
+"""The confirmations up to which one word has enough bits for the accusers of a suspicion."""
+TUNINGS_MAX = 128
+"""Maximum number of distinct combinations of settings in one run."""
 PEERS_MAX = 100
 MULTIPLIER_MAX = 1000
 
@@ -38,16 +42,18 @@ def is_compiled() -> bool:
     return not is_compiler_disabled() and find_spec("numba") is not None
 
 
-def check_settings(config: SwimConfig, members: int) -> None:
-    """Check that the model can run with these settings.
+def check_settings(config: SwimConfig, members: int, usual: SwimConfig | None = None) -> None:
+    """Check that the model can run with these settings, in a pool that has the `usual` ones.
 
     Raises:
         UsageError: If a setting is out of range.
     """
     config.validate()
     confirmations = "suspicion_confirmations (by default suspicion_mult - 2)"
+    has_few = confirmations_needed(usual or config, members) <= FEW_CONFIRMATIONS
+    confirmations_max = FEW_CONFIRMATIONS if has_few else CONFIRMATIONS_MAX
     for name, found, most in (
-        (confirmations, confirmations_needed(config, members), CONFIRMATIONS_MAX),
+        (confirmations, confirmations_needed(config, members), confirmations_max),
         ("gossip_nodes", config.gossip_nodes, PEERS_MAX),
         ("indirect_checks", config.indirect_checks, PEERS_MAX),
         ("retransmit_mult", config.retransmit_mult, MULTIPLIER_MAX),

@@ -118,7 +118,8 @@ def test_loki_helm_chart_pool_rejoins():
         (
             "mimir: {structuredConfig: {limits: {ingestion_rate: 1}}}",
             "mimir",
-            {"reconnect_interval": 60, "compression": False},
+            {"reconnect_interval": 60, "compression": False, "num_tokens": 512}
+            | {"unregister_on_shutdown": False, "zone_awareness_enabled": True},
         ),
         ("mimir:\n  config: |\n    memberlist: {join_members: [a]}\n", "mimir", {}),
         ("blocks_storage: {backend: s3}", "mimir", {}),

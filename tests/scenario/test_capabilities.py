@@ -7,7 +7,10 @@ from swimnomad.scenario.files.loader import ALL_BACKENDS, load_text
 
 CLUSTER = "duration: 10s\ncluster: {nodes: 3}\n"
 FEATURES = {
-    "cpu": (CLUSTER + "steps: [{at: 1s, starve: {target: node-1, cpu: 0.5}}]", {"sim", "hosts"}),
+    "cpu": (
+        CLUSTER + "steps: [{at: 1s, starve: {target: node-1, cpu: 0.5}}]",
+        {"sim", "model", "hosts"},
+    ),
     "bandwidth": (CLUSTER + "network: {bandwidth: 1MB}", {"sim"}),
     "serf": ("duration: 10s\ncluster: {nodes: 3, kind: {serf: node-1}}", {"hosts"}),
     "251 nodes": (

@@ -64,7 +64,7 @@ def only_check(text: str) -> CheckResult:
         ),
         (
             FIVE + "steps: [{kill: leader, id: x}]\nexpect: [status: {of: leader, as: failed}]\n",
-            "cannot use 'leader' here; a check takes node names, globs, zones, regions and `of",
+            "cannot use 'leader' here; a check takes node names, globs, zones, regions, groups and",
         ),
         (
             FIVE + "steps: [disk: leader]\nexpect: [agree: ]\n",

@@ -25,6 +25,7 @@ from swimnomad.scenario.backends.shared.message_texts import label_of
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.boots import RestartStep, StartStep
+from swimnomad.scenario.steps.broadcast import BroadcastStep
 from swimnomad.scenario.steps.links import (
     BlockStep,
     CorruptStep,
@@ -98,6 +99,7 @@ STEP_TEXTS = {
     "stall": (StallStep(5.0), "drop all packets to and from a for 5 s"),
     "skew": (SkewStep(A, jump=-3.0), "stop the clock of a for 3 s"),
     "churn": (ChurnStep(A, lasting=60.0), "kill one of a every 10 s for 60 s"),
+    "broadcast": (BroadcastStep(count=2), "send 2 updates of 100 bytes"),
     "disk": (DiskStep(A, full=True), "fill the disk of a"),
     "write": (WriteStep(20), "send 20 client requests per second for 30 s"),
     "tags": (TagsStep(A), "change the tags of a"),

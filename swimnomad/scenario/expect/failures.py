@@ -18,10 +18,10 @@ from swimnomad.scenario.facts.tables import Reports, Span
 from swimnomad.scenario.facts.topic import Change
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.quantities import Duration, Target
+from swimnomad.scenario.spec.quantities import Duration, Share, Target
 from swimnomad.scenario.spec.target_fields import targets_in
 from swimnomad.scenario.spec.targets import is_late
-from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.scenario.spec.units import show_seconds, write_share
 from swimnomad.scenario.steps.base.check import CheckKind, Expectation
 from swimnomad.scenario.steps.base.check_context import (
     Judgement,
@@ -174,6 +174,47 @@ class FlapsCheck(CheckKind, tag="flaps"):
         if len(flaps) > self.max:
             return describe_flaps(flaps)
         return f"{plural(len(flaps), 'flap')} (limit {self.max})" if self.max else "no flaps"
+
+
+class MistakenLeavesCheck(CheckKind, tag="leaves-taken-for-crashes"):
+    """At most the fraction `max` of the peers that notice a graceful leave mark the node failed.
+
+    The fraction is of all leaves together. Gossip misses a few peers, so a large pool never has 0%.
+    """
+
+    IS_UNIVERSAL: ClassVar[bool] = True
+    SHORT: ClassVar[str] = "max"
+    NEEDS_TWO: ClassVar[bool] = True
+    max: Share = 0.0
+
+    def problems_expected(
+        self, expectation: Expectation, step: StepTraits | None, survey: Survey, key: str
+    ) -> Problems:
+        is_timed = expectation.at is not None or expectation.within is not None
+        if is_timed or expectation.always or expectation.of:
+            yield Problem(
+                key, "covers the whole run, so it takes no `at`, `within`, `always` or `of`"
+            )
+        if not any(one.leaves for one in survey.steps.values()):
+            yield Problem(key, "needs a step that makes nodes leave gracefully")
+
+    def expected(self) -> str:
+        peers = (
+            f"at most {write_share(self.max)} of the peers take" if self.max else "no peer takes"
+        )
+        return f"{peers} a leave for a crash"
+
+    def judge(self) -> Judgement:
+        fraction = self.scene.facts.leaves.fraction_mistaken
+        return Judgement((fraction or 0.0) <= self.max, looked=fraction is not None)
+
+    def without_data(self) -> str:
+        return "no peer noticed a graceful leave"
+
+    def measured(self) -> str:
+        fraction = self.scene.facts.leaves.fraction_mistaken
+        peers = f"{100 * fraction:.3g}% of the peers" if fraction else "no peer"
+        return f"{peers} took a leave for a crash (limit {write_share(self.max)})"
 
 
 class FalsePositivesCheck(CheckKind, tag="false-positives"):

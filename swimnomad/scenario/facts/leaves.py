@@ -32,6 +32,11 @@ class Leaves:
         self.mistaken: dict[str, int] = {}
         """How many of those times the peer marked the node failed, for each node with any."""
 
+    @property
+    def fraction_mistaken(self) -> float | None:
+        """The fraction of the noticed leaves that were taken for crashes; None without any."""
+        return sum(self.mistaken.values()) / self.noticed if self.noticed else None
+
     @on(Report)
     def _on_report(self, report: Report) -> None:
         nodes, observer, node = self._nodes, report.observer, report.subject

@@ -44,6 +44,7 @@ class NodeAdded(RunEvent, frozen=True):
     is_server: bool
     replaces: str = ""
     is_up: bool = False
+    group: str = ""
 
 
 class LabelChanged(RunEvent, frozen=True):
@@ -315,7 +316,7 @@ class NodeTable:
     def _on_declared(self, event: ClusterDeclared) -> None:
         self.regions.update(event.regions)
         self.numbering.extend(event.regions)
-        self.places = NodePlaces(event.places, event.places.servers)
+        self.places = event.places.copy()
         self.labels.update(event.labels)
         self._was_one_pool = self.count_labels(event.regions) == 1
         self.tests, self.has_outside = event.tests, event.has_outside
@@ -333,6 +334,8 @@ class NodeTable:
         self.places[name] = self.places.get(old, event.region)
         if event.is_server:
             self.places.servers.add(name)
+        if event.group:
+            self.places.groups[name] = event.group
 
     @on(LifeChanged, "nodes")
     def _announce_life(self, event: LifeChanged) -> Change:

@@ -26,10 +26,8 @@ from swimnomad.base.yaml_nodes import TEXT_BYTES_MAX, compose, is_empty, plain_b
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files import validate_form
-from swimnomad.scenario.files.assumed_servers import with_assumed_servers
 from swimnomad.scenario.files.attaching import fitted, with_fault_targets
 from swimnomad.scenario.files.cluster_section import read_cluster
-from swimnomad.scenario.files.datacenters import with_tested_pool
 from swimnomad.scenario.files.errors import Errors, read_each
 from swimnomad.scenario.files.outside import outside
 from swimnomad.scenario.files.programs import with_default_timings
@@ -249,7 +247,10 @@ def load_nodes(
             reader.report(iter(missing))
         if on:
             scenario = with_fault_targets(with_role_names(scenario))
-            if found is None and like is None and "cluster.raft" not in reader.lines:
+            is_open = found is None and like is None and "cluster.raft" not in reader.lines
+            if is_open and scenario.cluster.product:
+                from swimnomad.scenario.files.assumed_servers import with_assumed_servers
+
                 scenario = with_assumed_servers(scenario, on)
             reader.report(parser.certain(problems(scenario, on)))
     parser.errors.raise_any()
@@ -302,6 +303,8 @@ class _Parser:
         cluster = scenario.cluster
         if not (cluster.has_wan_pool and cluster.can_be_listed):
             return scenario
+        from swimnomad.scenario.files.datacenters import with_tested_pool
+
         has_profile = "profile" in self._reader.pairs(found["cluster"], "cluster")
         return scenario if has_profile else with_tested_pool(scenario)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping, Sequence
 
 import msgspec
 
@@ -17,36 +17,42 @@ from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scenario.steps.boots import BootStep
 from swimnomad.scenario.steps.links import LatencyStep, LossStep
+from swimnomad.scenario.steps.machines import StarveStep
 from swimnomad.sim.model_limits import check_settings
 from swimnomad.sim.tcp_packets import TCP_TYPES
 
 STEP_WORDS = (
     *("start", "kill", "leave", "restart", "replace", "churn", "pause", "resume", "event"),
     *("partition", "block", "stall", "loss", "latency", "heal", "repeat", "rolling", "broadcast"),
+    *("starve", "join", "tags", "force-leave", "prune"),
 )
 CHECK_WORDS = (
     *("converged", "agree", "status", "detected", "dissemination", "false-positives"),
     *("flaps", "health-score", "queues", "event-delivered", "delivered", "stable-queues", "load"),
-    *("unhealthy-entries", "ring-quorum"),
+    *("unhealthy-entries", "ring-quorum", "leaves-taken-for-crashes"),
 )
-BOOT_KEYS = ("target", "region", "data", "how", "overlap")
-"""The arguments of `start`, `restart` and `replace`. Nodes keep their addresses and settings."""
-SETTINGS = (
+BOOT_KEYS = ("target", "region", "group", "data", "how", "overlap", "rate", "for", "overrides")
+"""The arguments of `start`, `restart` and `replace`. Only `replace` also has `address`."""
+NODE_SETTINGS = (
     *("probe_interval", "probe_timeout", "indirect_checks", "stream_pings", "round_robin"),
     *("suspicion_mult", "suspicion_max_timeout_mult", "suspicion_confirmations"),
     *("suspicion_min_fixed", "awareness_max_multiplier", "nack_fraction"),
     *("lifeguard", "lha_probe", "lha_probe_timeout", "lha_suspicion", "buddy"),
-    *("gossip_interval", "gossip_nodes", "gossip_to_the_dead_time", "retransmit_mult"),
-    *("packet_bytes_max", "compression", "push_pull_interval", "tcp_timeout", "reconnect_interval"),
-    *("broadcast_timeout", "leave_propagate_delay", "rejoin_after_leave", "event_buffer"),
-    *("reap_interval", "reconnect_timeout", "tombstone_timeout", "broadcasts_max"),
+    *("gossip_interval", "gossip_nodes", "retransmit_mult", "push_pull_interval", "tcp_timeout"),
+    *("broadcast_timeout", "leave_propagate_delay", "rejoin_after_leave"),
+)
+"""The settings in which nodes may differ."""
+SETTINGS = (
+    *NODE_SETTINGS,
+    *("gossip_to_the_dead_time", "packet_bytes_max", "compression", "reconnect_interval"),
+    *("event_buffer", "reap_interval", "reconnect_timeout", "tombstone_timeout", "broadcasts_max"),
     *("queue_check_interval", "queue_depth_max", "queue_depth_min"),
 )
 WITHOUT_EFFECT = ("dead_node_reclaim_time", "encrypt", "verify_incoming", "verify_outgoing")
 """Settings of products that the model ignores: no member changes its address or its key."""
 CLUSTER_KEYS = (
     *("nodes", "regions", "zones", "product", "profile", "scale", "overrides", "start", "compat"),
-    *("tags", "metadata", "name-length", "state", "ring", "rejoin", "seeds"),
+    *("tags", "metadata", "name-length", "state", "ring", "rejoin", "seeds", "groups", "servers"),
 )
 NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls", "observed")
 LINK_KEYS = ("between", "from", "to", "transport", "latency", "loss")
@@ -56,21 +62,19 @@ NOT_POSSIBLE = "not supported on model"
 def model_problems(scenario: Scenario) -> Problems:
     """Yield an error for everything in a scenario that the model does not support."""
     cluster = scenario.cluster
-    plain = ScenarioCluster(product=cluster.product, encrypt=bool(cluster.overrides.get("encrypt")))
+    is_encrypted = bool(cluster.overrides.get("encrypt"))
+    plain = ScenarioCluster(product=cluster.product, encrypt=is_encrypted, servers=cluster.servers)
     yield from _other_keys(cluster, plain, "cluster", CLUSTER_KEYS)
     for name in cluster.overrides:
         if not (
             cluster.product and name in (*WITHOUT_EFFECT, *RAFT_TYPES, *TCP_TYPES, *RING_TYPES)
         ):
             yield from _word(name, "cluster.overrides", SETTINGS)
-    try:
-        if cluster.scale > 0:  # Other values are rejected for every backend.
-            config = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
-            check_settings(config, sum(cluster.sizes.values()))
-    except UsageError as error:
-        yield Problem("cluster.overrides", str(error))
-    yield from model_network_problems(scenario.network, cluster.zones or cluster.groups)
-    yield from _steps(scenario.steps, "steps")
+    yield from _ranges(cluster, {}, "cluster.overrides")
+    for name, group in cluster.groups.items():
+        yield from _node_settings(cluster, group.overrides, f"cluster.groups.{name}.overrides")
+    yield from model_network_problems(scenario.network, cluster.zones or cluster.by_region)
+    yield from _steps(cluster, scenario.steps, "steps")
     for place, expectation in enumerate(scenario.expect):
         yield from _word(expectation.word, f"expect[{place}]", CHECK_WORDS)
 
@@ -90,7 +94,7 @@ def model_network_problems(network: NetworkSpec, regions: Container[str]) -> Pro
                 )
 
 
-def _steps(steps: Sequence[TimedStep], above: str) -> Problems:
+def _steps(cluster: ScenarioCluster, steps: Sequence[TimedStep], above: str) -> Problems:
     for place, step in enumerate(steps):
         key = f"{above}[{place}]"
         if isinstance(step.after, Condition):
@@ -98,17 +102,42 @@ def _steps(steps: Sequence[TimedStep], above: str) -> Problems:
         yield from _word(step.word, key, STEP_WORDS)
         if isinstance(wait := step.args.inner_wait, Condition):
             yield from _word(wait.word, f"{key}.{step.word}.wait", CHECK_WORDS)
-        yield from _steps(step.args.inner_steps, f"{key}.{step.word}.steps")
+        yield from _steps(cluster, step.args.inner_steps, f"{key}.{step.word}.steps")
         if isinstance(step.args, BootStep):
-            yield from _boot(step.args, f"{key}.{step.word}")
+            yield from _boot(cluster, step.args, f"{key}.{step.word}")
         elif isinstance(step.args, LatencyStep):
             yield from _latency(step.args.latency, f"{key}.latency.delay")
+        elif isinstance(step.args, StarveStep):
+            yield from _latency(step.args.delay, f"{key}.starve.delay")
         elif isinstance(step.args, LossStep) and step.args.burst:
             yield Problem(f"{key}.loss.burst", f"{NOT_POSSIBLE}, where losses are independent")
 
 
-def _boot(args: BootStep, key: str) -> Problems:
-    yield from _other_keys(args, type(args)(args.target), key, BOOT_KEYS)
+def _boot(cluster: ScenarioCluster, args: BootStep, key: str) -> Problems:
+    known = (*BOOT_KEYS, "address") if args.replaces_nodes else BOOT_KEYS
+    yield from _other_keys(args, type(args)(args.target), key, known)
+    yield from _node_settings(cluster, args.overrides, f"{key}.overrides")
+
+
+def _node_settings(cluster: ScenarioCluster, overrides: Mapping[str, object], key: str) -> Problems:
+    for name in overrides:
+        if name not in NODE_SETTINGS:
+            known = ", ".join(NODE_SETTINGS)
+            yield Problem(f"{key}.{name}", f"{NOT_POSSIBLE}, where nodes can differ in {known}")
+    if overrides:
+        yield from _ranges(cluster, overrides, key)
+
+
+def _ranges(cluster: ScenarioCluster, overrides: Mapping[str, object], key: str) -> Problems:
+    """Yield an error if the cluster's settings, with some changed, exceed the model's limits."""
+    if cluster.scale <= 0:  # That is rejected for every backend.
+        return
+    try:
+        usual = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
+        config = gossip_settings(cluster.profile, cluster.scale, {**cluster.settings, **overrides})
+        check_settings(config, sum(cluster.sizes.values()), usual)
+    except UsageError as error:
+        yield Problem(key, str(error))
 
 
 def _word(word: str, above: str, known: Sequence[str]) -> Problems:

@@ -35,7 +35,13 @@ from swimnomad.scenario.files.validate_programs import (
     setting_name_problems,
     unsupported,
 )
-from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities, refusal, supports
+from swimnomad.scenario.spec.capabilities import (
+    ATTACHED,
+    capabilities,
+    refusal,
+    runs_raft,
+    supports,
+)
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
 from swimnomad.scenario.spec.target_fields import target_lists
 from swimnomad.scenario.spec.targets import (
@@ -75,7 +81,7 @@ _WITHOUT_SERF = {
 ACTED_UPON = ("target", "peers", "side")
 """The step arguments that must select at least one node."""
 _REPLACEMENT = re.compile(r"-r[\d*?]+$")
-IN_A_CHECK = "a check takes node names, globs, zones, regions and `of STEP`"
+IN_A_CHECK = "a check takes node names, globs, zones, regions, groups and `of STEP`"
 
 
 def problems(scenario: Scenario, on: str) -> Problems:
@@ -185,7 +191,7 @@ class Validator(StepSurvey):
         """Yield the errors in a step's arguments."""
         yield from _local(self._arguments(args, word, key))
         yield from args.problems(self, key)
-        if self.cluster.raft:
+        if runs_raft(self.cluster, self.on):
             yield from self._raft_clusters.problems(args, key)
         # A real agent that has stopped still counts towards the limits, since it keeps its address.
         if args.fault_kind.ends_process and not args.length and capabilities(self.on).is_simulated:
@@ -236,7 +242,10 @@ class Validator(StepSurvey):
 
     def _raft(self, word: str, key: str) -> Problems:
         """Yield an error saying that `word` requires Raft, unless Raft is enabled."""
-        if not self.cluster.raft:
+        if not capabilities(self.on).runs_protocol:
+            text = f"{word} requires Raft, which the {self.on} lacks; its servers only gossip"
+            yield Problem(key, f"{text}, so use --on sim")
+        elif not self.cluster.raft:
             found = self.scenario.attached
             why = f", which was not found in {found.title}" if found else "; set cluster.raft: true"
             yield Problem(key, f"{word} requires Raft{why}", needs_raft=True)
@@ -365,8 +374,8 @@ class Validator(StepSurvey):
         if matching(target, self.clients, self.places):
             steps = "only kill, pause, resume, restart and link faults act on them"
             return f"{target!r} selects only Nomad clients, which do not gossip; {steps}"
-        if self.cluster.zones or self.cluster.regions:
-            text += f", {', '.join(self.cluster.zones or self.cluster.regions)}"
+        if parts := [*(self.cluster.zones or self.cluster.regions), *self.cluster.groups]:
+            text += f", {', '.join(parts)}"
         if target in (SERVERS, CLIENTS):
             return f"the cluster has no {target}; use `cluster.servers` to make some nodes servers"
         if target in self.ids:
@@ -377,9 +386,7 @@ class Validator(StepSurvey):
             return f"{text}; write `{form}`"
         if key.startswith("expect") and is_duration(target):
             return f"{text}; for a time limit, add `within: {target}` next to the check"
-        return text + did_you_mean(
-            target, [*names, *self.cluster.zones, "random", "leader", "follower"]
-        )
+        return text + did_you_mean(target, [*names, *parts, "random", "leader", "follower"])
 
     def _role(self, target: str) -> RaftRole | None:
         return None if target in self.names else raft_role(target, self.places)

@@ -14,6 +14,7 @@ from swimnomad.scenario.results.executed import ExecutedStep, ObservedRun
 from swimnomad.scenario.results.outages import NOTABLE_OUTAGE
 from swimnomad.scenario.results.result import MtuTraffic, Result, WriteOutage
 from swimnomad.scenario.results.topics import Clauses, Topic
+from swimnomad.scenario.spec.capabilities import runs_raft
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.keywords import word_of
 from swimnomad.scenario.steps.machines import DiskStep
@@ -31,7 +32,7 @@ def leaders(run: ObservedRun) -> Clauses:
     """Describe the leadership of each region."""
     regions = run.facts.leadership.regions
     because = {name: f", because {cause.text}" for name, cause in run.leaderless_causes.items()}
-    if run.scenario.cluster.raft and not regions:
+    if runs_raft(run.scenario.cluster, run.result.backend) and not regions:
         first_cause = next(iter(because.values()), "")
         yield Topic.NO_LEADER, f"no leader was elected{first_cause}"
     for name, region in list(regions.items())[:ITEMS_MAX]:
@@ -73,6 +74,10 @@ def _servers_without_leader(run: ObservedRun, pool: str) -> str:
 
 def notes(run: ObservedRun) -> Iterator[str]:
     """Yield the warnings on how to read the figures."""
+    cluster = run.scenario.cluster
+    if cluster.raft and not runs_raft(cluster, run.result.backend):
+        yield "The servers took part as members only; the model does not simulate Raft."
+        return
     yield from _bootstrap_notes(run)
     if any(_may_be_partial(run, outage) for outage in run.result.write_outages):
         yield (

@@ -32,7 +32,6 @@ def figures_of(
     )
     events, queues = event_deliveries(facts, scenario.cluster), queue_results(facts)
     replays = [one.replayed for one in events if one.replayed is not None]
-    noticed, mistaken = facts.leaves.noticed, sum(facts.leaves.mistaken.values())
     warnings = facts.messages.warnings.most_common()
     result = Result(
         scenario=scenario.name,
@@ -73,8 +72,8 @@ def figures_of(
         queue_peak=deepest_queue(queues),
         queue_growth=queue_growth(facts),
         dropped_messages=dict(facts.messages.discarded.most_common()) if on == "sim" else None,
-        leave_failure_events=mistaken,
-        leaves_taken_for_crashes=mistaken / noticed if noticed else None,
+        leave_failure_events=sum(facts.leaves.mistaken.values()),
+        leaves_taken_for_crashes=facts.leaves.fraction_mistaken,
     )
     if facts.updates.streams or facts.ring.settings:
         from swimnomad.scenario.results.updates import with_ring, with_updates

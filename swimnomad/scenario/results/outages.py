@@ -13,6 +13,7 @@ from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.history import AccessKind, AccessOutcome, KeyAccess, Workload
 from swimnomad.scenario.facts.nomad_clients import clients_in
 from swimnomad.scenario.results.result import LeaderlessPeriod, MtuTraffic, Result, WriteOutage
+from swimnomad.scenario.spec.capabilities import runs_raft
 from swimnomad.scenario.spec.cluster import NetworkSpec, Setup
 from swimnomad.scenario.spec.settings import changed_settings, profile_of
 
@@ -50,7 +51,7 @@ def with_availability(result: Result, scenario: Setup, facts: Facts, now: float)
             running_clients_down=len(clients_in(facts.clients.running_downs)),
             client_down_periods=tuple(facts.clients.downs),
         )
-    if not scenario.cluster.raft:
+    if not runs_raft(scenario.cluster, result.backend):
         return result
     regions = leadership.regions.values()
     gaps = (region.longest_gap(now) for region in regions)

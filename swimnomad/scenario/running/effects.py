@@ -89,6 +89,7 @@ class Effects:
         unfinished: The steps that are still running in the background.
         calm_since: The time of the most recent step or fault change.
         now: The current time. Advance it only while no step runs and no fault starts or ends.
+        has_raft: Whether the cluster has servers that run Raft on this backend.
     """
 
     def __init__(
@@ -99,8 +100,10 @@ class Effects:
         unfinished: Sequence[Action],
         calm_since: float,
         now: float,
+        *,
+        has_raft: bool,
     ) -> None:
-        self.calm_since, self.now = calm_since, now
+        self.calm_since, self.now, self._has_raft = calm_since, now, has_raft
         self._scenario, self._cluster = scenario, scenario.cluster
         self._facts, self._steps, self._unfinished = facts, steps, unfinished
         self._pending: tuple[float, Effect | None] | None = None
@@ -171,7 +174,7 @@ class Effects:
         # Serf waits for this long before it erases a member that is leaving.
         delay = self.config.broadcast_timeout + self.config.leave_propagate_delay
         yield Effect("a prune to take effect", facts.nodes.pruned_at + bound.spread + delay)
-        if self._cluster.raft:
+        if self._has_raft:
             timeout = timings(self._cluster.agent_values["raft_multiplier"])["heartbeat_timeout"]
             yield Effect("Raft's timeouts", self._after(2 * timeout))
         # A probe takes longer on a node whose local health score is above 0.
@@ -225,7 +228,7 @@ class Effects:
 
     def _servers(self) -> Iterator[Effect]:
         final, values, clients = self._final, self._cluster.agent_values, self._facts.clients
-        if self._cluster.raft:
+        if self._has_raft:
             until = self._after(peers_bound(self.bound, values["raft_multiplier"]))
             yield Effect("Raft to settle on a leader", until, final.has_wrong_leader, Sign.UNREST)
             yield Effect("Raft peers to be removed", until, final.has_obsolete_peers, Sign.STATUS)

@@ -9,7 +9,7 @@ from swimnomad.scenario.facts.lists import ConvergenceTracked
 from swimnomad.scenario.facts.nodes import AllStarted, ClusterDeclared
 from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities
+from swimnomad.scenario.spec.capabilities import ATTACHED, capabilities, runs_raft
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.spec.wiring import given_of
@@ -33,6 +33,8 @@ async def start_cluster(run: StepContext, scenario: Scenario, seed: int) -> None
     at_once = not capabilities(backend.name).runs_protocol
     declare_cluster(run.stream, cluster, has_outside=scenario.has_outside, at_once=at_once)
     await backend.open(cluster, network)
+    for name in cluster.node_groups:
+        await run.limit_cpu(name)
     origin = scenario.settle
     if cluster.start == "ready":
         await wait_until_ready(run, network)
@@ -106,7 +108,8 @@ def _awaited(run: StepContext) -> str:
     has_lists = facts.lists.has_membership or run.cluster.declares_members
     if has_lists and facts.lists.converged_since is None:
         return "membership to converge"
-    for servers in facts.nodes.groups(facts.nodes.running_servers):
+    voters = facts.nodes.running_servers if runs_raft(run.cluster, run.backend.name) else []
+    for servers in facts.nodes.groups(voters):
         views = {name: facts.raft.views[name] for name in servers if name in facts.raft.views}
         leaders = {views[name].leader if name in views else None for name in servers}
         if len(leaders) > 1 or not leaders <= set(servers):

@@ -9,6 +9,7 @@ from swimnomad.scenario.facts.faults import FaultInjected
 from swimnomad.scenario.facts.history import Workload
 from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.facts.raft import CausesSampled, OutageCause, QuorumLost
+from swimnomad.scenario.spec.capabilities import runs_raft
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.scenario.steps.base.backend import RaftAccess, ability
 from swimnomad.scenario.steps.base.step_context import StepContext
@@ -35,7 +36,7 @@ class OutageWatch:
 
     def start(self) -> None:
         """Watch the running cluster, if it has Raft."""
-        self._is_watching = self._run.cluster.raft
+        self._is_watching = runs_raft(self._run.cluster, self._backend.name)
         for kind in (FaultInjected, LifeChanged, ClientLifeChanged):
             self._run.stream.listen(kind, self._on_fault)
 
@@ -54,8 +55,8 @@ class OutageWatch:
 
     async def leaderless_causes(self) -> dict[str, OutageCause]:
         """Return the cause for each region that has no leader now."""
-        causes = {}
-        for pool, servers in self._pools().items():
+        causes, has_raft = {}, runs_raft(self._run.cluster, self._backend.name)
+        for pool, servers in self._pools().items() if has_raft else ():
             if self._leader_of(pool) is not None:
                 continue
             cause = (await self._states(servers)).election_cause()

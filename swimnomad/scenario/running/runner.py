@@ -32,7 +32,7 @@ from swimnomad.scenario.running.outage_watch import OutageWatch
 from swimnomad.scenario.running.run_loop import RunLoop
 from swimnomad.scenario.running.step_log import StepFailed, StepLog
 from swimnomad.scenario.running.traffic import TrafficMeter
-from swimnomad.scenario.spec.capabilities import capabilities
+from swimnomad.scenario.spec.capabilities import capabilities, runs_raft
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.active_faults import StepIdentity
 from swimnomad.scenario.steps.base.agenda import Agenda
@@ -304,7 +304,10 @@ class Run(Generic[B_co]):
         """Return the effects of the steps so far."""
         steps, unfinished = self.log.executed, self.unfinished_actions()
         calm_since, now = self.loop.calm_since, self.backend.now
-        return Effects(self.scenario, self.facts, steps, unfinished, calm_since, now)
+        has_raft = runs_raft(self.scenario.cluster, self.backend.name)
+        return Effects(
+            self.scenario, self.facts, steps, unfinished, calm_since, now, has_raft=has_raft
+        )
 
     @property
     def remedy(self) -> str:

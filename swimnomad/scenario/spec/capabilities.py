@@ -11,6 +11,7 @@ from pkgutil import resolve_name
 
 from swimnomad.base.names import Value
 from swimnomad.base.prose import listed
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX, NODES_MAX
 from swimnomad.sim.model_limits import MEMBERS_MAX, MEMBERS_MIN
 
@@ -70,6 +71,7 @@ CAPABILITIES: Mapping[str, Capabilities] = {
         nodes_max=MEMBERS_MAX,
         is_simulated=True,
         runs_protocol=False,
+        has_node_settings=True,
         simulates_links=True,
         has_faults_outside_nodes=True,
     ),
@@ -87,6 +89,11 @@ def capabilities(backend: str) -> Capabilities:
     The loader rejects scenarios for unknown backends.
     """
     return _ALL.get(backend, _OTHER)
+
+
+def runs_raft(cluster: ScenarioCluster, backend: str) -> bool:
+    """Return whether a cluster has servers that run Raft. On the model, they only gossip."""
+    return cluster.raft and capabilities(backend).runs_protocol
 
 
 def supports(backend: str, protocol: type | None) -> bool:

@@ -60,11 +60,31 @@ class NodeSettings(Value, frozen=True, kw_only=True):
     """Whether the node runs Raft."""
     joins: bool = True
     """Whether it is given the addresses of other nodes to join."""
+    group: str = ""
+    """The entry of `cluster.groups` that has its further tags and its CPU limit, if any."""
 
     @property
     def gossip(self) -> dict[str, object]:
         """The gossip settings that replace the profile's."""
         return {name: value for name, value in self.values.items() if name not in AGENT_TYPES}
+
+
+class NodeGroup(Value, frozen=True):
+    """A named part of a cluster's nodes, with its own configuration."""
+
+    nodes: Selection
+    """The number or the percentage of the nodes, spread over the zones; or their names."""
+    zones: tuple[str, ...] = ()
+    """The zones or regions that the nodes are in. Default: all."""
+    tags: dict[str, str] = msgspec.field(default_factory=dict)
+    """The Serf tags that the nodes have besides those of the cluster."""
+    overrides: Settings = msgspec.field(default_factory=dict)
+    """The settings that replace those of the cluster."""
+    cpu: Share | None = None
+    """The fraction of one CPU to which each process is always limited."""
+
+
+_NO_GROUP = NodeGroup(0)
 
 
 class ScenarioCluster(Value, frozen=True, rename="kebab"):
@@ -136,6 +156,8 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     """The interval at which the application joins its `seeds` again, on a product without Serf."""
     seeds: Selection = ()
     """The nodes to which the join addresses of a rejoin resolve, as for `servers`. Default: all."""
+    groups: dict[str, NodeGroup] = msgspec.field(default_factory=dict)
+    """Parts of the nodes, by name. Each is a target, and may have its own configuration."""
 
     def __post_init__(self) -> None:
         if self.servers != () or self.clients:
@@ -197,8 +219,10 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         """Return whether `ring` or `seeds` includes a node. A number selects initial nodes only."""
         if selection == ():
             return True
+        if not isinstance(selection, int) and self.node_groups.get(name) in selection:
+            return True
         if name in self._places or isinstance(selection, int):
-            groups = tuple((self.zones or self.groups).items())
+            groups = tuple((self.zones or self.by_region).items())
             return name in _selected(groups, selection, bool(self.zones))
         return any(matching(one, (name,)) for one in selection)
 
@@ -244,17 +268,33 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
             return decode_key(own) if isinstance(own, str) else FIRST_KEY
         return decode_key(value) if isinstance(value, str) else b""
 
-    def node_settings(self, name: str) -> NodeSettings:
-        """Return the settings of a node's first start."""
+    def node_settings(self, name: str, group: str = "") -> NodeSettings:
+        """Return the settings of a node's first start. A later node may be given a group."""
         programs = self.node_programs if self.kind else {}
         values = {**self.settings, **self.agent_values}
+        if group := group or self.node_groups.get(name, ""):
+            values |= expand_lifeguard(self.groups[group].overrides)
         return NodeSettings(
             values=values,
             key=self.key_of(values["encrypt"]),
             label=self.label_of(name),
             program=programs.get(name, self.main_program),
             is_server=self.is_server(name),
+            group=group,
         )
+
+    @property
+    def node_groups(self) -> Mapping[str, str]:
+        """The group of each initial node that is in one."""
+        if not self.groups:
+            return {}
+        from swimnomad.scenario.spec.groups import assignment_of
+
+        return assignment_of(self).groups
+
+    def group_named(self, name: str) -> NodeGroup:
+        """Return an entry of `groups`, or a group without a configuration for an empty name."""
+        return self.groups[name] if name else _NO_GROUP
 
     def with_product(self, name: str) -> ScenarioCluster:
         """Return the cluster with another product, and that product's profile and rules.
@@ -275,7 +315,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         )
 
     @property
-    def groups(self) -> dict[str, int | tuple[str, ...]]:
+    def by_region(self) -> dict[str, int | tuple[str, ...]]:
         """The nodes of each region, as a count or as names."""
         if self.zones:
             return {"global": tuple(self.node_places)}
@@ -286,7 +326,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         """The number of nodes in each region."""
         if self.zones:  # Without listing the names: their number may be over the limit.
             return {"global": sum(map(size_of, self.zones.values()))}
-        return {region: size_of(nodes) for region, nodes in self.groups.items()}
+        return {region: size_of(nodes) for region, nodes in self.by_region.items()}
 
     @property
     def size(self) -> int:
@@ -301,12 +341,12 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     @property
     def node_regions(self) -> dict[str, str]:
         """The region of each node, in boot order."""
-        return _node_regions(tuple(self.groups.items())).copy()
+        return places_by_node(tuple(self.by_region.items())).copy()
 
     @property
     def node_places(self) -> NodePlaces:
         """The zone of every node, or its region if there are no zones, in boot order."""
-        return NodePlaces(self._places, self.server_names)
+        return NodePlaces(self._places, self.server_names, self.node_groups)
 
     @property
     def client_places(self) -> dict[str, str]:
@@ -314,23 +354,26 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
         names = self.clients
         if isinstance(names, int):
             names = tuple(f"client-{number + 1}" for number in range(names))
-        return dict(zip(names, cycle(self.zones or list(self.groups)[:1])))
+        return dict(zip(names, cycle(self.zones or list(self.by_region)[:1])))
 
     @property
     def all_places(self) -> NodePlaces:
         """Like `node_places`, followed by Nomad's clients."""
-        return NodePlaces({**self._places, **self.client_places}, self.server_names)
+        places = {**self._places, **self.client_places}
+        return NodePlaces(places, self.server_names, self.node_groups)
 
     @property
     def _places(self) -> Mapping[str, str]:
-        return _node_regions(tuple((self.zones or self.groups).items()))
+        return places_by_node(tuple((self.zones or self.by_region).items()))
 
     @property
     def server_names(self) -> tuple[str, ...]:
         """The initial nodes that run Raft, in boot order."""
         if not self.raft:
             return ()
-        return _servers(tuple((self.zones or self.groups).items()), self.servers, bool(self.zones))
+        return _servers(
+            tuple((self.zones or self.by_region).items()), self.servers, bool(self.zones)
+        )
 
     @property
     def has_clients(self) -> bool:
@@ -420,7 +463,8 @@ def size_of(nodes: Nodes) -> int:
 
 
 @lru_cache(maxsize=2)  # a million names take half a second, and are asked for several times
-def _node_regions(groups: tuple[tuple[str, int | tuple[str, ...]], ...]) -> dict[str, str]:
+def places_by_node(groups: tuple[tuple[str, Nodes], ...]) -> dict[str, str]:
+    """Return the place of each node, given the nodes of each zone or region. Do not change it."""
     numbered = node_names({region: its if isinstance(its, int) else 0 for region, its in groups})
     if all(isinstance(nodes, int) for _, nodes in groups):
         return numbered
@@ -435,7 +479,7 @@ def _node_regions(groups: tuple[tuple[str, int | tuple[str, ...]], ...]) -> dict
 def _servers(
     groups: tuple[tuple[str, Nodes], ...], servers: Selection, are_zones: bool
 ) -> tuple[str, ...]:
-    places = _node_regions(groups)
+    places = places_by_node(groups)
     if not isinstance(servers, int):
         chosen = {name for one in servers or ("*",) for name in matching(one, places, places)}
         return tuple(name for name in places if name in chosen)

@@ -1,6 +1,6 @@
-"""Targets, which select nodes by name, glob, zone, region or role, or at random.
+"""Targets, which select nodes by name, glob, zone, region, group or role, or at random.
 
-A random target may be limited to a group: `random 3 of clients`, `random 30% of az-a`.
+A random target may be limited to some nodes: `random 3 of clients`, `random 30% of az-a`.
 
 `servers` and `clients` select the nodes that run Raft and those that only gossip. Other roles are
 resolved only when a step begins: `leader`, `follower`, `leader eu` (of one region), `zone of
@@ -35,11 +35,20 @@ SERVERS, CLIENTS = "servers", "clients"
 
 
 class NodePlaces(dict[str, str]):
-    """The `Places` of a cluster, with its servers."""
+    """The `Places` of a cluster, with its servers, and the group of each node that has one."""
 
-    def __init__(self, places: Places = NO_PLACES, servers: Iterable[str] = ()) -> None:
+    def __init__(
+        self,
+        places: Places = NO_PLACES,
+        servers: Iterable[str] = (),
+        groups: Mapping[str, str] = NO_PLACES,
+    ) -> None:
         super().__init__(places)
-        self.servers = set(servers)
+        self.servers, self.groups = set(servers), dict(groups)
+        self.group_names = set(groups.values())
+
+    def copy(self) -> NodePlaces:
+        return NodePlaces(self, self.servers, self.groups)
 
 
 class OfStep(NamedTuple):
@@ -133,7 +142,7 @@ _OTHER_WORDS = {"all": "'*'", "everybody": "'*'", "any": "random", "one": "rando
 
 
 def matching(text: str, names: Iterable[str], places: Places = NO_PLACES) -> list[str]:
-    """Return the names that match a node name, glob, zone, region or role, preserving order."""
+    """Return the names that match a name, glob, zone, region, group or role, in their order."""
     if text == "*":
         return list(names)
     if not is_glob(text):
@@ -142,6 +151,8 @@ def matching(text: str, names: Iterable[str], places: Places = NO_PLACES) -> lis
         # A node's name wins over a zone or region of the same name, and that over a role.
         if not places or text in places:
             return []
+        if isinstance(places, NodePlaces) and text in places.group_names:
+            return [name for name in names if places.groups.get(name) == text]
         is_role = text in (SERVERS, CLIENTS) and text not in places.values()
         if is_role and isinstance(places, NodePlaces) and places.servers:
             return [name for name in names if (name in places.servers) == (text == SERVERS)]

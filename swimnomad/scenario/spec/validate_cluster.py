@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import IPv4Address
 
+from swimnomad.base.cpu_quotas import SHARE_MIN
 from swimnomad.errors import UsageError
 from swimnomad.products.agent_settings import (
     HEARTBEAT_TYPES,
@@ -74,6 +75,10 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
         from swimnomad.scenario.spec.validate_payloads import payload_problems
 
         yield from payload_problems(cluster, on)
+    if cluster.groups:
+        from swimnomad.scenario.spec.groups import group_problems
+
+        yield from group_problems(cluster, on)
     yield from _nomad_clients(cluster, on)
     yield from setting_problems(cluster, cluster.overrides, "cluster.overrides", on)
     if "advertise_addr" in cluster.overrides:
@@ -196,6 +201,31 @@ def _version(cluster: ScenarioCluster) -> Problems:
         )
     elif cluster.version and not (product and product.earlier):
         yield Problem("cluster.version", "only the versions of Consul and Nomad are simulated")
+
+
+def cpu_problems(fraction: float, key: str) -> Problems:
+    """Yield an error if the kernel cannot limit a process to this fraction of a CPU."""
+    if not SHARE_MIN <= fraction < 1:
+        text = f"expected at least {SHARE_MIN:.1%} and less than 100%, got {100 * fraction:g}%"
+        yield Problem(key, text)
+
+
+def node_setting_problems(
+    cluster: ScenarioCluster, overrides: Mapping[str, object], key: str, on: str
+) -> Problems:
+    """Yield errors for the `overrides` of a step or a group, which apply to some nodes only."""
+    if not overrides:
+        return
+    if not capabilities(on).has_node_settings:
+        yield Problem(key, f"not supported on {on}; use --on sim or --on hosts")
+    elif cluster.main_program.command:
+        yield Problem(key, "cannot be applied to a command; use another `program`")
+    for name in overrides:
+        try:
+            cluster.definition.setting(name)
+        except UsageError as error:
+            yield Problem(f"{key}.{name}", str(error))
+    yield from setting_problems(cluster, overrides, key, on)
 
 
 def setting_problems(

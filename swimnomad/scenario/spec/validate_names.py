@@ -9,7 +9,7 @@ from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_host_name, is_name
-from swimnomad.sim.cluster import node_names
+from swimnomad.sim.cluster import name_prefix, node_names
 
 FILE_NAME_BYTES_MAX = 255
 
@@ -26,12 +26,12 @@ def keyed_names(cluster: ScenarioCluster) -> Iterator[tuple[str, str]]:
     """Yield each listed name with its dotted key, and the longest name that a count generates."""
     section = "cluster.zones" if cluster.zones else "cluster.regions"
     places = cluster.zones or cluster.regions
-    for place, nodes in (places or cluster.groups).items():
+    for place, nodes in (places or cluster.by_region).items():
         key = f"{section}.{place}" if places else "cluster.nodes"
         if not isinstance(nodes, int):
             yield from ((f"{key}[{index}]", name) for index, name in enumerate(nodes))
         elif nodes and is_name(place):
-            yield key, f"{place if len(places) > 1 else 'node'}-{nodes}"
+            yield key, f"{name_prefix(place, len(places) or 1)}-{nodes}"
     for index, name in enumerate(() if isinstance(cluster.clients, int) else cluster.clients):
         yield f"cluster.clients[{index}]", name
 
@@ -39,7 +39,7 @@ def keyed_names(cluster: ScenarioCluster) -> Iterator[tuple[str, str]]:
 def duplicate_problems(cluster: ScenarioCluster) -> Problems:
     """Yield an error for each listed name that another node or client has too."""
     listed = [(key, name) for key, name in keyed_names(cluster) if key.endswith("]")]
-    groups = cluster.zones or cluster.groups
+    groups = cluster.zones or cluster.by_region
     counts = {place: nodes if isinstance(nodes, int) else 0 for place, nodes in groups.items()}
     clients = cluster.client_places if isinstance(cluster.clients, int) else {}
     generated = node_names(counts) | clients if listed else {}

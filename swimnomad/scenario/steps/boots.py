@@ -15,12 +15,12 @@ from swimnomad.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.protocol.gossip_settings import expand_lifeguard
 from swimnomad.scenario.facts.faults import RestartFinished
 from swimnomad.scenario.facts.nodes import NodeMoving
-from swimnomad.scenario.spec.capabilities import capabilities, refusal, supports
+from swimnomad.scenario.spec.capabilities import refusal, supports
 from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Settings, Target
 from swimnomad.scenario.spec.settings import setting_texts
-from swimnomad.scenario.spec.validate_cluster import setting_problems, text_problems
+from swimnomad.scenario.spec.validate_cluster import node_setting_problems, text_problems
 from swimnomad.scenario.spec.validate_names import node_name_problems
 from swimnomad.scenario.steps.base.backend import Growth, ability
 from swimnomad.scenario.steps.base.step import NodeStep
@@ -30,6 +30,12 @@ from swimnomad.scenario.steps.base.survey import Survey
 
 LEAVE_POLL = 0.01
 """Seconds between two checks whether a leaving node has stopped."""
+
+
+async def wait_until_stopped(run: StepContext, name: str) -> None:
+    """Wait for as long as a background step is still making a node leave."""
+    while name in run.facts.nodes.leaving:
+        await run.backend.wait_until(run.backend.now + LEAVE_POLL)
 
 
 @runtime_checkable
@@ -60,19 +66,9 @@ class BootStep(NodeStep, frozen=True, kw_only=True):
         yield from survey.program_problems(self.changes, key, getattr(self, "label", None) or "")
         if survey.cluster.app and not getattr(self, "join", True):
             yield Problem(f"{key}.join", "cannot be false with `app`, which joins by itself")
-        if not self.changes:
-            return
-        key = f"{key}.overrides"
-        if not capabilities(survey.on).has_node_settings:
-            yield Problem(key, f"not supported on {survey.on}; use --on sim or --on hosts")
-        elif survey.cluster.main_program.command:
-            yield Problem(key, "cannot be applied to a command; restart with another `program`")
-        for name in self.changes:
-            try:
-                survey.cluster.definition.setting(name)
-            except UsageError as error:
-                yield Problem(f"{key}.{name}", str(error))
-        yield from setting_problems(survey.cluster, self.changes, key, survey.on)
+        yield from node_setting_problems(
+            survey.cluster, self.changes, f"{key}.overrides", survey.on
+        )
 
     def requirements(self) -> Iterator[Requirement]:
         yield "growth"
@@ -98,7 +94,8 @@ class StartStep(BootStep, frozen=True, tag="start"):
     It takes their names, or their number. With `join: false` they stay alone. On `sim`, a server
     with `copy-of: node-2` starts from a copy of that server's disk and node ID. In a cluster with
     clients that gossip, a node is a client unless it has `server: true` or matches
-    `cluster.servers`. `overrides` and `encrypt` work as in `restart`.
+    `cluster.servers`. With `group`, the nodes belong to that entry of `cluster.groups`. `overrides`
+    and `encrypt` work as in `restart`.
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True
@@ -111,6 +108,7 @@ class StartStep(BootStep, frozen=True, tag="start"):
     join: bool = True
     copy_of: Target = ""
     server: bool = False
+    group: str = ""
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Require new names, a known region, and a cluster that stays within its limits."""
@@ -119,7 +117,12 @@ class StartStep(BootStep, frozen=True, tag="start"):
             yield Problem(f"{key}.server", "requires Raft; set cluster.raft: true")
         if self.copy_of and not supports(survey.on, Rewiring):
             yield Problem(f"{key}.copy-of", refusal(survey.on, Rewiring))
-        regions = survey.cluster.groups
+        if self.group and self.group not in (groups := survey.cluster.groups):
+            names = choices(self.group, groups, "(the cluster has no groups)")
+            yield Problem(f"{key}.group", f"unknown group {self.group!r}; expected one of {names}")
+        elif self.group:
+            survey.places.groups.update(dict.fromkeys(self.target, self.group))
+        regions = survey.cluster.by_region
         if self.region not in regions:
             text = (
                 f"unknown region {self.region!r}; expected one of {choices(self.region, regions)}"
@@ -155,7 +158,8 @@ class StartStep(BootStep, frozen=True, tag="start"):
         run.check_limits(len(self.target), [self.region for _ in self._servers(run.cluster)])
 
         async def boot(name: str) -> None:
-            settings = self.applied(run, run.settings.for_new_node(run.cluster.node_settings(name)))
+            first = run.cluster.node_settings(name, self.group)
+            settings = self.applied(run, run.settings.for_new_node(first))
             if self.server:
                 settings = replace(settings, is_server=True)
             await run.boot(name, settings, self.region, joins=self.join, copy_of=self.copy_of)
@@ -254,8 +258,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
     async def act(self, run: StepContext, name: str, place: str) -> None:
         if name in run.facts.clients.lives and self != RestartStep(self.target):
             raise UsageError(f"{name} is a Nomad client, which can only be restarted as it was")
-        while name in run.facts.nodes.leaving:  # A background step is still stopping it.
-            await run.backend.wait_until(run.backend.now + LEAVE_POLL)
+        await wait_until_stopped(run, name)
         if (other := self.address_of) and (
             other == name
             or other in run.facts.nodes.leaving
@@ -295,6 +298,7 @@ class RestartStep(BootStep, frozen=True, tag="restart"):
             new_address=self.address == "new" and not other,
             join=seeds,
         )
+        await run.limit_cpu(name)
         run.stream.emit(RestartFinished(run.backend.now, name, is_reachable))
         await run.lasting.install()
 

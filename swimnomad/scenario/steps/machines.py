@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from functools import partial
 from typing import ClassVar, Protocol, runtime_checkable
 
-from swimnomad.base.cpu_quotas import SHARE_MIN
 from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.products.program import OWN_AGENT, Program
@@ -17,7 +16,8 @@ from swimnomad.scenario.spec.cluster import DiskCrash
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share, SignedDuration
 from swimnomad.scenario.spec.units import show_latency, show_short
-from swimnomad.scenario.steps.base.backend import ability
+from swimnomad.scenario.spec.validate_cluster import cpu_problems
+from swimnomad.scenario.steps.base.backend import CpuLimits, ability
 from swimnomad.scenario.steps.base.step import NodeStep
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.base.step_traits import FaultLook, Requirement
@@ -66,15 +66,6 @@ class Starvation(Protocol):
         ...
 
 
-@runtime_checkable
-class CpuLimits(Protocol):
-    """A backend that can limit the CPU time of a node, until `feed`."""
-
-    async def limit_cpu(self, name: str, share: float) -> None:
-        """Limit a running node's process to this fraction of one CPU."""
-        ...
-
-
 class StarveStep(MachineFault, frozen=True, tag="starve"):
     """Starves nodes of CPU: each packet, connection and timer waits for a random `delay`.
 
@@ -107,9 +98,7 @@ class StarveStep(MachineFault, frozen=True, tag="starve"):
             yield Problem(f"{key}.cpu", f"{refusal(survey.on, CpuLimits)}; or use delay")
         if self.delay != _ANY_DELAY:
             yield Problem(f"{key}.cpu", "cannot be combined with delay")
-        if not SHARE_MIN <= self.cpu < 1:
-            text = f"expected at least {SHARE_MIN:.1%} and less than 100%, got {100 * self.cpu:g}%"
-            yield Problem(f"{key}.cpu", text)
+        yield from cpu_problems(self.cpu, f"{key}.cpu")
 
     def requirements(self) -> Iterator[Requirement]:
         if self.cpu:
@@ -124,6 +113,7 @@ class StarveStep(MachineFault, frozen=True, tag="starve"):
     async def undo(self, run: StepContext, name: str) -> None:
         if run.facts.nodes.is_live(name) or name in run.facts.nodes.leaving:
             await ability(run.backend, Starvation).feed(name)
+            await run.limit_cpu(name)
 
     def text(self, who: str) -> str:
         """Return a description such as `starve node-1 of CPU (delays of 0 s to 1 s)`."""

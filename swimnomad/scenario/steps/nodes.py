@@ -7,23 +7,26 @@ from collections.abc import Callable, Sequence
 from functools import cache, partial
 from typing import ClassVar, Literal, Protocol, runtime_checkable
 
+from msgspec.structs import replace
+
 from swimnomad.base.prose import some_names
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.facts.faults import CRASH, LEAVE, PAUSE, FaultInjected, FaultKind
 from swimnomad.scenario.facts.lists import AddressesTracked
 from swimnomad.scenario.facts.nodes import ForcedOut, LeavePending
+from swimnomad.scenario.spec.capabilities import runs_raft, supports
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Target
 from swimnomad.scenario.spec.targets import is_random
 from swimnomad.scenario.spec.units import show_short
-from swimnomad.scenario.steps.base.backend import Growth, SerfRequests, ability
+from swimnomad.scenario.steps.base.backend import AddressReuse, ForcedLeaves, Growth, ability
 from swimnomad.scenario.steps.base.check_context import TargetNodes
 from swimnomad.scenario.steps.base.step import NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
 from swimnomad.scenario.steps.base.step_traits import ROUNDING, FaultLook
 from swimnomad.scenario.steps.base.survey import Survey
-from swimnomad.scenario.steps.boots import BootStep, RestartStep
+from swimnomad.scenario.steps.boots import BootStep, RestartStep, wait_until_stopped
 
 JOIN_WAIT, JOIN_POLL = 10.0, 0.01
 """Seconds that `replace` waits at most for a new node to join, and between two checks."""
@@ -46,7 +49,8 @@ class JoinStep(StepKind, frozen=True, tag="join"):
         others = [name for name in near if name not in names]
         seeds = run.draw(self.to or ("random",), others)
         # With a random pick, the scenario does not ask for a separate cluster.
-        if run.cluster.raft and self.to and not any(map(is_random, self.to)):
+        is_named = self.to and not any(map(is_random, self.to))
+        if is_named and runs_raft(run.cluster, run.backend.name):
             from swimnomad.scenario.steps.raft_clusters import check_join
 
             check_join(run, (*names, *seeds))
@@ -90,7 +94,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     """Asks the node `by` (default: a random node) to force nodes into the `left` state."""
 
     NEEDS_MEMBER: ClassVar[bool] = True
-    NEEDS: ClassVar = SerfRequests
+    NEEDS: ClassVar = ForcedLeaves
     NOUN: ClassVar[str] = "a force-leave"
     LOOK: ClassVar = FaultLook("force-leave", "host", is_instant=True)
     LIVE: ClassVar[str] = "`PUT /v1/agent/force-leave`"
@@ -118,7 +122,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
             run.stream.emit(FaultInjected(now, self.fault_kind, (name,), end=now))
         has_left = "left" in run.facts.lists.tables.peers_by_status(name)
         run.stream.emit(ForcedOut(now, name, self.PRUNES, has_left))
-        await ability(run.backend, SerfRequests).force_leave(by, name, prune=self.PRUNES)
+        await ability(run.backend, ForcedLeaves).force_leave(by, name, prune=self.PRUNES)
 
 
 class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
@@ -219,10 +223,16 @@ class ResumeStep(NodeStep, frozen=True, tag="resume"):
 class ReplaceStep(BootStep, frozen=True, tag="replace"):
     """Replaces nodes by new ones, as a Deployment rollout or an autoscaling group does.
 
-    The old node stops (`how`: `leave` or `kill`). The new one has its zone, role and settings, but
-    a new address and name: `node-3` becomes `node-3-r1`, then `node-3-r2`. With `overlap`, the new
-    node starts that long before the old one stops. `overrides` and `encrypt` work as in `restart`.
-    The step waits up to 10 s for each new node to join.
+    The old node stops (`how`: `leave` or `kill`). The new one has its zone, group, role and
+    settings, but a new name: `node-3` becomes `node-3-r1`, then `node-3-r2`. With `overlap`, the
+    new node starts that long before the old one stops. `overrides` and `encrypt` work as in
+    `restart`. The step waits up to 10 s for each new node to join.
+
+    `address` is `new` (default), or `same` for the address that the old node has freed. That works
+    on `sim` and `model`.
+
+    With `rate`, it replaces that many nodes per second `for` a time, while the following steps run.
+    It takes them one by one in random order, and then continues with their replacements.
     """
 
     IS_UNIVERSAL: ClassVar[bool] = True
@@ -230,24 +240,51 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
     TAKES_TIME: ClassVar[bool] = True
     how: Literal["leave", "kill"] = "leave"
     overlap: Duration = 0.0
+    address: Literal["new", "same"] = "new"
+    rate: float | None = None
+    lasting: Duration | None = None
 
     @property
     def replaces_nodes(self) -> bool:
         return True
 
     @property
+    def rounds(self) -> int:
+        return max(int(self.length * (self.rate or 0.0) + ROUNDING), 1)
+
+    def nodes_per_round(self, nodes: int) -> int:
+        return 1 if self.rate else nodes
+
+    @property
     def span(self) -> float:
-        """Seconds until the old nodes are stopped."""
-        return self.overlap
+        """Seconds until the last of the old nodes is told to stop."""
+        return self.length + self.overlap
 
     def problems(self, survey: Survey, key: str) -> Problems:
         yield from super().problems(survey, key)
-        if self.overlap:
+        if self.rate == 0:
+            yield Problem(f"{key}.rate", "must be greater than 0")
+        elif (self.rate is None) != (self.lasting is None):
+            yield Problem(
+                key, "expected both `rate` (replacements per second) and `for`, or neither"
+            )
+        if self.address == "same":
+            yield from self._address_problems(survey, f"{key}.address")
+        if self.overlap and not self.rate:
             names = survey.matching(self.target) & survey.names.keys()
             yield from survey.limit_problems(key, len(names), survey.server_regions(names))
 
+    def _address_problems(self, survey: Survey, key: str) -> Problems:
+        if self.overlap:
+            yield Problem(key, "cannot be `same` with `overlap`, since the old node still has it")
+        elif not supports(survey.on, AddressReuse) or survey.cluster.runs_own_code:
+            yield Problem(key, "`same` works only on sim and model, without an app or a command")
+
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         names = run.choose([run.facts.nodes.successor(one) for one in self.target])
+        if self.rate:
+            self._schedule(run, names, self.rate, place)
+            return names
         if not self.overlap:
             await self._stop(run, names, place)
         run.check_limits(len(names), run.facts.nodes.server_regions(names))
@@ -259,12 +296,25 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
             )
         return names
 
+    def _schedule(self, run: StepContext, names: Sequence[str], rate: float, place: str) -> None:
+        from swimnomad.scenario.steps.steady_replacement import replace_steadily
+
+        # Without the step's ID, so that `of ID` keeps all `names`.
+        once, inner = replace(self, rate=None, lasting=None), run.for_step(run.step)
+        times = [run.backend.now + turn / rate for turn in range(self.rounds)]
+
+        async def replace_one(name: str) -> None:
+            await replace(once, target=(name,)).do(inner, place)
+
+        replace_steadily(run, names, times, f"{place} (replace)", replace_one)
+
     async def _boot_successor(self, run: StepContext, name: str) -> None:
-        new = run.facts.nodes.successor_name(name)
-        settings = run.settings.for_new_node(run.settings[name])
-        await run.boot(
-            new, self.applied(run, settings), run.facts.nodes.regions[name], replaces=name
-        )
+        nodes, takes_address = run.facts.nodes, self.address == "same"
+        if takes_address:
+            await wait_until_stopped(run, name)
+        new, region = nodes.successor_name(name), nodes.regions[name]
+        settings = self.applied(run, run.settings.for_new_node(run.settings[name]))
+        await run.boot(new, settings, region, replaces=name, takes_address=takes_address)
         limit = run.backend.now + JOIN_WAIT
         while not run.facts.lists.tables.has_peers(new) and run.backend.now < limit:
             await run.backend.wait_until(run.backend.now + JOIN_POLL)
@@ -279,7 +329,11 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
             await _leave(run, leaving)
 
     def text(self, who: str) -> str:
-        return f"replace {who}" + self.with_changes([] if self.how == "leave" else ["no leave"])
+        others = ["no leave"] * (self.how == "kill") + ["the same address"] * (
+            self.address == "same"
+        )
+        rate = f" at {self.rate:g} per second" if self.rate else ""
+        return f"replace {who}{self.with_changes(others)}{rate}"
 
 
 class ChurnStep(StepKind, frozen=True, tag="churn"):

@@ -10,7 +10,7 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.facts.history import AccessOutcome, TokenAnswer, TokenRequest
 from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.scenario.steps.base.backend import RaftAccess, SerfRequests, ability
+from swimnomad.scenario.steps.base.backend import ForcedLeaves, RaftAccess, ability
 from swimnomad.scenario.steps.base.check_context import wrong_views
 from swimnomad.scenario.steps.base.step import NodeStep, StepKind
 from swimnomad.scenario.steps.base.step_context import StepContext
@@ -189,4 +189,4 @@ async def _repair_gossip(run: StepContext) -> None:
             for gone in facts.nodes.successors:
                 is_failed = facts.lists.views[name].get(gone) == "failed"
                 if is_failed and not force_leave_refusal(run, name, gone):
-                    await ability(run.backend, SerfRequests).force_leave(name, gone, prune=False)
+                    await ability(run.backend, ForcedLeaves).force_leave(name, gone, prune=False)

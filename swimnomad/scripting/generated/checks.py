@@ -72,6 +72,15 @@ class CheckBuilder:
         """
         return CheckSpec("flaps", {"max": max})
 
+    def leaves_taken_for_crashes(self, max: Rate = "0%") -> CheckSpec:
+        """At most the fraction `max` of the peers that notice a graceful leave mark the node
+        failed.
+
+        The fraction is of all leaves together. Gossip misses a few peers, so a large pool never has
+        0%.
+        """
+        return CheckSpec("leaves-taken-for-crashes", {"max": max})
+
     def false_positives(self, max: int = 0) -> CheckSpec:
         """At most `max` failure events about a running node; each observer's event counts.
 

@@ -44,6 +44,7 @@ class ClusterOptions(TypedDict, total=False):
     ring: int | str | Sequence[str]
     rejoin: Duration
     seeds: int | str | Sequence[str]
+    groups: Mapping[str, Mapping[str, object]]
     config: str | os.PathLike[str]
 
 

@@ -23,19 +23,21 @@ class StepMethods(Generic[T]):
 
     def start(
         self, target: Targets | int, *, region: str = "global", join: bool = True,
-        copy_of: str = "", server: bool = False, overrides: Mapping[str, object] | None = None,
-        encrypt: bool | None = None, **options: Unpack[StepOptions]
+        copy_of: str = "", server: bool = False, group: str = "",
+        overrides: Mapping[str, object] | None = None, encrypt: bool | None = None,
+        **options: Unpack[StepOptions]
     ) -> T:
         """Boots new nodes in `region`, each of which joins up to three running nodes.
 
         It takes their names, or their number. With `join=False` they stay alone. On `sim`, a server
         with `copy_of="node-2"` starts from a copy of that server's disk and node ID. In a cluster
         with clients that gossip, a node is a client unless it has `server=True` or matches
-        `cluster.servers`. `overrides` and `encrypt` work as in `restart`.
+        `cluster.servers`. With `group`, the nodes belong to that entry of `cluster.groups`.
+        `overrides` and `encrypt` work as in `restart`.
         """
         return self._step(StepSpec("start", {
             "target": target, "region": region, "join": join, "copy-of": copy_of, "server": server,
-            "overrides": overrides, "encrypt": encrypt
+            "group": group, "overrides": overrides, "encrypt": encrypt
         }, options))
 
     def restart(
@@ -122,19 +124,27 @@ class StepMethods(Generic[T]):
 
     def replace(
         self, target: Targets, *, how: Literal["leave", "kill"] = "leave", overlap: Duration = "0s",
-        overrides: Mapping[str, object] | None = None, encrypt: bool | None = None,
-        **options: Unpack[StepOptions]
+        address: Literal["new", "same"] = "new", rate: float | None = None,
+        duration: Duration | None = None, overrides: Mapping[str, object] | None = None,
+        encrypt: bool | None = None, **options: Unpack[StepOptions]
     ) -> T:
         """Replaces nodes by new ones, as a Deployment rollout or an autoscaling group does.
 
-        The old node stops (`how`: `leave` or `kill`). The new one has its zone, role and settings,
-        but a new address and name: `node-3` becomes `node-3-r1`, then `node-3-r2`. With `overlap`,
+        The old node stops (`how`: `leave` or `kill`). The new one has its zone, group, role and
+        settings, but a new name: `node-3` becomes `node-3-r1`, then `node-3-r2`. With `overlap`,
         the new node starts that long before the old one stops. `overrides` and `encrypt` work as in
         `restart`. The step waits up to 10 s for each new node to join.
+
+        `address` is `new` (default), or `same` for the address that the old node has freed. That
+        works on `sim` and `model`.
+
+        With `rate`, it replaces that many nodes per second for a `duration`, while the following
+        steps run. It takes them one by one in random order, and then continues with their
+        replacements.
         """
         return self._step(StepSpec("replace", {
-            "target": target, "how": how, "overlap": timed(overlap), "overrides": overrides,
-            "encrypt": encrypt
+            "target": target, "how": how, "overlap": timed(overlap), "address": address,
+            "rate": rate, "for": timed(duration), "overrides": overrides, "encrypt": encrypt
         }, options))
 
     def churn(

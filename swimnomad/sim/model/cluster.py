@@ -14,6 +14,7 @@ from functools import partial
 
 import numpy as np
 
+from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.sim.model.arrays import Ints, Mask, Records
@@ -22,11 +23,11 @@ from swimnomad.sim.model.lists import ModelLists
 from swimnomad.sim.model.loops import dispatch, layout
 from swimnomad.sim.model.loops.lifecycle import FIRST_RANK
 from swimnomad.sim.model.loops.schedule import MULTIPLIER, WORD, schedule, wake_ticker
-from swimnomad.sim.model.loops.views import rules_for
+from swimnomad.sim.model.loops.views import rules_for, tuning_of
 from swimnomad.sim.model.network import LOCAL_LINK, ModelLink, ModelNetwork, Topology
-from swimnomad.sim.model.settings import JoinRules, MessageSizes, store_settings
+from swimnomad.sim.model.settings import JoinRules, MessageSizes, store_settings, store_tunings
 from swimnomad.sim.model.tables import Tables
-from swimnomad.sim.model_limits import MEMBERS_MAX, MEMBERS_MIN, check_settings
+from swimnomad.sim.model_limits import MEMBERS_MAX, MEMBERS_MIN, TUNINGS_MAX, check_settings
 from swimnomad.sim.tcp_packets import TcpSettings
 
 BLOCKS = 1024
@@ -42,7 +43,7 @@ class ModelCluster:
 
     Args:
         count: Number of members that are running and converged at the start.
-        config: The settings of all members.
+        config: The settings of all members that are not given others.
         seed: Random seed.
         capacity: Number of members that the run can ever have; `count` by default.
         has_serf: Whether the members send intents and user events.
@@ -82,11 +83,14 @@ class ModelCluster:
         store_settings(
             tables, config, sizes or MessageSizes(), joins or JoinRules(), has_serf=has_serf
         )
+        self._tunings = [config]
+        store_tunings(tables, self._tunings)
         self.network = ModelNetwork(tables, paths, tcp)
         self.peers: Records = tables.allocate("peers", capacity)
         self.members: Records = tables.allocate("members", capacity)
         tables.allocate("settled", capacity)
         tables.allocate("carriers", capacity)
+        tables.allocate("throttles", capacity)
         tables.allocate("parked", 2 * capacity)
         self.lists = ModelLists(tables)
         self.listeners: list[Callable[[Records], None]] = []
@@ -106,7 +110,7 @@ class ModelCluster:
     @property
     def is_running(self) -> Mask:
         """Which members are running and not paused."""
-        is_running: Mask = self.peers["life"] == layout.RUNNING
+        is_running: Mask = np.isin(self.peers["life"], (layout.RUNNING, layout.STARVED))
         return is_running
 
     @property
@@ -150,6 +154,58 @@ class ModelCluster:
         its = self.tables.pool.members[member]
         its.seeds[: len(seeds)], its.seed_count = seeds, len(seeds)
         self.command(layout.START, [member], snapshot)
+
+    def tune(self, members: Sequence[int], config: SerfConfig) -> None:
+        """Give other settings to members that are stopped, or that have not run yet.
+
+        Only the settings in a `Tuning`, and those from which the `Rules` follow, have an effect.
+
+        Raises:
+            UsageError: If a setting is out of range, or there are too many combinations.
+        """
+        if config not in self._tunings:
+            check_settings(config.swim, self.capacity, self.config.swim)
+            if len(self._tunings) == TUNINGS_MAX:
+                raise UsageError(f"the model supports {TUNINGS_MAX} combinations of settings")
+            self._tunings.append(config)
+            store_tunings(self.tables, self._tunings)
+            self.tables.reserve()
+        self.members["tuning"][members] = self._tunings.index(config)
+        peers = self.tables.pool.peers
+        self.command(layout.RETUNE, (one for one in members if peers[one].life != layout.STOPPED))
+
+    def tuning_of(self, member: int) -> layout.Tuning:
+        """Return the settings of a member."""
+        return tuning_of(self.tables.pool, member)
+
+    def pass_address(self, stopped: int, new: int) -> None:
+        """Let a member that is about to start get all that is sent to a stopped one."""
+        self.tables.pool.carriers[stopped].heir = new
+
+    def starve(self, member: int, delay: Latency) -> None:
+        """Delay each input and timer of a member by a random time, until `feed`."""
+        self.feed(member)
+        its = self.tables.pool.throttles[member]
+        self.network.store_delay(delay, its.delay)
+        its.quota = 0.0
+        self.command(layout.STARVE, [member])
+
+    def limit_cpu(self, member: int, quota: float, period: float) -> None:
+        """Limit a member to `quota` CPU seconds in each `period`, until `feed`."""
+        self.feed(member)
+        its = self.tables.pool.throttles[member]
+        its.quota, its.period = quota, period
+        self.command(layout.STARVE, [member])
+
+    def feed(self, member: int) -> None:
+        """End a member's starvation or CPU limit, and let it handle all that has waited."""
+        self.command(layout.FEED, [member])
+
+    def has_queued(self, member: int, kind: int, subject: int) -> bool:
+        """Return whether a member has a message of one type about a subject in its queues."""
+        pool = self.tables.pool
+        slot, end = pool.peers[subject].slot, pool.members[member].lanes[kind].end
+        return slot != layout.NO_SLOT and slot in self.tables.entries(kind)["slot"][member, :end]
 
     def kill(self, members: Iterable[int]) -> None:
         """Stop the processes of members at once."""
@@ -203,6 +259,7 @@ class ModelCluster:
         tables, state, pool = self.tables, self.state, self.tables.pool
         state.random = int(rng.integers(1, MULTIPLIER * WORD - 1))
         state.samples[:] = rng.integers(WORD, size=layout.SAMPLES_AHEAD).tolist()
+        state.worker = layout.NO_MEMBER
         state.unused_event = state.latest.event = layout.NO_EVENT
         state.flights_due, state.cut_ended = layout.NEVER, -layout.NEVER
         self.peers["slot"] = layout.NO_SLOT
@@ -234,6 +291,6 @@ class ModelCluster:
         rows = members.view(np.uint8).reshape(count, -1)  # Much faster than copying by field.
         rows[1:] = rows[0]
         members["started"] = -UPTIME * rng.random(count)
-        if wait := rules_for(self.tables.pool, count).push_pull_interval:
+        if wait := rules_for(self.tables.pool, 0, count).push_pull_interval:
             alarms = self.tables["alarms"]["time"][:count] = wait * rng.random(count)
             members["timers"][:, layout.PUSH_PULL_TIMER] = alarms

@@ -96,18 +96,17 @@ class ModelNetwork:
         )
         tables.allocate("links", len(links))
         for stored, link in zip(self._pool.links, links, strict=True):
-            self._store(link.latency, stored.delay)
+            self.store_delay(link.latency, stored.delay)
             stored.loss = link.loss
         if isinstance(paths, Topology):
             settings.regions = len(paths.udp)
             tables.allocate("regions", settings.capacity)[: len(paths.regions)] = paths.regions
             tables.allocate("routes", 2 * paths.udp.size)[:] = np.ravel([paths.udp, paths.tcp])
-        timeout = min(settings.probe_timeout, settings.probe_interval)
+        settings.round_trip_max = round_trip = 2 * max(link.longest for link in links)
         if tcp is not None:  # The ping and the ack each follow a handshake.
             settings.dial_timeout = tcp.dial_timeout
             settings.packet_overhead += FRAME_BYTES
-            timeout = min(timeout / 3, tcp.dial_timeout)
-        settings.is_reliable = 2 * max(link.longest for link in links) < timeout
+            settings.round_trip_max = 3 * round_trip if round_trip < tcp.dial_timeout else math.inf
 
     def place(self, member: int, region: int) -> None:
         """Put a member that has not started yet into a region."""
@@ -147,9 +146,10 @@ class ModelNetwork:
             stored.is_cut = fault.is_cut
             stored.applies_to[layout.UDP] = fault.transport != "tcp"
             stored.applies_to[layout.TCP] = fault.transport != "udp"
-            self._store(fault.latency or Latency(), stored.delay)
+            self.store_delay(fault.latency or Latency(), stored.delay)
 
-    def _store(self, latency: Latency, delay: layout.Delay) -> None:
+    def store_delay(self, latency: Latency, delay: layout.Delay) -> None:
+        """Write a distribution into a struct, from which the loops can sample it."""
         if latency.values and latency not in self._first_numbers:
             self._first_numbers[latency] = len(self._numbers)
             self._numbers += [*latency.values, *(latency.shares or ())]

@@ -12,6 +12,10 @@ from itertools import groupby
 from statistics import fmean
 from typing import Literal, NamedTuple
 
+import numpy as np
+
+from swimnomad.base.names import Value
+from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.config import SerfConfig, UpdateRules
 from swimnomad.protocol.swim.broadcasts import retransmit_limit
 from swimnomad.protocol.swim.config import SwimConfig
@@ -26,14 +30,14 @@ from swimnomad.sim.model.loops.layout import (
     PROBE_TICKER,
     SIZE_CLASSES_MAX,
     Settings,
+    Tuning,
 )
 from swimnomad.sim.model.loops.news import COUNTED_BITS
 from swimnomad.sim.model.loops.prefetching import PREFETCH_MEMBERS_MIN
 from swimnomad.sim.model.tables import Tables
+from swimnomad.sim.model_limits import FEW_CONFIRMATIONS
 
 SWEEPS_PER_PROBE = 4
-FEW_CONFIRMATIONS = 10
-"""The confirmations up to which the accuser numbers in `View.counted` are enough."""
 
 
 class MessageSizes(NamedTuple):
@@ -78,12 +82,9 @@ class _Rules(NamedTuple):
 def store_settings(
     tables: Tables, serf: SerfConfig, sizes: MessageSizes, joins: JoinRules, *, has_serf: bool
 ) -> None:
-    """Fill the `Settings` and the `Rules` of a pool whose capacity is set."""
+    """Fill the `Settings` of a pool whose capacity is set."""
     settings, swim, updates = tables.pool.settings, serf.swim, serf.updates or UpdateRules()
-    for name in Settings.__annotations__:
-        for source in (swim, serf, updates):
-            if name in source.__struct_fields__:
-                setattr(settings, name, getattr(source, name))
+    _copy_fields(settings, swim, serf, updates)
     settings.is_safe, settings.has_serf = swim.compat == "safe", has_serf
     words = 1 if confirmations_needed(swim, settings.capacity) <= FEW_CONFIRMATIONS else 2
     settings.accuser_numbers = words * COUNTED_BITS - 1
@@ -94,14 +95,46 @@ def store_settings(
     settings.ignores_old_events = joins.ignores_old_events == "always"
     settings.ignores_old_events_if_alone = joins.ignores_old_events == "while-alone"
     settings.sweep_interval = (swim.probe_interval or 1.0) / SWEEPS_PER_PROBE
-    tickers = tables.pool.state.tickers
-    tickers[GOSSIP_TICKER].interval = swim.gossip_interval if swim.gossip_nodes else 0.0
-    tickers[PROBE_TICKER].interval = swim.probe_interval
     _store_sizes(settings, swim, sizes)
     _store_size_classes(tables, sizes.roster or [round(sizes.gossip[ALIVE_MESSAGE])])
     settings.update_space = updates.packet_bytes_max
     settings.stream_expansion = updates.stream_expansion(swim)
-    _store_rules(tables, swim, updates.multiplier(swim))
+
+
+def _copy_fields(stored: Settings | Tuning, *sources: Value) -> None:
+    """Give each field the value that the last of the sources has under its name."""
+    for name in type(stored).__annotations__:
+        for source in sources:
+            if name in source.__struct_fields__:
+                setattr(stored, name, getattr(source, name))
+
+
+def store_tunings(tables: Tables, configs: Sequence[SerfConfig]) -> None:
+    """Write a `Tuning` and its `Rules` for each configuration. The tickers follow the first.
+
+    Entries keep their indices if this is called again with further configurations.
+    """
+    pool, sizes = tables.pool, tables.pool.settings.capacity + 1
+    tables.allocate("tunings", len(configs))
+    by_size = tables.allocate("rules_by_size", len(configs) * sizes)
+    all_rules: list[_Rules] = []
+    for number, (tuning, serf) in enumerate(zip(pool.tunings, configs, strict=True)):
+        swim = serf.swim
+        _copy_fields(tuning, swim, serf)
+        tuning.ack_timeout = min(swim.probe_timeout, swim.probe_interval)
+        tuning.gossip_interval = swim.gossip_interval if swim.gossip_nodes else 0.0
+        tuning.first_size = number * sizes
+        rules = _all_rules(swim, (serf.updates or UpdateRules()).multiplier(swim), sizes - 1)
+        by_size[[tuning.first_size + size * (size > 1) for size in rules]] = 1
+        all_rules += rules.values()
+    if len(all_rules) > np.iinfo(by_size.dtype).max:
+        raise UsageError("too many combinations of settings for a pool of this size on the model")
+    by_size[0] = 0
+    by_size.cumsum(out=by_size)
+    _store_rules(tables, all_rules)
+    pool.settings.fanout_max = max(one.gossip_nodes + one.indirect_checks for one in pool.tunings)
+    pool.state.tickers[GOSSIP_TICKER].interval = pool.tunings[0].gossip_interval
+    pool.state.tickers[PROBE_TICKER].interval = pool.tunings[0].probe_interval
 
 
 def _store_sizes(settings: Settings, swim: SwimConfig, sizes: MessageSizes) -> None:
@@ -145,14 +178,9 @@ def _records_max(swim: SwimConfig, sizes: MessageSizes) -> int:
     return int(min(records))
 
 
-def _store_rules(tables: Tables, swim: SwimConfig, update_mult: int) -> None:
-    capacity = tables.pool.settings.capacity
-    by_first_size = _all_rules(swim, update_mult, capacity)
-    by_size = tables.allocate("rules_by_size", capacity + 1)
-    by_size[list(by_first_size)[1:]] = 1
-    by_size.cumsum(out=by_size)
-    tables.allocate("rules", len(by_first_size))
-    for stored, rules in zip(tables.pool.rules, by_first_size.values(), strict=True):
+def _store_rules(tables: Tables, all_rules: Sequence[_Rules]) -> None:
+    tables.allocate("rules", len(all_rules))
+    for stored, rules in zip(tables.pool.rules, all_rules, strict=True):
         stored.retransmit_limit, stored.update_limit, stored.push_pull_interval, timeouts = rules
         stored.confirmations = len(timeouts) - 1
         stored.suspicion_timeouts[: len(timeouts)] = timeouts

@@ -91,6 +91,10 @@ class Tables:
         held: Ints = self["held"].reshape(self._settings.capacity, self._state.key_space)
         return held
 
+    def entries(self, kind: int) -> Records:
+        """Return the queued messages of one type, by member and place."""
+        return self._arrays["entries", kind].reshape(self._settings.capacity, -1)
+
     def allocate(self, name: str, length: int, index: int | None = None) -> Any:  # noqa: ANN401
         """Replace a table, or the one at `index` in a list of tables, with zeros, and return it."""
         array = zeros(length, _dtype(_pointer(name, index)._type_))
@@ -117,7 +121,7 @@ class Tables:
         state, settings = self._state, self._settings
         if (slots := state.slots_used + subjects + 1) > state.slots:
             self._resize_slots(slots)
-        packets = settings.gossip_nodes + settings.indirect_checks + 4
+        packets = settings.fanout_max + 4
         for kind in range(MESSAGE_TYPES):
             self._reserve_entries(kind, subjects)
             self._reserve_runs(kind, packets)

@@ -77,7 +77,7 @@ def _start(draft: Draft, copy_of: str = "") -> list[StepKind]:
         return []
     draft.extras += 1
     draft.names.append(name := f"extra-{draft.extras}")
-    region = draft.cluster.node_regions.get(copy_of) or next(iter(draft.cluster.groups))
+    region = draft.cluster.node_regions.get(copy_of) or next(iter(draft.cluster.by_region))
     return [boots.StartStep((name,), region, copy_of=copy_of, server=True)]
 
 

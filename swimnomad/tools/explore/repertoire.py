@@ -134,5 +134,5 @@ def _possible(cluster: ScenarioCluster, *, is_service: bool) -> list[str]:
 
 
 def _has_interchangeable_nodes(cluster: ScenarioCluster) -> bool:
-    groups = (cluster.zones or cluster.groups).values()
+    groups = (cluster.zones or cluster.by_region).values()
     return not cluster.kind and all(isinstance(nodes, int) for nodes in groups)

@@ -59,7 +59,7 @@ class ScheduleDraft:
         _live_through(self.lives, base.steps)
         self.scale = cluster.scale
         self.packets = cluster.definition.packets
-        self.region = next(iter(cluster.groups))
+        self.region = next(iter(cluster.by_region))
         """The region in which new nodes start."""
         self.severity = rng.random()
         """Upper limit for fault rates, and for delays as a fraction of `DELAY_MAX`."""

@@ -232,7 +232,7 @@ def _fewer_nodes(scenario: Scenario) -> Iterator[Scenario]:
     if len(cluster.node_regions) < 2 or cluster.runs_own_code:  # It may name its peers.
         return
     for victim, region in cluster.node_regions.items():
-        groups = dict(cluster.groups)
+        groups = dict(cluster.by_region)
         nodes = groups[region]
         if isinstance(nodes, int):
             groups[region] = nodes - 1

@@ -205,7 +205,7 @@ class ServedCluster:
         elif name in self.run.facts.nodes.lives:
             self._submit(RestartStep((name,), data="empty", address="new", join=joins))
         else:
-            self._submit(StartStep((name,), next(iter(self.run.scenario.cluster.groups)), joins))
+            self._submit(StartStep((name,), next(iter(self.run.scenario.cluster.by_region)), joins))
 
     def remove(self, name: str) -> None:
         """Forget a stopped node."""

@@ -265,14 +265,14 @@ def test_step_with_a_small_effect_is_accepted(step: str) -> None:
         (
             TIMED + "expect:\n  - status: {of: random, as: alive}\n",
             3,
-            "cannot use 'random' here; a check takes node names, globs, zones, regions and `of",
+            "cannot use 'random' here; a check takes node names, globs, zones, regions, groups and",
         ),
         ("cluster: {nodes: 1}\nexpect:\n  - converged:\n", 3, "needs at least two nodes"),
         ("cluster: {nodes: 1}\nexpect:\n  - agree:\n", 3, "needs at least two nodes"),
         (
             TIMED + "expect:\n  - load: {}\n",
             3,
-            "load: expected messages-per-second, bytes-per-second or both",
+            "load: expected at least one of messages-per-second, bytes-per-second",
         ),
         ("expect:\n  - health-score: 7\n", 2, "expected 0 to 6, since no score exceeds 7; got 7"),
         (

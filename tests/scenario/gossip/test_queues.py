@@ -132,7 +132,7 @@ def test_check_on_a_step_ignores_earlier_peaks():
 @pytest.mark.parametrize(
     ("product", "check", "message"),
     [
-        ("serf", "{}", "expected at least one of broadcasts, intents and events"),
+        ("serf", "{}", "expected at least one of broadcasts, intents, events and updates"),
         ("serf", "{events: -1}", "expected a whole number"),
         ("loki", "{intents: 5}", "has no Serf, and so no intents"),
     ],

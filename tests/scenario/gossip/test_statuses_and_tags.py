@@ -100,7 +100,7 @@ def test_nodes_that_are_stuck_leaving_after_a_mass_restart_are_in_the_headline()
 
 
 def test_summary_says_that_the_pool_stayed_split_after_a_partition():
-    result = run(
-        converged(5, "loki"), "at: 1s, partition: {side: 'node-[12]', for: 5m}", seconds=400
-    )
+    # Heartbeats would occupy the TCP writers, so that the smaller side would split again.
+    cluster = converged(5, "loki", "ring: 0")
+    result = run(cluster, "at: 1s, partition: {side: 'node-[12]', for: 5m}", seconds=400)
     assert "the pool is split into 2 groups of 3 and 2 nodes" in text_of(result).lower()

@@ -34,11 +34,12 @@ TOLERANCE = 0.3
 COUNTS = (
     *("messages", "bytes", "nodes", "detection.count", "false_positives", "excused_reports"),
     *("close_calls", "flaps", "leave_failure_events", "events_lost", "events_replayed"),
+    *("updates_missed", "unhealthy_entries"),
     *(f"queues.{queue}.peak" for queue in ("broadcasts", "intents", "events")),
 )
 TIMES = (
     *("cluster_seconds", "convergence_s", "detection.p50_s", "detection.max_s"),
-    *("event_spread.all_s", "failure_spread.all_s"),
+    *("event_spread.all_s", "failure_spread.all_s", "update_half_s"),
     *(f"queues.{queue}.drained_s" for queue in ("broadcasts", "intents", "events")),
 )
 FIGURES = dict.fromkeys(COUNTS, 1.0) | dict.fromkeys(TIMES, 0.5)

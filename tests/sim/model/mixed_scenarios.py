@@ -33,8 +33,10 @@ OVERRIDES = {
 ATTEMPTS_MAX = 200
 LOAD_WORDS = ("broadcast", "delivered", "stable-queues", "load", "unhealthy-entries", "ring-quorum")
 """The step and the checks that `with_load` adds to a finished draft."""
-MEMBERSHIP_STEPS = tuple(word for word in STEP_WORDS if word not in LOAD_WORDS)
-MEMBERSHIP_CHECKS = tuple(word for word in CHECK_WORDS if word not in LOAD_WORDS)
+FLEET_WORDS = ("starve", "join", "tags", "force-leave", "prune", "leaves-taken-for-crashes")
+"""The steps and the check that `with_fleet` adds."""
+MEMBERSHIP_STEPS = tuple(word for word in STEP_WORDS if word not in LOAD_WORDS + FLEET_WORDS)
+MEMBERSHIP_CHECKS = tuple(word for word in CHECK_WORDS if word not in LOAD_WORDS + FLEET_WORDS)
 
 
 def scenario_text(number, sizes=SIZES):
@@ -43,7 +45,8 @@ def scenario_text(number, sizes=SIZES):
     product = rng.choice(["", "", "consul", *(product.name for product in PRODUCTS)])
     for _ in range(ATTEMPTS_MAX):  # Not every product has every step and setting.
         document = _Draft(rng, product, rng.choice(sizes)).document()
-        text = _as_yaml(with_load(document, random.Random(f"{number}/load")))
+        document = with_load(document, random.Random(f"{number}/load"))
+        text = _as_yaml(with_fleet(document, random.Random(f"{number}/fleet")))
         try:
             for on in ("model", "sim"):
                 load_text(text, on)
@@ -74,6 +77,44 @@ def with_load(document, rng):
         **document,
         "cluster": document["cluster"] | rng.choice(sizes),
         "steps": [{"broadcast": stream}, *document["steps"]],
+        "expect": [*document["expect"], *checks],
+    }
+
+
+def with_fleet(document, rng):
+    """Give some drafts a group with its own configuration, and one of an operator's steps."""
+    if rng.random() >= 0.3:
+        return document
+    product = product_named(document["cluster"].get("product", "swimnomad"))
+    settings = [{"gossip_interval": "100ms"}, {"retransmit_mult": 2}, {"probe_interval": "3s"}]
+    overrides = rng.choice(
+        [one for one in settings if one.keys() <= product.settings.keys()] or [{}]
+    )
+    configurations = [{}, {"overrides": overrides}, {"cpu": "1%"}]
+    steady = {"target": "*", "rate": rng.choice([0.2, 0.5]), "for": "10s"}
+    starved = rng.choice([{"cpu": "0.1%"}, {"cpu": "2%"}, {"delay": {"uniform": ["0s", "2s"]}}])
+    choices = [
+        [{"starve": {"target": rng.choice(["random", "some"]), **starved, "for": "20s"}}],
+        [{"join": rng.choice(["random", "some"])}],
+        [{"replace": {"target": "some", "how": "kill", "address": "same"}}],
+        [{"replace": {"target": "some", "overrides": overrides}}],
+        [{"replace": steady}],
+    ]
+    if product.serf:
+        configurations.append({"tags": {"lifecycle": "spot"}})
+        removal = {rng.choice(["force-leave", "prune"]): "of gone", "after": rng.choice(GAPS)}
+        choices += [
+            [{"tags": {"target": "some", "set": {"build": "2027.01"}}}],
+            [{"kill": "random", "id": "gone"}, removal],
+            [{rng.choice(["force-leave", "prune"]): "random"}],
+        ]
+    steps = rng.choice(choices)
+    checks = [{"leaves-taken-for-crashes": "20%"}] if steps == [{"replace": steady}] else []
+    group = {"nodes": "25%", **rng.choice(configurations)}
+    return {
+        **document,
+        "cluster": document["cluster"] | {"groups": {"some": group}},
+        "steps": [*steps, *document["steps"]],
         "expect": [*document["expect"], *checks],
     }
 

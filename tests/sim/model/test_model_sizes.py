@@ -50,8 +50,8 @@ def test_samples_have_the_nodes_that_the_steps_start_and_stop() -> None:
     steps = "{start: {target: new, region: us}}, {replace: eu-2}, {event: deploy}"
     samples = name_samples(scenario_of("regions: {eu: 2, us: 1}", steps))
     assert [node.name for node in samples.members] == ["eu-1", "eu-2", "us-1", "new"]
-    assert samples.arriving == (Node("new", "us"), Node("eu-2-r1", "eu"))
-    assert samples.departing == (Node("eu-2", "eu"),)
+    assert samples.arriving == (Node("new", "us", ()), Node("eu-2-r1", "eu", ()))
+    assert samples.departing == (Node("eu-2", "eu", ()),)
 
 
 def test_samples_of_a_large_pool_follow_its_zones_and_find_a_small_one() -> None:

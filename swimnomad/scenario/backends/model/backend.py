@@ -9,14 +9,18 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from swimnomad.base.cpu_quotas import quota_of
+from swimnomad.base.faults import Latency
 from swimnomad.base.names import OPERATION_TIMEOUT
 from swimnomad.errors import OperationError
-from swimnomad.scenario.backends.model.building import build_cluster
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.scenario.backends.model.building import build_cluster, member_config
 from swimnomad.scenario.backends.model.leaves import LeaveWaits
 from swimnomad.scenario.backends.model.links import ModelLinks
 from swimnomad.scenario.backends.model.network import ModelPlaces
 from swimnomad.scenario.backends.model.nodes import NodeArrays
 from swimnomad.scenario.backends.model.observer import ModelObserver
+from swimnomad.scenario.backends.model.requests import ModelRequests
 from swimnomad.scenario.backends.model.samples import PoolSampler
 from swimnomad.scenario.backends.model.user_events import ModelUserEvents
 from swimnomad.scenario.backends.shared.virtual_tasks import VirtualAlarm, VirtualTasks
@@ -68,6 +72,9 @@ class ModelBackend(Backend):
         self._observer = ModelObserver(cluster, nodes, sent, stream, has_serf=has_serf)
         self._links = ModelLinks(cluster.network, nodes)
         self._leaves = LeaveWaits(cluster)
+        self._requests = ModelRequests(cluster, nodes, self.wait_until)
+        self._configs: list[tuple[Mapping[str, object], SerfConfig]] = []
+        """The configuration for each combination of settings that a node has had."""
         self._actions = Agenda()
         if stream.is_watched:
             self._sampler = PoolSampler(cluster, nodes, has_serf=has_serf)
@@ -92,6 +99,9 @@ class ModelBackend(Backend):
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Boot the nodes one after the other, unless the cluster starts converged."""
         self.do_at(self._settle, self._sample_queues)
+        for group in (name for name, its in cluster.groups.items() if its.overrides):
+            names = [name for name, its in cluster.node_groups.items() if its == group]
+            self._tune(names, cluster.node_settings(names[0]))
         if self._updates is not None:
             await self._updates.open(self._seed)
         for member in range(len(self._nodes.names) if self._starts_empty else 0):
@@ -153,8 +163,19 @@ class ModelBackend(Backend):
         self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
     ) -> None:
         """Boot a new node."""
+        self._tune([name], settings)
         self.cluster.start(self._nodes.number_of(name), self._numbers(join))
         self._observer.update()
+
+    def _tune(self, names: Sequence[str], settings: NodeSettings) -> None:
+        config = next((its for values, its in self._configs if values == settings.values), None)
+        if config is None:
+            config = member_config(self._spec, settings.gossip)
+            self._configs.append((settings.values, config))
+        self.cluster.tune(self._numbers(names), config)
+
+    def pass_address(self, old: str, new: str) -> None:
+        self.cluster.pass_address(*self._numbers([old, new]))
 
     async def restart(
         self,
@@ -166,6 +187,7 @@ class ModelBackend(Backend):
         join: Sequence[str],
     ) -> None:
         member, product = self._nodes.number_of(name), self._spec.definition
+        self._tune([name], settings)
         values = {**settings.values, **product.fixed_values(self._spec.version)}
         has_left = self.cluster.members["leave_phase"][member] != layout.NOT_LEAVING
         rejoins = not (product.serf and has_left) or values["rejoin_after_leave"]
@@ -203,6 +225,29 @@ class ModelBackend(Backend):
         self._observer.update()  # Its outdated list counts, although its input repairs it at once.
         self.cluster.resume(self._numbers([name]))
         self._observer.update()
+
+    async def starve(self, name: str, delay: Latency) -> None:
+        self.cluster.starve(self._nodes.number_of(name), delay)
+        self._observer.update()
+
+    async def limit_cpu(self, name: str, share: float) -> None:
+        quota, period = quota_of(share)
+        self.cluster.limit_cpu(self._nodes.number_of(name), quota / 1e6, period / 1e6)
+        self._observer.update()
+
+    async def feed(self, name: str) -> None:
+        self.cluster.feed(self._nodes.number_of(name))
+        self._observer.update()
+
+    async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
+        await self._requests.join(names, to)
+
+    async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
+        await self._requests.force_leave(by, name, prune=prune)
+
+    async def set_tags(self, name: str, changes: Mapping[str, str], remove: Sequence[str]) -> None:
+        """Announce new tags. Their size is a part of the mean size of the scenario's messages."""
+        await self._requests.set_tags(name)
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
         wire = self._spec.definition.user_event(event, payload, self._event_ids.randbytes(16))

@@ -10,6 +10,7 @@ from swimnomad.scenario.spec.targets import matching, of_step, random_pick
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import EACH, all_steps
+from swimnomad.scenario.steps.requests import TagsStep
 
 T = TypeVar("T")
 SAMPLE_MAX = 200
@@ -17,10 +18,11 @@ SAMPLE_MAX = 200
 
 
 class Node(NamedTuple):
-    """A node's name in the scenario, and its region."""
+    """A node's name in the scenario, its region, and the tags that its group or a step gives it."""
 
     name: str
     region: str
+    tags: tuple[tuple[str, str], ...]
 
 
 class NameSamples(NamedTuple):
@@ -30,39 +32,55 @@ class NameSamples(NamedTuple):
         members: The initial and the added nodes, which probe each other and fill a push/pull.
         arriving: The nodes that steps start, restart or otherwise make announce themselves.
         departing: The nodes that steps stop or disturb.
+        has_joins: Whether any node starts, and then gossips all the members that it learns of.
     """
 
     members: tuple[Node, ...]
     arriving: tuple[Node, ...]
     departing: tuple[Node, ...]
+    has_joins: bool
 
 
 def name_samples(scenario: Scenario) -> NameSamples:
     """Return the samples of a scenario. Without steps, gossip may be about any member."""
     cluster = scenario.cluster
     regions = cluster.node_regions
-    places: Mapping[str, str] = cluster.node_places if cluster.zones else regions
+    places: Mapping[str, str] = (
+        cluster.node_places if cluster.zones or cluster.groups or cluster.raft else regions
+    )
     steps = [step.args for step in all_steps(scenario.steps)]
     starts = [step for step in steps if isinstance(step, StartStep)]
     added = {name: step.region for step in starts for name in step.target}
     regions |= added
+    groups = {**cluster.node_groups, **{name: one.group for one in starts for name in one.target}}
+    changed_tags: dict[str, Mapping[str, str]] = {}
     members = _spaced(list(regions))
     arriving, departing = list(added), []
     for step in steps:
-        if step.DISTURBS and not step.ADDS_NODES:
-            selected = (_selected(one, members, regions, places) for one in step.subjects)
+        selected = (_selected(one, members, regions, places) for one in step.subjects)
+        if isinstance(step, TagsStep):
+            changed_tags |= dict.fromkeys(chain.from_iterable(selected), step.set)
+        elif step.DISTURBS and not step.ADDS_NODES:
             names = list(chain.from_iterable(selected))
             departing += names
             for name in names:
                 successor = f"{name}-r1" if step.replaces_nodes else name
-                regions[successor] = regions[name]
+                regions[successor], groups[successor] = regions[name], groups.get(name, "")
                 arriving.append(successor)
 
-    def nodes(names: Sequence[str]) -> tuple[Node, ...]:
-        distinct = list(dict.fromkeys(names or members))
-        return tuple(Node(name, regions[name]) for name in _spaced(distinct))
+    def node(name: str, changes: Mapping[str, Mapping[str, str]]) -> Node:
+        tags = {**cluster.group_named(groups.get(name, "")).tags, **changes.get(name, {})}
+        return Node(name, regions[name], tuple(tags.items()))
 
-    return NameSamples(nodes(members), nodes(arriving), nodes(departing))
+    def nodes(names: Sequence[str], changes: Mapping[str, Mapping[str, str]]) -> tuple[Node, ...]:
+        return tuple(node(name, changes) for name in _spaced(list(dict.fromkeys(names or members))))
+
+    return NameSamples(
+        nodes(members, {}),
+        nodes([*arriving, *changed_tags], changed_tags),
+        nodes(departing, {}),
+        has_joins=cluster.start == "empty" or any(step.starts_processes for step in steps),
+    )
 
 
 def _selected(

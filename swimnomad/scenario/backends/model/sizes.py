@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
+from copy import copy
 from functools import lru_cache
 from itertools import cycle, islice
+from operator import attrgetter
 from statistics import fmean
 from typing import Literal, NamedTuple
 
 from swimnomad.products.product import Profile
+from swimnomad.protocol.serf.tags import meta_of_tags, tags_of_meta
 from swimnomad.protocol.swim.datagrams import USER_PREFIX
 from swimnomad.protocol.swim.members import NodeEntry
 from swimnomad.protocol.wire.codec import encode
@@ -23,7 +26,7 @@ from swimnomad.protocol.wire.serf_messages import encode_serf
 from swimnomad.scenario.backends.model.names import NameSamples, Node, name_samples
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.facts.stream import EventStream
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.cluster import NetworkSpec, NodeGroup, ScenarioCluster
 from swimnomad.scenario.spec.payloads import long_name
 from swimnomad.scenario.steps.base.backend import run_to_end
 from swimnomad.scenario.steps.base.scenario import Scenario
@@ -65,21 +68,23 @@ def message_sizes(scenario: Scenario, *, is_compressed: bool) -> MessageSizes:
 @lru_cache(maxsize=32)
 def _measure(pool: _Pool, samples: NameSamples) -> MessageSizes:
     entries, state_bytes, plain_bytes = _run_sample(pool, samples.members)
-    by_region: dict[str, list[NodeEntry]] = {}
+    by_region: dict[str, list[tuple[Node, NodeEntry]]] = {}
     for node, entry in zip(samples.members, entries, strict=True):
-        by_region.setdefault(node.region, []).append(entry)
+        by_region.setdefault(node.region, []).append((node, entry))
 
     def subjects(nodes: Sequence[Node]) -> list[tuple[str, NodeEntry]]:
         """Pair the member name of each node with the address and tags of one in its region."""
         found = []
         for number, node in enumerate(nodes):
-            like = by_region.get(node.region, entries)
+            peers = by_region.get(node.region) or next(iter(by_region.values()))
             name = long_name(node.name, node.region, pool.name_length)
-            found.append((f"{name}.{node.region}", like[number % len(like)]))
+            found.append((f"{name}.{node.region}", _retagged(*peers[number % len(peers)], node)))
         return found
 
     # A new node gossips every member that it learns of, and every member gossips the new node.
-    announced = [node for pair in zip(samples.members, cycle(samples.arriving)) for node in pair]
+    announced = list(samples.arriving) * 2
+    if samples.has_joins:
+        announced = [one for pair in zip(samples.members, cycle(samples.arriving)) for one in pair]
     arriving, departing = subjects(samples.arriving), subjects(samples.departing)
     pairs = list(zip(entries, reversed(entries), strict=True))
     accusers = cycle(entry.name for entry in reversed(entries))
@@ -102,11 +107,26 @@ def _measure(pool: _Pool, samples: NameSamples) -> MessageSizes:
     )
 
 
+def _retagged(sampled: Node, entry: NodeEntry, node: Node) -> NodeEntry:
+    """Return the entry of a sampled node, with the further tags of another node instead."""
+    if node.tags == sampled.tags:
+        return entry
+    tags = {
+        key: text for key, text in tags_of_meta(entry.meta).items() if key not in dict(sampled.tags)
+    }
+    entry, protocol = copy(entry), entry.versions[-1]
+    entry.meta = meta_of_tags(tags | dict(node.tags), protocol)
+    return entry
+
+
 def _run_sample(pool: _Pool, nodes: Sequence[Node]) -> tuple[list[NodeEntry], int, int]:
     """Return the nodes' own entries in a converged pool, and the bytes of its first push/pull.
 
     The first size is that on the wire, and the second is that before compression.
     """
+    tagged: dict[tuple[tuple[str, str], ...], list[str]] = {}
+    for node in filter(attrgetter("tags"), nodes):
+        tagged.setdefault(node.tags, []).append(node.name)
     sample = ScenarioCluster(
         regions={
             region: tuple(node.name for node in nodes if node.region == region)
@@ -121,6 +141,9 @@ def _run_sample(pool: _Pool, nodes: Sequence[Node]) -> tuple[list[NodeEntry], in
         metadata=pool.metadata,
         name_length=pool.name_length,
         ring=0,
+        groups={
+            names[0]: NodeGroup(tuple(names), tags=dict(tags)) for tags, names in tagged.items()
+        },
     )
     backend = SimBackend(EventStream(), 0, has_journal=False)
     run_to_end(backend.open(sample, NetworkSpec()))

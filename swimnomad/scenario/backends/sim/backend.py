@@ -324,6 +324,9 @@ class SimBackend(Backend):
             if successor == name and self.cluster.servers:
                 self.cluster.servers.retire(replaced)
 
+    def pass_address(self, old: str, new: str) -> None:
+        self.cluster.inherited_addresses[new] = self.cluster.host(old).address
+
     def _assign_sites(self, *names: str) -> None:
         """Assign the nodes to sites, if the network has any."""
         self.world.network.places.update(zip(names, self._sites, strict=False))

@@ -145,7 +145,7 @@ class NodeCores:
             compat=cluster.compat,
             meta=metadata_of(cluster, name),
         )
-        tags = in_go_order(tags | cluster.tags, node_id)
+        tags = in_go_order(tags | self._scenario_tags(settings), node_id)
         config = SerfConfig(swim=swim, tags=tags, updates=update_rules(cluster))
         return serf_settings(core_settings(cluster, {**USUAL, **settings.gossip}), config)
 
@@ -165,8 +165,12 @@ class NodeCores:
             ),
             overrides=settings.gossip,
             is_client=spec.is_client,
-            further_tags=self._cluster.tags,
+            further_tags=self._scenario_tags(settings),
         )
+
+    def _scenario_tags(self, settings: NodeSettings) -> dict[str, str]:
+        """Return the tags that the scenario gives a node."""
+        return self._cluster.tags | self._cluster.group_named(settings.group).tags
 
     def _keyring(self, name: str) -> Keyring | None:
         """Return the keyring of a booting node. At its first boot with a key, it stores one."""

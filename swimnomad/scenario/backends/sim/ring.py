@@ -23,8 +23,9 @@ from swimnomad.sim.idle import BUSY
 from swimnomad.sim.idle_traffic import IdleLoad, Increment
 from swimnomad.sim.world import World
 
-STEADY_PERIODS = 4
-"""The heartbeat periods over which the traffic of an idle ring is measured, before a jump."""
+STEADY_PERIODS = 12
+"""The heartbeat periods over which the traffic of an idle ring is measured, before a jump.
+With four, the estimate for six nodes was up to 9% off."""
 _COUNTERS = ("datagrams_sent", "datagram_bytes_sent")
 
 

@@ -195,12 +195,17 @@ class UserEvents(Protocol):
 
 
 @runtime_checkable
-class SerfRequests(Protocol):
-    """A backend that can send Serf's other requests to its nodes."""
+class ForcedLeaves(Protocol):
+    """A backend whose nodes can force a member to leave."""
 
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
         """Ask the node `by` to force a member to leave, and optionally to prune it."""
         ...
+
+
+@runtime_checkable
+class SerfRequests(Protocol):
+    """A backend that can send Serf's other requests to its nodes."""
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
         """Send a query to all nodes, and wait for its timeout."""
@@ -235,6 +240,24 @@ class Growth(Protocol):
         self, name: str, settings: NodeSettings, region: str, join: Sequence[str], copy_of: str = ""
     ) -> None:
         """Boot a new node, with a copy of the disk of the server `copy_of` if that is given."""
+        ...
+
+
+@runtime_checkable
+class AddressReuse(Protocol):
+    """A backend that can give a new node the address of one that will never start again."""
+
+    def pass_address(self, old: str, new: str) -> None:
+        """Let the node `new`, which is about to start, have the address of a stopped node."""
+        ...
+
+
+@runtime_checkable
+class CpuLimits(Protocol):
+    """A backend that can limit the CPU time of a node."""
+
+    async def limit_cpu(self, name: str, share: float) -> None:
+        """Limit a running node's process to this fraction of one CPU."""
         ...
 
 

@@ -22,7 +22,15 @@ from swimnomad.scenario.spec.target_fields import target_lists
 from swimnomad.scenario.spec.targets import is_random, of_step, raft_role, resolve
 from swimnomad.scenario.steps.base.active_faults import LastingFaults, StepIdentity
 from swimnomad.scenario.steps.base.agenda import Agenda
-from swimnomad.scenario.steps.base.backend import Backend, Growth, LinkRules, RaftAccess, ability
+from swimnomad.scenario.steps.base.backend import (
+    AddressReuse,
+    Backend,
+    CpuLimits,
+    Growth,
+    LinkRules,
+    RaftAccess,
+    ability,
+)
 
 Args = TypeVar("Args", bound=msgspec.Struct)
 ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
@@ -179,18 +187,29 @@ class StepContext:
         joins: bool = True,
         copy_of: str = "",
         replaces: str = "",
+        takes_address: bool = False,
     ) -> None:
         """Start a new node. It takes the place of the node that it replaces, if any."""
         settings = msgspec.structs.replace(settings, joins=joins)
         await self.backend.prepare(name, settings)
         self.note_settings(name, settings)
-        self.stream.emit(NodeAdded(self.backend.now, name, region, settings.is_server, replaces))
+        now, is_server = self.backend.now, settings.is_server
+        self.stream.emit(NodeAdded(now, name, region, is_server, replaces, group=settings.group))
+        if takes_address:
+            ability(self.backend, AddressReuse).pass_address(replaces, name)
         seeds = self.seeds(name) if joins else []
         self.set_life(name, "running")
         if isinstance(self.backend, LinkRules) or not capabilities(self.backend.name).is_simulated:
             await self.lasting.install(starting=name)  # Otherwise its join could cross a partition.
         await ability(self.backend, Growth).start(name, settings, region, seeds, copy_of)
+        await self.limit_cpu(name)
         await self.lasting.install()
+
+    async def limit_cpu(self, name: str) -> None:
+        """Apply the CPU limit of a node's group, if it has one, to its current process."""
+        group = self.cluster.group_named(self.facts.nodes.places.groups.get(name, ""))
+        if group.cpu is not None:
+            await ability(self.backend, CpuLimits).limit_cpu(name, group.cpu)
 
     async def settled(self, args: Args) -> Args:
         """Return the arguments with Raft roles and `of STEP` replaced by nodes or zones.

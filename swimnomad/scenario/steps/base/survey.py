@@ -30,7 +30,7 @@ class Survey:
         self.places = cluster.all_places
         """The zone of each node, or its region if it has no zone."""
         for name in attached.followed if attached else ():
-            self.names[name] = self.places[name] = next(iter(self.cluster.groups))
+            self.names[name] = self.places[name] = next(iter(self.cluster.by_region))
         self.steps: dict[str, StepTraits] = {}
         """The steps so far by dotted name, including those inside loops."""
         self.ids: dict[str, StepTraits] = {}

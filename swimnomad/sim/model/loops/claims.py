@@ -36,7 +36,9 @@ from swimnomad.sim.model.loops.views import (
     cell_of,
     intent_of,
     kind_of,
+    rules_number,
     set_status,
+    tuning_of,
     view_of,
 )
 
@@ -49,7 +51,7 @@ ALL_COUNTED = -1
 @loop
 def change_health(pool: Pool, member: int, change: int) -> None:
     """Change a member's local health score, within its range."""
-    its, worst = pool.members[member], pool.settings.awareness_max_multiplier - 1
+    its, worst = pool.members[member], tuning_of(pool, member).awareness_max_multiplier - 1
     score = min(max(its.health + change, 0), worst)
     if score != its.health:
         its.health = score
@@ -138,7 +140,7 @@ def suspect(pool: Pool, member: int, slot: int, rank: int, accuser: int) -> None
     if view.rank & STATE == ALIVE:
         view.rank, cell.since = rank, pool.state.now
         pool.subjects[slot].suspecting += 1
-        cell.rules = pool.rules_by_size[pool.members[member].known]
+        cell.rules = rules_number(pool, member, pool.members[member].known)
         cell.missing = pool.rules[cell.rules].confirmations + 1
         set_counted(pool, member, slot, 1 << HEARSAY, 0)
     if accuser != HEARSAY:
@@ -179,10 +181,11 @@ def watch_suspicion(pool: Pool, member: int, slot: int) -> None:
     """Set a timer for the deadline of a suspicion. Distant deadlines share the member's timer."""
     cell = cell_of(pool, member, slot)
     deadline = deadline_with(pool, cell, confirmations_of(pool, cell))
-    if deadline <= pool.state.now:
+    # A starved member may have received the refutation, but not read it yet.
+    if deadline <= pool.state.now and member != pool.state.worker:
         expire_if_due(pool, member, slot)
     elif deadline < pool.state.next_sweep:
-        schedule_timer(pool, deadline, SUSPICION_TIMEOUT, member, slot)
+        schedule_timer(pool, max(deadline, pool.state.now), SUSPICION_TIMEOUT, member, slot)
     else:
         block = block_of(pool, member, slot)
         block.deadline = min(block.deadline, deadline)

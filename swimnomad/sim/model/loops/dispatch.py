@@ -2,16 +2,28 @@
 
 from __future__ import annotations
 
-from swimnomad.sim.model.loops import lifecycle, probes, pushpull, serf, updates, waiting
+from swimnomad.sim.model.loops import (
+    lifecycle,
+    probes,
+    pushpull,
+    serf,
+    starvation,
+    updates,
+    waiting,
+)
 from swimnomad.sim.model.loops.claims import apply_claim, expire_if_due, review_suspicions
 from swimnomad.sim.model.loops.holdings import add_update, hold
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ACK,
     ALARM,
+    ARRIVAL,
+    CONVERGE,
+    FEED,
     GOSSIP_TICKER,
     HEARTBEAT,
     INDIRECT_PING,
+    JOIN,
     JOIN_TIMER,
     LEAVE,
     LEAVE_STEP,
@@ -22,6 +34,8 @@ from swimnomad.sim.model.loops.layout import (
     NOT_LEAVING,
     NOT_RELAYED,
     OPEN_UPDATES,
+    OWN_GOSSIP_TICK,
+    OWN_PROBE_TICK,
     PAUSE,
     PAUSED,
     PING,
@@ -30,6 +44,7 @@ from swimnomad.sim.model.loops.layout import (
     PROBE_TICK,
     PROBE_TICKER,
     PROBE_TIMEOUT,
+    PRUNE_DUE,
     PUSH_PULL,
     PUSH_PULL_TIMER,
     PUSHED_VIEW,
@@ -42,18 +57,26 @@ from swimnomad.sim.model.loops.layout import (
     RELAY_NACK,
     RELAYED_PING,
     RESUME,
+    RETUNE,
     REVISIT,
     RUNNING,
     SEND_EVENT,
     SEND_UPDATE,
     START,
+    STARVE,
+    STARVED,
+    STATE,
     STOP,
     STOPPED,
+    STREAM_ACK,
+    STREAM_PING,
+    SUSPECT,
     SUSPICION_TIMEOUT,
     SWEEP,
     SYN_AGAIN,
     TIMERS,
     USER_EVENT,
+    WORK,
     Event,
     Pool,
 )
@@ -61,6 +84,7 @@ from swimnomad.sim.model.loops.news import check_flights
 from swimnomad.sim.model.loops.packets import gossip
 from swimnomad.sim.model.loops.prefetching import prefetch_events, prefetch_gossip, prefetch_probes
 from swimnomad.sim.model.loops.queues import enqueue
+from swimnomad.sim.model.loops.requests import handle_request
 from swimnomad.sim.model.loops.schedule import (
     next_heap,
     random_below,
@@ -71,7 +95,7 @@ from swimnomad.sim.model.loops.schedule import (
 )
 from swimnomad.sim.model.loops.settling import free_settled_slots
 from swimnomad.sim.model.loops.structs import loop
-from swimnomad.sim.model.loops.views import track
+from swimnomad.sim.model.loops.views import track, tuning_of, view_of
 
 
 @loop
@@ -104,7 +128,8 @@ def advance(pool: Pool, until: float) -> bool:
             if pool.settings.is_large:
                 prefetch_gossip(pool)
             member = take_tick(pool, GOSSIP_TICKER)
-            if pool.peers[member].has_news and pool.peers[member].life == RUNNING:
+            has_news = pool.peers[member].has_news and pool.peers[member].life == RUNNING
+            if has_news and not pool.members[member].has_own_ticks:
                 gossip(pool, member)
         else:
             if pool.settings.is_large:
@@ -117,6 +142,8 @@ def advance(pool: Pool, until: float) -> bool:
 def handle_probe_tick(pool: Pool, member: int) -> None:
     """Let a member probe. One that is paused catches up on a single tick when it resumes."""
     life, its = pool.peers[member].life, pool.members[member]
+    if its.has_own_ticks:
+        return
     if life == RUNNING:
         probes.on_probe_tick(pool, member)
     elif life == PAUSED and not its.has_missed_tick:
@@ -126,20 +153,49 @@ def handle_probe_tick(pool: Pool, member: int) -> None:
 
 @loop
 def handle(pool: Pool, event: Event) -> None:
-    """Pass an event to its handler, if its member is running."""
+    """Pass an event to its handler, unless it has to wait for its member."""
     if event.kind >= START:
         handle_command(pool, event)
         return
-    life = pool.peers[event.member].life
+    member, life = event.member, pool.peers[event.member].life
     if life == PAUSED:
         waiting.park(pool, event)
-    elif event.kind <= USER_EVENT or event.kind == PUSHED_VIEW:
+        return
+    is_work = life == STARVED and event.kind != PUSHED_VIEW
+    if is_work and event.kind != WORK:
+        if not is_obsolete(pool, event):
+            starvation.defer(pool, event)
+        return
+    if is_work and event.value != pool.throttles[member].serial:
+        return
+    if not is_work or starvation.take_work(pool, member):
+        pool.state.worker = member if is_work else NO_MEMBER
+        handle_now(pool, pool.state.event)
+        pool.state.worker = NO_MEMBER
+    if is_work:
+        starvation.schedule_work(pool, member)
+
+
+@loop
+def is_obsolete(pool: Pool, event: Event) -> bool:
+    """Return whether an event is a timer that the core would have cancelled."""
+    if event.kind in (PROBE_TIMEOUT, PROBE_DEADLINE):
+        return not is_open_round(pool, event)
+    is_timeout = event.kind == SUSPICION_TIMEOUT
+    return is_timeout and view_of(pool, event.member, event.value).rank & STATE != SUSPECT
+
+
+@loop
+def handle_now(pool: Pool, event: Event) -> None:
+    """Pass an input or a timer to its handler, if its member has a process."""
+    is_live = pool.peers[event.member].life != STOPPED
+    if event.kind <= USER_EVENT or event.kind == PUSHED_VIEW:
         pool.subjects[event.slot].uses -= 1
-        if life == RUNNING:
+        if is_live:
             handle_message(pool, event)
     elif event.kind == PUSH_PULL:
         pushpull.on_request(pool, event)
-    elif life == RUNNING:
+    elif is_live:
         if event.kind < ALARM:
             handle_input(pool, event)
         elif event.boot == pool.members[event.member].boot:
@@ -155,7 +211,7 @@ def handle_message(pool: Pool, event: Event) -> None:
         status, ltime = event.accuser, event.target
         pushpull.merge_view(pool, event.member, event.slot, event.value, status, ltime)
     elif event.kind != USER_EVENT:
-        serf.on_intent(pool, event.member, event.kind, event.slot, event.value)
+        serf.on_intent(pool, event.member, event.kind, event.slot, event.value, event.accuser)
     elif not pool.settings.has_serf:
         updates.receive_update(pool, event.member, event.value, event.accuser != NOT_RELAYED)
     elif serf.receive_user_event(pool, event.member, event.slot):
@@ -178,9 +234,13 @@ def handle_input(pool: Pool, event: Event) -> None:
         probes.relay(pool, event)
     elif event.kind == RELAYED_PING:
         probes.on_relayed_ping(pool, event)
-    elif is_open_round(pool, event):
+    elif event.kind == STREAM_PING:
+        probes.on_stream_ping(pool, event)
+    elif event.kind != ARRIVAL and is_open_round(pool, event):
         if event.kind == ACK:
             probes.end_round(pool, event.member, True)
+        elif event.kind == STREAM_ACK:
+            pool.members[event.member].round.has_contact = True
         else:
             pool.members[event.member].round.nacks += 1
 
@@ -209,6 +269,23 @@ def handle_timer(pool: Pool, event: Event) -> None:
         updates.send_heartbeat(pool, member, event.deadline)
     elif kind == REJOIN_SEEDS:
         pushpull.rejoin_seeds(pool, member, event.deadline)
+    elif kind in (OWN_GOSSIP_TICK, OWN_PROBE_TICK):
+        handle_own_tick(pool, member, kind, event.deadline)
+    elif kind == PRUNE_DUE:
+        serf.finish_prune(pool, member, track(pool, event.value))
+
+
+@loop
+def handle_own_tick(pool: Pool, member: int, kind: int, due: float) -> None:
+    """Let a member probe or gossip, and schedule its next tick."""
+    tuning = tuning_of(pool, member)
+    interval = tuning.probe_interval if kind == OWN_PROBE_TICK else tuning.gossip_interval
+    wait = updates.next_tick(pool.state.now - due, interval)
+    updates.schedule_tick(pool, member, kind, due + wait)
+    if kind == OWN_PROBE_TICK:
+        probes.on_probe_tick(pool, member)
+    elif pool.peers[member].has_news:
+        gossip(pool, member)
 
 
 @loop
@@ -260,14 +337,23 @@ def handle_command(pool: Pool, event: Event) -> None:
     check_flights(pool, NEVER)  # `Subject.uses` does not count their messages.
     if pool.peers[member].life == PAUSED and kind in (STOP, RESUME):
         waiting.unpark(pool, member)
-    if kind == START:
+    if kind in (STOP, FEED):
+        starvation.feed(pool, member)
+    if kind >= JOIN:
+        handle_request(pool, event)
+    elif kind == START:
         lifecycle.start(pool, member, event.value)
     elif kind == STOP:
         lifecycle.stop(pool, member)
     elif kind == PAUSE:
         waiting.pause(pool, member)
     elif kind == RESUME:
-        pool.peers[member].life = RUNNING
+        pool.peers[member].life = STARVED if pool.throttles[member].is_active else RUNNING
+    elif kind == STARVE:
+        lifecycle.start_own_ticks(pool, member)
+        starvation.starve(pool, member)
+    elif kind == RETUNE:
+        lifecycle.retune(pool, member)
     elif kind == LEAVE:
         lifecycle.advance_leave(pool, member, NOT_LEAVING)
     elif kind == SEND_EVENT:
@@ -283,7 +369,7 @@ def handle_command(pool: Pool, event: Event) -> None:
             track(pool, member)
     elif kind == SWEEP:
         sweep(pool)
-    else:
+    elif kind == CONVERGE:
         randomize_passes(pool)
 
 

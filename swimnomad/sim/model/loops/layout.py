@@ -23,8 +23,8 @@ HELD = 1e18
 """The arrival time of a packet that a stall holds. Adding a delay does not change it."""
 NO_SLOT = NO_MEMBER = NO_EVENT = NO_KEY = NO_STREAM = -1
 
-# The process of a member.
-STOPPED, RUNNING, PAUSED = range(3)
+# The process of a member. One that is starved runs, but its events wait; see `starvation.py`.
+STOPPED, RUNNING, PAUSED, STARVED = range(4)
 
 # The states of the gossip layer. `UNKNOWN` is not stored.
 ALIVE, SUSPECT, DEAD, LEFT, UNKNOWN = range(5)
@@ -47,11 +47,18 @@ NOT_RELAYED = 1
 """The `accuser` of an event with an update that has come over TCP."""
 
 # The types of event, after those of the messages. They are inputs, timers and commands.
-PING, INDIRECT_PING, RELAYED_PING, ACK, NACK, PUSH_PULL, PUSHED_VIEW = range(5, 12)
-ALARM, SUSPICION_TIMEOUT, PROBE_TICK, PROBE_TIMEOUT, PROBE_DEADLINE = range(12, 17)
-RELAY_ACK, RELAY_NACK, SYN_AGAIN, LEAVE_STEP, HEARTBEAT, REJOIN_SEEDS = range(17, 23)
-START, STOP, PAUSE, RESUME, LEAVE, SEND_EVENT, SWEEP, REVISIT, CONVERGE = range(23, 32)
-OPEN_UPDATES, SEND_UPDATE = range(32, 34)
+PING, INDIRECT_PING, RELAYED_PING, ACK, NACK, ARRIVAL = range(5, 11)
+PUSH_PULL, STREAM_PING, STREAM_ACK, PUSHED_VIEW = range(11, 15)
+ALARM, SUSPICION_TIMEOUT, PROBE_TICK, PROBE_TIMEOUT, PROBE_DEADLINE = range(15, 20)
+RELAY_ACK, RELAY_NACK, SYN_AGAIN, LEAVE_STEP, HEARTBEAT, REJOIN_SEEDS = range(20, 26)
+OWN_GOSSIP_TICK, OWN_PROBE_TICK, PRUNE_DUE, WORK = range(26, 30)
+START, STOP, PAUSE, RESUME, LEAVE, SEND_EVENT, SWEEP, REVISIT, CONVERGE = range(30, 39)
+OPEN_UPDATES, SEND_UPDATE, STARVE, FEED, RETUNE = range(39, 44)
+JOIN, ANNOUNCE_JOIN, FORCE_LEAVE, SET_TAGS = range(44, 48)
+
+# The queues of a starved member.
+DUE_TIMERS, STREAMS, PACKETS = range(3)
+WORK_QUEUES = 3
 
 # The timers of a member that are usually far away.
 PUSH_PULL_TIMER, RECONNECT_TIMER, REAP_TIMER, QUEUE_CHECK_TIMER, SUSPICION_TIMER = range(5)
@@ -59,7 +66,7 @@ JOIN_TIMER, REJOIN_TIMER = range(5, 7)
 TIMERS = 7
 
 # The purposes of a TCP connection. A rejoin is with a member from a snapshot.
-PERIODIC, JOINS_SEED, REJOINS, RECONNECTS, PINGS = range(5)
+PERIODIC, JOINS_SEED, REJOINS, RECONNECTS, PINGS, ASKED_TO_JOIN = range(6)
 
 GOSSIP_TICKER, PROBE_TICKER = range(2)
 INPUT_HEAP, TIMER_HEAP, HELD_HEAP = range(3)
@@ -162,6 +169,8 @@ class Subject(Struct):
     is_used: bool
     has_only_cut_accusers: bool
     """Whether all suspicions at the rank `accused` started behind a link that was cut."""
+    is_pruned: bool
+    """Whether any member has erased it because of a prune."""
 
 
 @struct
@@ -185,6 +194,7 @@ class Entry(Struct):
     of an update."""
     slot: Int16
     accuser: Int8
+    """The number of a claim's accuser. It is 1 for a leave intent that prunes its subject."""
 
 
 @struct
@@ -332,9 +342,10 @@ class Member(Struct):
     is_busy: Annotated[list[bool], 3]
     leave_phase: Int8
     has_joined: bool
-    has_waited: bool
-    """Whether its first push/pull tick, which is skipped, has passed."""
-    seed_count: Int8
+    tuning: Int8
+    """The index of its entry in `Pool.tunings`."""
+    has_own_ticks: bool
+    """Whether its probe and gossip ticks are events, so that the tickers skip it."""
     clock: Int32
     boot: Int32
     """The number of its process among all starts; 0 for the initial members."""
@@ -352,6 +363,9 @@ class Member(Struct):
     """The Lamport time before which it ignores user events."""
     newest_event: Int32
     seeds: Annotated[list[Int32], SEEDS_MAX]
+    seed_count: Int8
+    has_waited: bool
+    """Whether its first push/pull tick, which is skipped, has passed."""
     round: Round
     started: float
     pass_started: float
@@ -377,6 +391,8 @@ class Carrier(Struct):
 
     held_bytes: int
     """The size of all updates that it holds."""
+    join_ends: float
+    """When the push/pull ends that it has been asked to run."""
     direct_since: float
     direct_until: float
     direct_count: Int32
@@ -386,9 +402,13 @@ class Carrier(Struct):
     inbox_bytes: Int32
     """The part of its receive buffer that packets with news have filled during a pause."""
     ring_key: Int32
+    heir: Int32
+    """The later member that has taken over its address, or 0."""
     is_seed: bool
     keeps_entry: bool
     """Whether its process has started after a crash, and so need not rewrite its ring entry."""
+    was_answered: bool
+    """Whether a push/pull that it has been asked to run has succeeded."""
 
 
 @struct
@@ -505,6 +525,37 @@ class Delay(Struct):
 
 
 @struct
+class Throttle(Struct):
+    """The limit of a starved member, and the work that waits for it; see `starvation.py`."""
+
+    delay: Delay
+    quota: float
+    """The CPU seconds in each `period`; 0 if the member has a `delay` instead."""
+    period: float
+    left: float
+    next_period: float
+    cost: float
+    """The CPU seconds of the current item."""
+    last_due: float
+    last_arrival: float
+    last_sender: Int32
+    """With `last_arrival`, it identifies the latest packet."""
+    buffered: Int32
+    """The bytes in the receive buffer."""
+    serial: Int32
+    """The value of its `WORK` events. Those of an earlier starvation are ignored."""
+    queues: Annotated[list[Chain], WORK_QUEUES]
+    turn: Int8
+    """The queue of the current item."""
+    is_active: bool
+    is_awake: bool
+    """Whether a `WORK` event is scheduled."""
+    is_in_item: bool
+    is_dropping: bool
+    """Whether the latest packet has overflowed the receive buffer."""
+
+
+@struct
 class Link(Struct):
     """The path from one region to another."""
 
@@ -538,27 +589,40 @@ class QueueTotals(Struct):
 
 
 @struct
-class Settings(Struct):
-    """The constants of a run. Most are copied from the core's settings of the same name."""
+class Tuning(Struct):
+    """The settings in which members may differ. Most are copied from those of the core."""
 
     probe_interval: float
     probe_timeout: float
+    ack_timeout: float
+    """The shorter of those two."""
+    gossip_interval: float
+    gossip_nodes: int
+    first_size: int
+    """Where its part of `Pool.rules_by_size` starts."""
     indirect_checks: int
-    stream_pings: bool
-    round_robin: bool
     awareness_max_multiplier: int
     nack_fraction: float
+    push_pull_interval: float
+    tcp_timeout: float
+    broadcast_timeout: float
+    leave_propagate_delay: float
+    stream_pings: bool
+    round_robin: bool
     lha_probe: bool
     lha_probe_timeout: bool
     buddy: bool
-    gossip_nodes: int
+
+
+@struct
+class Settings(Struct):
+    """The constants of a run. Most are copied from the core's settings of the same name."""
+
     gossip_to_the_dead_time: float
-    push_pull_interval: float
-    tcp_timeout: float
     capacities: Annotated[list[int], 3]
     """The number of messages that each queue can hold."""
-    broadcast_timeout: float
-    leave_propagate_delay: float
+    fanout_max: int
+    """The most packets that any member sends for one event."""
     reap_interval: float
     reconnect_interval: float
     reconnect_timeout: float
@@ -577,8 +641,8 @@ class Settings(Struct):
     sweep_interval: float
     dial_timeout: float
     """The time limit for a connection if packets are sent over TCP; 0 if they use UDP."""
-    is_reliable: bool
-    """Whether every round trip finishes within the probe timeout while there is no fault."""
+    round_trip_max: float
+    """The longest time from a ping to its ack while there is no fault."""
     is_large: bool
     """Whether the pool is large enough for prefetching to be worth its cost."""
     regions: int
@@ -639,6 +703,8 @@ class State(Struct):
     next_sweep: float
     event: Event
     """The event that is being handled."""
+    worker: int
+    """The starved member whose event that is, or `NO_MEMBER`."""
     sequence: int
     tickers: Annotated[list[Ticker], 2]
     count: int
@@ -701,6 +767,7 @@ class Pool(Struct):
 
     state: State
     settings: Settings
+    tunings: list[Tuning]
     peers: list[Peer]
     members: list[Member]
     settled: list[Settled]
@@ -739,6 +806,7 @@ class Pool(Struct):
     """For each fault, the sides on which each member is."""
     numbers: list[float]
     carriers: list[Carrier]
+    throttles: list[Throttle]
     sent_by: list[Sent]
     zones: list[Int32]
     updates: list[Update]

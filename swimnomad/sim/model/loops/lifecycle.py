@@ -27,6 +27,8 @@ from swimnomad.sim.model.loops.layout import (
     NO_SNAPSHOT,
     NOT_LEAVING,
     NOT_LISTED,
+    OWN_GOSSIP_TICK,
+    OWN_PROBE_TICK,
     PROPAGATING,
     PUSH_PULL_TIMER,
     REJOIN_SEEDS,
@@ -53,7 +55,15 @@ from swimnomad.sim.model.loops.schedule import (
 from swimnomad.sim.model.loops.serf import apply_leave, broadcast_join
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.updates import leave_ring, schedule_tick
-from swimnomad.sim.model.loops.views import cell_of, clear_slot, set_status, track, view_of
+from swimnomad.sim.model.loops.views import (
+    cell_of,
+    clear_slot,
+    rules_for,
+    set_status,
+    track,
+    tuning_of,
+    view_of,
+)
 
 FIRST_RANK = 1 << STATE_BITS
 """Alive at incarnation 1, with which every process starts."""
@@ -78,15 +88,52 @@ def start(pool: Pool, member: int, snapshot: int) -> None:
     set_status(pool, member, slot, LISTED_ALIVE)
     broadcast(pool, member, slot, FIRST_RANK, HEARSAY)
     shuffle(pool, member)
-    if pool.settings.push_pull_interval > 0:
-        first_tick = state.now + random_fraction(pool) * pool.settings.push_pull_interval
-        set_timer(pool, member, PUSH_PULL_TIMER, first_tick)
+    interval = tuning_of(pool, member).push_pull_interval
+    if interval > 0:
+        set_timer(pool, member, PUSH_PULL_TIMER, state.now + random_fraction(pool) * interval)
+    if has_own_intervals(pool, member):
+        start_own_ticks(pool, member)
     its.rejoins_left = min(state.live - 1, REJOINS_MAX) if snapshot == FULL_SNAPSHOT else 0
     rejoin(pool, member)
     if its.seed_count:
         its.seeds_tried = 0
         set_timer(pool, member, JOIN_TIMER, state.now)
     start_application(pool, member)
+
+
+@loop
+def retune(pool: Pool, member: int) -> None:
+    """Apply the intervals of an initial member whose settings differ from those of the pool."""
+    its = pool.members[member]
+    if has_own_intervals(pool, member):
+        start_own_ticks(pool, member)
+    wait = rules_for(pool, member, its.known).push_pull_interval
+    its.timers[PUSH_PULL_TIMER] = NEVER
+    if wait > 0:
+        set_timer(pool, member, PUSH_PULL_TIMER, pool.state.now + random_fraction(pool) * wait)
+
+
+@loop
+def has_own_intervals(pool: Pool, member: int) -> bool:
+    """Return whether a member probes or gossips at other intervals than the tickers have."""
+    tuning, usual = tuning_of(pool, member), pool.tunings[0]
+    is_probing_alike = tuning.probe_interval == usual.probe_interval
+    return not (is_probing_alike and tuning.gossip_interval == usual.gossip_interval)
+
+
+@loop
+def start_own_ticks(pool: Pool, member: int) -> None:
+    """Let a process have events for its probe and gossip ticks from now on."""
+    its, tuning, now = pool.members[member], tuning_of(pool, member), pool.state.now
+    if its.has_own_ticks:
+        return
+    its.has_own_ticks = True
+    if tuning.probe_interval > 0:
+        due = now + random_fraction(pool) * tuning.probe_interval
+        schedule_tick(pool, member, OWN_PROBE_TICK, due)
+    if tuning.gossip_interval > 0:
+        due = now + random_fraction(pool) * tuning.gossip_interval
+        schedule_tick(pool, member, OWN_GOSSIP_TICK, due)
 
 
 @loop
@@ -110,7 +157,7 @@ def reset(pool: Pool, member: int, snapshot: int) -> None:
     its.boot, its.started, its.pass_started = state.boots, state.now, state.now
     its.known, its.listed, its.health, its.leave_phase = 1, 0, 0, NOT_LEAVING
     its.has_roster, its.has_joined, its.has_waited = state.settled_live == 0, False, False
-    its.is_probing = its.has_missed_tick = its.ignores_old_events = False
+    its.is_probing = its.has_missed_tick = its.ignores_old_events = its.has_own_ticks = False
     for status in range(5):
         its.statuses[status] = 0
     for timer in range(TIMERS):
@@ -166,7 +213,8 @@ def advance_leave(pool: Pool, member: int, phase: int) -> None:
     its, settings, now = pool.members[member], pool.settings, pool.state.now
     if its.leave_phase != phase:
         return
-    slot, wait = track(pool, member), settings.leave_propagate_delay
+    tuning = tuning_of(pool, member)
+    slot, wait = track(pool, member), tuning.leave_propagate_delay
     its.leave_phase += 1
     if its.leave_phase == SENDING_INTENT:
         if settings.heartbeat_period > 0:
@@ -176,10 +224,10 @@ def advance_leave(pool: Pool, member: int, phase: int) -> None:
         is_sent = settings.has_serf and its.statuses[LISTED_ALIVE] > 0
         if is_sent:
             enqueue(pool, member, LEAVE_INTENT, slot, ltime, 0)
-        wait = settings.broadcast_timeout if is_sent else 0.0
+        wait = tuning.broadcast_timeout if is_sent else 0.0
     elif its.leave_phase == SENDING_DEAD:
         mark_dead(pool, member, slot, view_of(pool, member, slot).rank & ~STATE | LEFT)
-        wait = settings.broadcast_timeout if settings.broadcast_timeout > 0 else NEVER
+        wait = tuning.broadcast_timeout if tuning.broadcast_timeout > 0 else NEVER
         wait = wait if has_live_peers(pool, member) else 0.0
     if its.leave_phase <= PROPAGATING and wait < NEVER:
         schedule_timer(pool, now + wait, LEAVE_STEP, member, its.leave_phase)

@@ -20,7 +20,7 @@ from swimnomad.sim.model.loops.layout import (
     NEVER,
     NOT_RECEIVED,
     PAUSED,
-    RUNNING,
+    STARVED,
     STATE,
     SUSPECT,
     USER_EVENT,
@@ -30,9 +30,17 @@ from swimnomad.sim.model.loops.layout import (
 )
 from swimnomad.sim.model.loops.network import packet_arrival
 from swimnomad.sim.model.loops.schedule import schedule_input
+from swimnomad.sim.model.loops.starvation import is_behind
 from swimnomad.sim.model.loops.structs import loop, prefetch
 from swimnomad.sim.model.loops.traffic import count_packet
-from swimnomad.sim.model.loops.views import cell_of, intent_of, ltime_of, stamp_of, view_of
+from swimnomad.sim.model.loops.views import (
+    cell_of,
+    intent_of,
+    is_running,
+    ltime_of,
+    stamp_of,
+    view_of,
+)
 
 COUNTED_BITS = 31
 """The accuser numbers that fit into `View.counted`, including 0."""
@@ -93,7 +101,7 @@ def send_message(
 def remind(pool: Pool, sent: float, member: int, slot: int) -> None:
     """Send a subject the accusation that a member holds against it."""
     subject, rank = pool.subjects[slot].number, view_of(pool, member, slot).rank
-    if subject != member and pool.peers[member].life == RUNNING:
+    if subject != member and is_running(pool, member):
         send_message(pool, sent, member, subject, ACCUSATION, slot, rank)
 
 
@@ -155,7 +163,10 @@ def check_oldest_flight(pool: Pool) -> None:
     arrival, receiver, kind = flight.arrival, flight.receiver, flight.kind
     may_remind = kind == ALIVE_MESSAGE and pool.settings.is_safe
     # A message that waits can become news, such as the leave of a member that is not known yet.
-    has_to_wait = arrival == HELD or pool.peers[receiver].life == PAUSED
+    life = pool.peers[receiver].life
+    has_to_wait = (
+        arrival == HELD or life == PAUSED or (life == STARVED and is_behind(pool, receiver))
+    )
     for place in range(first + flight.count - 1, first - 1, -1):
         entry = pool.in_flight[place]
         is_news = may_be_news(pool, receiver, kind, entry)

@@ -10,6 +10,7 @@ from swimnomad.sim.model.loops.backlogs import requeue_backlog
 from swimnomad.sim.model.loops.layout import (
     ACCUSATION,
     ALIVE_MESSAGE,
+    ARRIVAL,
     BROADCASTS,
     EVENTS,
     INTENTS,
@@ -20,6 +21,8 @@ from swimnomad.sim.model.loops.layout import (
     NEVER,
     NO_MEMBER,
     PAUSED,
+    RUNNING,
+    STARVED,
     STOPPED,
     USER_EVENT,
     Pool,
@@ -33,10 +36,10 @@ from swimnomad.sim.model.loops.queues import (
     take_messages,
     take_user_events,
 )
-from swimnomad.sim.model.loops.schedule import random_fraction
+from swimnomad.sim.model.loops.schedule import random_fraction, schedule_input
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.traffic import count_packet
-from swimnomad.sim.model.loops.views import rules_for, select_random
+from swimnomad.sim.model.loops.views import holder_of, rules_for, select_random, tuning_of
 
 CHECKSUM_BYTES = 5
 HANDLING_ORDER = ALIVE_MESSAGE, USER_EVENT, JOIN_INTENT, LEAVE_INTENT, ACCUSATION
@@ -89,9 +92,15 @@ def compressed_size(pool: Pool, size: int) -> float:
 def transmit(pool: Pool, sender: int, receiver: int, size: float, arrival: float) -> None:
     """Send the packet of `size` bytes to a member, where it arrives at `arrival`."""
     count_packet(pool, sender, receiver, size)
-    life = pool.peers[receiver].life
-    if arrival == NEVER or life == STOPPED or (life == PAUSED and overflows(pool, receiver, size)):
+    if arrival == NEVER:
         return
+    if pool.peers[receiver].life != RUNNING:
+        receiver = holder_of(pool, receiver)
+        life = pool.peers[receiver].life
+        if life == STOPPED or (life == PAUSED and overflows(pool, receiver, size)):
+            return
+        if life == STARVED:  # Even a packet without news costs it time and buffer space.
+            schedule_input(pool, arrival, ARRIVAL, sender, receiver).value = int(size)
     for turn in range(MESSAGE_TYPES):
         kind = HANDLING_ORDER[turn]
         if pool.state.parts[kind].count == 0:
@@ -117,8 +126,9 @@ def retransmit_limit(pool: Pool, sender: int, kind: int) -> int:
     """Return how often a member sends a message. Each layer goes by the size of its own table."""
     its = pool.members[sender]
     if kind == USER_EVENT and not pool.settings.has_serf:
-        return rules_for(pool, max(its.statuses[LISTED_ALIVE], 1)).update_limit
-    return rules_for(pool, its.known if kind <= ACCUSATION else its.listed).retransmit_limit
+        return rules_for(pool, sender, max(its.statuses[LISTED_ALIVE], 1)).update_limit
+    size = its.known if kind <= ACCUSATION else its.listed
+    return rules_for(pool, sender, size).retransmit_limit
 
 
 @loop
@@ -169,7 +179,8 @@ def send_piggybacked(pool: Pool, sent: float, sender: int, receiver: int, size: 
 def gossip(pool: Pool, sender: int) -> None:
     """Send a packet of queued messages to each of a few random members."""
     state, settings = pool.state, pool.settings
-    turn, found = 0, select_random(pool, sender, settings.gossip_nodes, NO_MEMBER, True)
+    wanted = tuning_of(pool, sender).gossip_nodes
+    turn, found = 0, select_random(pool, sender, wanted, NO_MEMBER, True)
     if settings.is_large:
         prefetch_selection(pool)
     while turn < found:

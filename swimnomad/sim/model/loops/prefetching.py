@@ -108,7 +108,7 @@ def prefetch_selection(pool: Pool) -> None:
     state = pool.state
     if has_many_subjects(pool):
         member = member_ahead(pool, GOSSIP_TICKER, 0)
-        for turn in range(1, min(pool.settings.gossip_nodes + 2, SAMPLES_AHEAD)):
+        for turn in range(1, min(pool.tunings[0].gossip_nodes + 2, SAMPLES_AHEAD)):
             sample = state.samples[state.next_sample + turn & SAMPLES_AHEAD - 1]
             prefetch_view(pool, member, sample * state.count >> 32)
 

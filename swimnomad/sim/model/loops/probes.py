@@ -27,9 +27,12 @@ from swimnomad.sim.model.loops.layout import (
     RELAY_NACK,
     RELAYED_PING,
     RUNNING,
+    STARVED,
     STATE,
     STATE_BITS,
     STOPPED,
+    STREAM_ACK,
+    STREAM_PING,
     SUSPECT,
     Event,
     Pool,
@@ -48,10 +51,12 @@ from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.traffic import count_bytes, count_packet, count_stream
 from swimnomad.sim.model.loops.views import (
     cell_of,
+    is_running,
     rank_of,
     select_random,
     state_of,
     track,
+    tuning_of,
     view_of,
 )
 
@@ -97,7 +102,7 @@ def next_target(pool: Pool, member: int) -> int:
         its.probes_left -= 1
         target = its.probe_target + its.probe_stride
         its.probe_target = target = target - count if target >= count else target
-        if not pool.settings.round_robin:
+        if not tuning_of(pool, member).round_robin:
             target = random_below(pool, count)
         if target != member and state_of(pool, member, target) <= SUSPECT:
             return target
@@ -108,7 +113,8 @@ def next_target(pool: Pool, member: int) -> int:
 def is_idle_round(pool: Pool, member: int, target: int) -> bool:
     """Return whether a round is certain to succeed and to change nothing."""
     state, peer = pool.state, pool.peers[target]
-    if not pool.settings.is_reliable or state.now < state.faults_until:
+    is_reliable = pool.settings.round_trip_max < tuning_of(pool, member).ack_timeout
+    if not is_reliable or state.now < state.faults_until or member == state.worker:
         return False
     if peer.life != RUNNING or peer.has_news or pool.peers[member].has_news:
         return False
@@ -133,16 +139,17 @@ def on_probe_tick(pool: Pool, member: int) -> None:
 @loop
 def start_round(pool: Pool, member: int, target: int) -> None:
     """Ping a target. Open a round, unless the ack arrives in time and has no score to lower."""
-    its, settings, now = pool.members[member], pool.settings, pool.state.now
-    deadline = now + settings.probe_interval * (1 + its.health * settings.lha_probe)
-    timeout = now + settings.probe_timeout * (1 + its.health * settings.lha_probe_timeout)
-    if settings.buddy and state_of(pool, member, target) == SUSPECT:
+    its, tuning, now = pool.members[member], tuning_of(pool, member), pool.state.now
+    deadline = now + tuning.probe_interval * (1 + its.health * tuning.lha_probe)
+    timeout = now + tuning.probe_timeout * (1 + its.health * tuning.lha_probe_timeout)
+    if tuning.buddy and state_of(pool, member, target) == SUSPECT:
         arrival = ping_suspect(pool, member, target)
     else:
-        arrival = send_piggybacked(pool, now, member, target, settings.ping_bytes)
+        arrival = send_piggybacked(pool, now, member, target, pool.settings.ping_bytes)
     round_, limit = its.round, min(timeout, deadline)
     ack = answer_ping(pool, arrival, member, target, limit, round_.sequence + 1)
-    if ack < limit and its.health == 0:
+    is_in_time = ack < limit and member != pool.state.worker  # A starved member reads it later.
+    if is_in_time and its.health == 0:
         return
     round_.sequence += 1
     round_.target, round_.rank, round_.deadline = target, rank_of(pool, member, target), deadline
@@ -150,7 +157,7 @@ def start_round(pool: Pool, member: int, target: int) -> None:
     round_.is_cut = is_cut(pool, member, target)
     if ack < NEVER:
         schedule_input(pool, ack, ACK, target, member).value = round_.sequence
-    if ack < limit:
+    if is_in_time:
         return
     if timeout < deadline:
         schedule_timer(pool, timeout, PROBE_TIMEOUT, member, round_.sequence)
@@ -178,11 +185,17 @@ def answer_ping(
     """
     life = pool.peers[target].life
     if arrival < limit and life == RUNNING:
-        count_bytes(pool, target, sender, pool.settings.ack_payload)
-        return send_piggybacked(pool, arrival, target, sender, pool.settings.ack_bytes)
+        return send_ack(pool, arrival, target, sender)
     if arrival < NEVER and life != STOPPED:
         schedule_input(pool, arrival, PING, sender, target).value = sequence
     return NEVER
+
+
+@loop
+def send_ack(pool: Pool, sent: float, member: int, receiver: int) -> float:
+    """Answer a ping, and return the arrival time of the ack."""
+    count_bytes(pool, member, receiver, pool.settings.ack_payload)
+    return send_piggybacked(pool, sent, member, receiver, pool.settings.ack_bytes)
 
 
 @loop
@@ -205,16 +218,16 @@ def reply(pool: Pool, event: Event, kind: int) -> None:
 def ask_helpers(pool: Pool, member: int) -> None:
     """Fall back to indirect pings and a TCP ping, after the direct ping has timed out."""
     round_, settings, now = pool.members[member].round, pool.settings, pool.state.now
-    round_.helpers = select_random(pool, member, settings.indirect_checks, round_.target, False)
+    tuning = tuning_of(pool, member)
+    round_.helpers = select_random(pool, member, tuning.indirect_checks, round_.target, False)
     for turn in range(round_.helpers):
         helper = pool.state.picked[turn]
         arrival = send_piggybacked(pool, now, member, helper, settings.indirect_ping_bytes)
         if arrival < NEVER:
             event = schedule_input(pool, arrival, INDIRECT_PING, member, helper)
             event.target, event.value = round_.target, round_.sequence
-    if settings.stream_pings:
+    if tuning.stream_pings:
         count_stream(pool, member)
-        count_bytes(pool, member, round_.target, settings.ping_bytes)
         ping_over_tcp(pool, member, 0)
 
 
@@ -222,11 +235,25 @@ def ask_helpers(pool: Pool, member: int) -> None:
 def ping_over_tcp(pool: Pool, member: int, attempt: int) -> None:
     """Try to connect to the target of a member's open round, and to ping it."""
     round_ = pool.members[member].round
-    if send_syn(pool, member, round_.target, PINGS, attempt, round_.deadline):
-        request = request_arrival(pool, pool.state.now, member, round_.target)
-        is_in_time = response_arrival(pool, request, round_.target, member) < round_.deadline
-        round_.has_contact = is_in_time and pool.peers[round_.target].life == RUNNING
-        count_bytes(pool, round_.target, member, pool.settings.ack_bytes * round_.has_contact)
+    if not send_syn(pool, member, round_.target, PINGS, attempt, round_.deadline):
+        return
+    request = request_arrival(pool, pool.state.now, member, round_.target)
+    life = pool.peers[round_.target].life
+    count_bytes(pool, member, round_.target, pool.settings.ping_bytes * (life != STOPPED))
+    if request < round_.deadline and (life == STARVED or member == pool.state.worker):
+        schedule_input(pool, request, STREAM_PING, member, round_.target).value = round_.sequence
+        return
+    is_in_time = response_arrival(pool, request, round_.target, member) < round_.deadline
+    round_.has_contact = is_in_time and life == RUNNING
+    count_bytes(pool, round_.target, member, pool.settings.ack_bytes * round_.has_contact)
+
+
+@loop
+def on_stream_ping(pool: Pool, ping: Event) -> None:
+    """Answer a TCP ping to or from a starved member."""
+    count_bytes(pool, ping.member, ping.sender, pool.settings.ack_bytes)
+    arrival = response_arrival(pool, pool.state.now, ping.member, ping.sender)
+    schedule_input(pool, arrival, STREAM_ACK, ping.member, ping.sender).value = ping.value
 
 
 @loop
@@ -236,12 +263,15 @@ def relay(pool: Pool, request: Event) -> None:
     After a stall, many such pings spread the news within milliseconds. So that the ack carries what
     the target has learned by then, the ping is an event, unless it is too late to prevent a nack.
     """
-    helper, target, settings, now = request.member, request.target, pool.settings, pool.state.now
-    arrival = send_piggybacked(pool, now, helper, target, settings.ping_bytes)
-    limit = now + settings.probe_timeout
-    if arrival < nack_time(pool, limit) and pool.peers[target].life == RUNNING:
+    helper, target, now = request.member, request.target, pool.state.now
+    arrival = send_piggybacked(pool, now, helper, target, pool.settings.ping_bytes)
+    limit, life = now + tuning_of(pool, helper).probe_timeout, pool.peers[target].life
+    if arrival < nack_time(pool, helper, limit) and is_running(pool, target):
         ping = schedule_input(pool, arrival, RELAYED_PING, helper, target)
         ping.target, ping.value, ping.deadline = request.sender, request.value, limit
+        ping.accuser = life == STARVED
+        if life == STARVED:  # The nack cannot wait until the target has read the ping.
+            end_relay(pool, helper, request.sender, request.value, NEVER, limit)
     else:
         ack = answer_ping(pool, arrival, helper, target, limit, NO_ROUND)
         end_relay(pool, helper, request.sender, request.value, ack, limit)
@@ -249,15 +279,19 @@ def relay(pool: Pool, request: Event) -> None:
 
 @loop
 def on_relayed_ping(pool: Pool, ping: Event) -> None:
-    """Answer the ping of a helper."""
-    ack = answer_ping(pool, pool.state.now, ping.sender, ping.member, ping.deadline, NO_ROUND)
-    end_relay(pool, ping.sender, ping.target, ping.value, ack, ping.deadline)
+    """Answer the ping of a helper. Its `accuser` is 1 if the helper's nack is scheduled already."""
+    ack = send_ack(pool, pool.state.now, ping.member, ping.sender)
+    if not ping.accuser:
+        end_relay(pool, ping.sender, ping.target, ping.value, ack, ping.deadline)
+    elif ack < ping.deadline:
+        schedule_timer(pool, ack, RELAY_ACK, ping.sender, ping.value).sender = ping.target
 
 
 @loop
-def nack_time(pool: Pool, limit: float) -> float:
+def nack_time(pool: Pool, helper: int, limit: float) -> float:
     """Return when a helper that waits for an ack until `limit` sends its nack."""
-    return limit - pool.settings.probe_timeout * (1 - pool.settings.nack_fraction)
+    tuning = tuning_of(pool, helper)
+    return limit - tuning.probe_timeout * (1 - tuning.nack_fraction)
 
 
 @loop
@@ -265,7 +299,7 @@ def end_relay(
     pool: Pool, helper: int, prober: int, sequence: int, ack: float, limit: float
 ) -> None:
     """Schedule a helper's nack, its ack or both, given the arrival time of the target's ack."""
-    nack = max(nack_time(pool, limit), pool.state.now)
+    nack = max(nack_time(pool, helper, limit), pool.state.now)
     if ack >= nack:
         schedule_timer(pool, nack, RELAY_NACK, helper, sequence).sender = prober
     if ack < limit:
@@ -281,9 +315,9 @@ def log_accusation(pool: Pool, member: int, slot: int, rank: int) -> None:
     the partition has ended. Such a suspicion is therefore logged as `ACCUSED_AGAIN`.
     """
     its, subject, incarnation = pool.members[member], pool.subjects[slot], rank >> STATE_BITS
-    state, settings = pool.state, pool.settings
+    state, tuning = pool.state, tuning_of(pool, member)
     log(pool, ACCUSED, member, subject.number, incarnation).detail = its.health
-    since = state.now - (its.health + 1) * settings.probe_interval - settings.probe_timeout
+    since = state.now - (its.health + 1) * tuning.probe_interval - tuning.probe_timeout
     was_cut = its.round.is_cut or is_cut(pool, member, subject.number)
     if rank <= subject.accused:
         is_new_suspicion = view_of(pool, member, slot).rank == rank & ~STATE | ALIVE

@@ -12,6 +12,7 @@ from swimnomad.sim.model.loops.claims import HEARSAY, accuser_number, apply_clai
 from swimnomad.sim.model.loops.layout import (
     ALIVE,
     ALIVE_MESSAGE,
+    ASKED_TO_JOIN,
     BROADCASTS,
     DEAD,
     JOIN_TIMER,
@@ -34,7 +35,6 @@ from swimnomad.sim.model.loops.layout import (
     REJOIN_SEEDS,
     REJOIN_TIMER,
     REJOINS,
-    RUNNING,
     STATE,
     STOPPED,
     SUSPECT,
@@ -63,11 +63,14 @@ from swimnomad.sim.model.loops.updates import next_tick, schedule_tick, share_up
 from swimnomad.sim.model.loops.views import (
     cell_of,
     count_status,
+    holder_of,
     intent_of,
+    is_running,
     ltime_of,
     rules_for,
     select_random,
     settled_status,
+    tuning_of,
     view_of,
 )
 
@@ -75,7 +78,7 @@ from swimnomad.sim.model.loops.views import (
 @loop
 def dial(pool: Pool, caller: int, peer: int, purpose: int) -> None:
     """Start a push/pull. It ends at its deadline, unless the peer ends it before that."""
-    deadline = pool.state.now + pool.settings.tcp_timeout
+    deadline = pool.state.now + tuning_of(pool, caller).tcp_timeout
     count_stream(pool, caller)
     end_dial(pool, caller, purpose, deadline)
     send_request(pool, caller, peer, purpose, 0, deadline)
@@ -88,6 +91,8 @@ def end_dial(pool: Pool, caller: int, purpose: int, time: float) -> None:
         set_timer(pool, caller, JOIN_TIMER, time)
     elif purpose == REJOINS:
         set_timer(pool, caller, REJOIN_TIMER, time)
+    elif purpose == ASKED_TO_JOIN:
+        pool.carriers[caller].join_ends = min(pool.carriers[caller].join_ends, time)
     elif purpose == RECONNECTS and waits_for_reconnect(pool):
         set_timer(pool, caller, RECONNECT_TIMER, time + pool.settings.reconnect_interval)
 
@@ -103,8 +108,11 @@ def send_request(
     pool: Pool, caller: int, peer: int, purpose: int, attempt: int, deadline: float
 ) -> None:
     """Try to connect to a peer, and to send the caller's state."""
+    peer = holder_of(pool, peer)
     if not send_syn(pool, caller, peer, purpose, attempt, deadline):
         return
+    if pool.peers[peer].life != STOPPED:  # The kernel of a paused member takes the request too.
+        count_bytes(pool, caller, peer, state_bytes(pool, caller))
     arrival = request_arrival(pool, pool.state.now, caller, peer)
     if arrival < deadline:
         event = schedule_input(pool, arrival, PUSH_PULL, caller, peer)
@@ -128,11 +136,11 @@ def on_request(pool: Pool, request: Event) -> None:
     if pool.peers[peer].life == STOPPED:
         return
     pushed, pulled = pool.members[caller].known, pool.members[peer].known
-    count_bytes(pool, caller, peer, state_bytes(pool, caller))
     if pushed <= settings.records_max:
         count_bytes(pool, peer, caller, state_bytes(pool, peer))
-        is_read = is_in_time and pool.peers[caller].life == RUNNING
-        is_slow = request.value == PERIODIC and 2 * (response - state.now) > settings.probe_timeout
+        is_read = is_in_time and is_running(pool, caller)
+        timeout = tuning_of(pool, caller).probe_timeout
+        is_slow = request.value == PERIODIC and 2 * (response - state.now) > timeout
         is_mutual = is_read and pulled <= settings.records_max
         exchange(pool, caller, peer, request.value, is_mutual, response if is_slow else state.now)
 
@@ -141,7 +149,7 @@ def on_request(pool: Pool, request: Event) -> None:
 def on_push_pull_tick(pool: Pool, member: int) -> None:
     """Run a push/pull with a random member. A new member skips its first tick."""
     its = pool.members[member]
-    wait = rules_for(pool, its.known).push_pull_interval
+    wait = rules_for(pool, member, its.known).push_pull_interval
     set_timer(pool, member, PUSH_PULL_TIMER, pool.state.now + wait)
     if its.has_waited and select_random(pool, member, 1, NO_MEMBER, False):
         dial(pool, member, pool.state.picked[0], PERIODIC)
@@ -202,6 +210,10 @@ def exchange(
         pool.members[caller].has_joined |= purpose == JOINS_SEED
         if purpose == REJOINS:
             pool.members[caller].rejoins_left = 0
+        elif purpose == ASKED_TO_JOIN:
+            pool.carriers[caller].was_answered = True
+            if pool.settings.ignores_old_events:
+                skip_old_events(pool, caller, peer)
         witness_clocks(pool, caller, peer, purpose)
     witness_clocks(pool, peer, caller, purpose)
     # New members would otherwise all start to gossip the same alive messages.
@@ -232,11 +244,18 @@ def witness_clocks(pool: Pool, member: int, sender: int, purpose: int) -> None:
     """
     its, other = pool.members[member], pool.members[sender]
     if its.ignores_old_events and purpose != PERIODIC:
-        its.event_floor = max(its.event_floor, other.event_clock)
+        skip_old_events(pool, member, sender)
     its.clock, its.event_clock = (
         max(its.clock, other.clock),
         max(its.event_clock, other.event_clock),
     )
+
+
+@loop
+def skip_old_events(pool: Pool, member: int, sender: int) -> None:
+    """Let a joining member ignore the user events that were sent before a state."""
+    its = pool.members[member]
+    its.event_floor = max(its.event_floor, pool.members[sender].event_clock)
 
 
 @loop

@@ -12,6 +12,7 @@ from swimnomad.sim.model.loops.layout import (
     NEVER,
     NO_EVENT,
     TIMER_HEAP,
+    Chain,
     Due,
     Event,
     Pool,
@@ -89,6 +90,44 @@ def allocate_event(pool: Pool) -> int:
 
 
 @loop
+def append_new(pool: Pool, chain: Chain) -> Event:
+    """Add an event to the end of a chain, and return it."""
+    index = allocate_event(pool)
+    pool.events[index].next = NO_EVENT
+    if chain.first == NO_EVENT:
+        chain.first = index
+    else:
+        pool.events[chain.last].next = index
+    chain.last = index
+    return pool.events[index]
+
+
+@loop
+def append_copy(pool: Pool, chain: Chain, event: Event) -> None:
+    """Add a copy of an event to the end of a chain."""
+    append_new(pool, chain)
+    pool.events[chain.last] = event
+    pool.events[chain.last].next = NO_EVENT
+
+
+@loop
+def take_first(pool: Pool, chain: Chain) -> Event:
+    """Move the first event of a chain to `State.event`, and return it."""
+    event = release_event(pool, chain.first)
+    chain.first = event.next
+    return event
+
+
+@loop
+def release_event(pool: Pool, index: int) -> Event:
+    """Copy an event to `State.event`, mark it as unused, and return the copy."""
+    state = pool.state
+    state.event = pool.events[index]
+    pool.events[index].next, state.unused_event = state.unused_event, index
+    return state.event
+
+
+@loop
 def push(pool: Pool, which: int, time: float, event: int) -> None:
     """Add an item to a heap."""
     state, heap = pool.state, pool.heaps[which]
@@ -130,10 +169,7 @@ def next_heap(pool: Pool) -> int:
 def take_event(pool: Pool, which: int) -> Event:
     """Remove the earliest event from a heap, and return it."""
     state, first = pool.state, pool.heaps[which][0]
-    index = first.event
-    state.event = pool.events[index]
-    pool.events[index].next, state.unused_event = state.unused_event, index
-    state.latest.event, first.event = NO_EVENT, state.event.next
+    state.latest.event, first.event = NO_EVENT, release_event(pool, first.event).next
     if first.event == NO_EVENT:
         pop(pool, which)
     return state.event

@@ -21,13 +21,15 @@ from swimnomad.sim.model.loops.layout import (
     NOT_LEAVING,
     NOT_LISTED,
     NOT_RECEIVED,
+    PRUNE_DUE,
     RECEIVED,
+    SUSPECT,
     USER_EVENT,
     Pool,
 )
 from swimnomad.sim.model.loops.news import send_message
 from swimnomad.sim.model.loops.queues import depth_limit, enqueue, trim
-from swimnomad.sim.model.loops.schedule import log
+from swimnomad.sim.model.loops.schedule import log, schedule_timer
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.views import (
     cell_of,
@@ -39,7 +41,9 @@ from swimnomad.sim.model.loops.views import (
     reap_timeout,
     set_status,
     stamp_of,
+    state_of,
     take_slot,
+    tuning_of,
 )
 
 
@@ -62,9 +66,18 @@ def apply_join(pool: Pool, member: int, slot: int, ltime: int, kind: int) -> boo
             intent.stamp = stamp_of(ltime, JOIN_INTENT)
         return False
     intent.stamp = stamp_of(ltime, kind)
-    if cell.status == LISTED_LEAVING:
+    if cell.status == LISTED_LEAVING or is_ghost(pool, member, slot):
         set_status(pool, member, slot, LISTED_ALIVE)
     return True
+
+
+@loop
+def is_ghost(pool: Pool, member: int, slot: int) -> bool:
+    """Return whether the safe rules let a join restore a subject that a member has pruned."""
+    if not (pool.subjects[slot].is_pruned and pool.settings.is_safe):
+        return False
+    is_erased = cell_of(pool, member, slot).status == NOT_LISTED
+    return is_erased and state_of(pool, member, pool.subjects[slot].number) <= SUSPECT
 
 
 @loop
@@ -90,7 +103,7 @@ def apply_leave(pool: Pool, member: int, slot: int, ltime: int, is_implied: bool
 
 
 @loop
-def on_intent(pool: Pool, member: int, kind: int, slot: int, ltime: int) -> None:
+def on_intent(pool: Pool, member: int, kind: int, slot: int, ltime: int, prunes: int) -> None:
     """Apply a gossiped intent, and rebroadcast it if it is new."""
     is_own = pool.subjects[slot].number == member
     if kind == JOIN_INTENT:
@@ -101,7 +114,40 @@ def on_intent(pool: Pool, member: int, kind: int, slot: int, ltime: int) -> None
     else:
         is_new = apply_leave(pool, member, slot, ltime, False)
     if is_new:
-        enqueue(pool, member, kind, slot, ltime, 0)
+        enqueue(pool, member, kind, slot, ltime, prunes)
+        if prunes and not is_own:
+            prune(pool, member, slot)
+
+
+@loop
+def prune(pool: Pool, member: int, slot: int) -> None:
+    """Erase a subject from a member's list. One that is leaving first gets time to refute."""
+    status, tuning = cell_of(pool, member, slot).status, tuning_of(pool, member)
+    if status == LISTED_LEAVING:
+        due = pool.state.now + tuning.broadcast_timeout + tuning.leave_propagate_delay
+        schedule_timer(pool, due, PRUNE_DUE, member, pool.subjects[slot].number)
+    else:
+        finish_prune(pool, member, slot)
+
+
+@loop
+def finish_prune(pool: Pool, member: int, slot: int) -> None:
+    """Erase a pruned subject. The safe rules keep one that has refuted its leave."""
+    status, is_safe = cell_of(pool, member, slot).status, pool.settings.is_safe
+    if status == NOT_LISTED or (status == LISTED_ALIVE and is_safe):
+        return
+    pool.subjects[slot].is_pruned = True
+    if status == LISTED_LEAVING and is_safe:  # Only a later join restores it.
+        set_status(pool, member, slot, NOT_LISTED)
+    else:
+        erase(pool, member, slot)
+
+
+@loop
+def erase(pool: Pool, member: int, slot: int) -> None:
+    """Remove a subject and its intent from a member's Serf table."""
+    set_status(pool, member, slot, NOT_LISTED)
+    intent_of(pool, member, slot).stamp = stamp_of(0, JOIN_INTENT)
 
 
 @loop
@@ -150,8 +196,7 @@ def reap(pool: Pool, member: int) -> None:
         if not subject.is_used or subject.size > 0 or cell.status < LISTED_FAILED:
             continue
         if pool.state.now - cell.since > reap_timeout(pool, cell.status):
-            set_status(pool, member, slot, NOT_LISTED)
-            intent_of(pool, member, slot).stamp = stamp_of(0, JOIN_INTENT)
+            erase(pool, member, slot)
         else:
             note_gone(pool, member, slot)
 

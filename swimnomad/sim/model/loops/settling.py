@@ -93,6 +93,8 @@ def settle_as_gone(pool: Pool, slot: int) -> bool:
     failed, left = subject.listed[LISTED_FAILED], subject.listed[LISTED_LEFT]
     if subject.listed[LISTED_ALIVE] or subject.listed[LISTED_LEAVING] or (failed and left):
         return False
+    if subject.is_pruned and (failed or left):  # One view would list it on all members again.
+        return False
     status = LISTED_FAILED if failed else LISTED_LEFT if left else NOT_LISTED
     is_reaped = status != NOT_LISTED and pool.settings.reap_interval > 0
     if now - subject.changed <= pool.settings.gossip_to_the_dead_time:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from swimnomad.sim.model.loops.layout import Pool
+from swimnomad.sim.model.loops.starvation import note_sent
 from swimnomad.sim.model.loops.structs import loop
 
 
@@ -20,6 +21,7 @@ def count_bytes(pool: Pool, sender: int, receiver: int, size: float) -> None:
 def count_packet(pool: Pool, sender: int, receiver: int, size: float) -> None:
     """Count a packet with `size` bytes of messages."""
     pool.state.datagrams += 1
+    note_sent(pool, sender)
     count_bytes(pool, sender, receiver, size + pool.settings.packet_overhead)
     if pool.settings.counts_members:
         pool.sent_by[sender].datagrams += 1
@@ -29,5 +31,6 @@ def count_packet(pool: Pool, sender: int, receiver: int, size: float) -> None:
 def count_stream(pool: Pool, caller: int) -> None:
     """Count a TCP connection that a member opens."""
     pool.state.streams += 1
+    note_sent(pool, caller)
     if pool.settings.counts_members:
         pool.sent_by[caller].streams += 1

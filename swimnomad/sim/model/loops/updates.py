@@ -27,7 +27,7 @@ from swimnomad.sim.model.loops.queues import enqueue, remove
 from swimnomad.sim.model.loops.schedule import schedule_timer
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.traffic import count_bytes, count_stream
-from swimnomad.sim.model.loops.views import state_of
+from swimnomad.sim.model.loops.views import state_of, tuning_of
 
 
 @loop
@@ -72,6 +72,7 @@ def send_to_each_peer(pool: Pool, member: int, value: int) -> None:
         unsent = (carrier.direct_until - now) / (carrier.direct_until - carrier.direct_since)
         if unsent * carrier.direct_count > settings.direct_queue_max:
             return
+    timeout = tuning_of(pool, member).tcp_timeout
     start, size = carrier.direct_until, update_of(pool, value).size * settings.stream_expansion
     carrier.direct_count += 1
     for peer in range(pool.state.count):
@@ -80,10 +81,8 @@ def send_to_each_peer(pool: Pool, member: int, value: int) -> None:
         count_stream(pool, member)
         count_bytes(pool, member, peer, size)
         connected = connect(pool, start, member, peer)
-        carrier.direct_until = max(
-            carrier.direct_until, min(connected, start + settings.tcp_timeout)
-        )
-        if connected < start + settings.tcp_timeout and pool.peers[peer].life != STOPPED:
+        carrier.direct_until = max(carrier.direct_until, min(connected, start + timeout))
+        if connected < start + timeout and pool.peers[peer].life != STOPPED:
             arrival = response_arrival(pool, connected, member, peer)
             event = deliver(pool, arrival, member, peer, USER_EVENT, pool.state.update_slot, value)
             event.accuser = NOT_RELAYED

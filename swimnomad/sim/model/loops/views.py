@@ -17,7 +17,9 @@ from swimnomad.sim.model.loops.layout import (
     NOT_QUEUED,
     REAP_TIMER,
     RECONNECT_TIMER,
+    RUNNING,
     SAMPLES_AHEAD,
+    STARVED,
     STATE,
     STATE_BITS,
     STATUS_CHANGED,
@@ -29,6 +31,7 @@ from swimnomad.sim.model.loops.layout import (
     Intent,
     Pool,
     Rules,
+    Tuning,
     View,
 )
 from swimnomad.sim.model.loops.schedule import log, random_word, set_tick
@@ -81,9 +84,35 @@ def kind_of(intent: Intent) -> int:
 
 
 @loop
-def rules_for(pool: Pool, size: int) -> Rules:
+def tuning_of(pool: Pool, member: int) -> Tuning:
+    """Return the settings of a member."""
+    return pool.tunings[pool.members[member].tuning]
+
+
+@loop
+def rules_number(pool: Pool, member: int, size: int) -> int:
+    """Return the index of `rules_for`."""
+    return pool.rules_by_size[tuning_of(pool, member).first_size + size]
+
+
+@loop
+def rules_for(pool: Pool, member: int, size: int) -> Rules:
     """Return the limits and timeouts of a member whose table has this size."""
-    return pool.rules[pool.rules_by_size[size]]
+    return pool.rules[rules_number(pool, member, size)]
+
+
+@loop
+def is_running(pool: Pool, member: int) -> bool:
+    """Return whether a member handles its input, even if late."""
+    return pool.peers[member].life in (RUNNING, STARVED)
+
+
+@loop
+def holder_of(pool: Pool, member: int) -> int:
+    """Return the member that now has the address of one."""
+    while pool.peers[member].life == STOPPED and pool.carriers[member].heir:
+        member = pool.carriers[member].heir
+    return member
 
 
 @loop
@@ -142,7 +171,7 @@ def take_slot(pool: Pool, number: int) -> int:
     subject = pool.subjects[slot]
     subject.is_used, subject.number, subject.accusers, subject.size = True, number, 0, 0
     subject.changed, subject.checked, subject.first_gone = state.now, -NEVER, NEVER
-    subject.accused = subject.suspecting = 0
+    subject.accused, subject.suspecting, subject.is_pruned = 0, 0, False
     for status in range(5):
         subject.listed[status] = 0
     return slot

@@ -18,7 +18,7 @@ from swimnomad.sim.model.loops.layout import (
 from swimnomad.sim.model.loops.network import packet_arrival
 from swimnomad.sim.model.loops.news import check_flights
 from swimnomad.sim.model.loops.schedule import (
-    allocate_event,
+    append_copy,
     heap_for,
     push,
     schedule_input,
@@ -44,14 +44,7 @@ def pause(pool: Pool, member: int) -> None:
 @loop
 def park(pool: Pool, event: Event) -> None:
     """Keep an event of a paused member until its pause ends."""
-    chain, index = parked_events(pool, event.member, heap_for(event.kind)), allocate_event(pool)
-    pool.events[index] = event
-    pool.events[index].next = NO_EVENT
-    if chain.first == NO_EVENT:
-        chain.first = index
-    else:
-        pool.events[chain.last].next = index
-    chain.last = index
+    append_copy(pool, parked_events(pool, event.member, heap_for(event.kind)), event)
 
 
 @loop

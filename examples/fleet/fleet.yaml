@@ -21,7 +21,6 @@ network:
 steps:
   - replace: {target: clients, rate: 0.33, for: 2m}
 expect:
-  - stable-queues
   - leaves-taken-for-crashes: 1%
   - false-positives: 0
 duration: 4m

@@ -111,6 +111,7 @@ class StableQueuesCheck(CheckKind, tag="stable-queues"):
 
     The load is the updates, steps, starts and stops while a queue is never empty on all nodes. The
     queue keeps growing if each quarter of that time adds a tenth of its peak, which is 32 or more.
+    The check is unknown if a queue rises like that to a peak of 8 or more, or for less than 10 s.
     """
 
     NEEDS_MEMBER: ClassVar[bool] = True
@@ -128,7 +129,7 @@ class StableQueuesCheck(CheckKind, tag="stable-queues"):
 
     def _growing(self) -> list[Backlog]:
         backlogs = self.scene.facts.queues.backlogs
-        return [one for one in backlogs if one.load_end > self.scene.start and one.growth]
+        return [one for one in backlogs if one.load_end > self.scene.start and one.trend]
 
     def _drops(self) -> Iterator[str]:
         for name, history in self.scene.facts.queues.read.items():
@@ -137,7 +138,7 @@ class StableQueuesCheck(CheckKind, tag="stable-queues"):
 
     def judge(self) -> Judgement:
         growing, has_dropped = self._growing(), any(self._drops())
-        is_brief = all(one.load_time < LOAD_TIME_MIN for one in growing)
+        is_brief = all(one.load_time < LOAD_TIME_MIN or not one.growth for one in growing)
         return Judgement(
             not (growing or has_dropped),
             looked=self.scene.backend.now > self.scene.start,
@@ -147,12 +148,12 @@ class StableQueuesCheck(CheckKind, tag="stable-queues"):
     def measured(self) -> str:
         """Return how fast the queues grew, or else the deepest one."""
         texts = [
-            f"the queued {one.queue} grew by {one.growth:.3g} per second for "
+            f"the queued {one.queue} grew by {one.trend:.3g} per second for "
             f"{show_seconds(one.load_time)}, to {one.depth_at(one.load_end):,}"
             for one in self._growing()
         ]
         if self.judge().is_unknown:
-            return f"{some(texts)}; the load must last {LOAD_TIME_MIN:g} s to show a trend"
+            return f"{some(texts)}; the load must last longer to show whether that continues"
         if texts := [*texts, *self._drops()]:
             return some(texts, "; ")
         histories = self.scene.facts.queues.read.values()

@@ -25,6 +25,8 @@ NOTABLE_DEPTH = 16
 """The depth from which summaries and pages show a queue. Fewer messages fit into two packets."""
 GROWTH_DEPTH_MIN = 2 * NOTABLE_DEPTH
 """The depth below which a queue does not count as growing."""
+TREND_DEPTH_MIN = 8
+"""The depth from which a queue that rises throughout its load may be growing."""
 GROWTH_PER_QUARTER = 0.1
 """The fraction of its peak that a growing queue adds in each quarter of its load."""
 LOAD_TIME_MIN = 10.0
@@ -76,11 +78,16 @@ class Backlog:
     @property
     def growth(self) -> float:
         """The messages per second by which it kept growing under its load; 0 if it did not."""
+        return self.trend if self.depth_at(self.load_end) >= GROWTH_DEPTH_MIN else 0.0
+
+    @property
+    def trend(self) -> float:
+        """Like `growth`, even if the queue has stayed too short to rule out chance."""
         if not (length := self.load_time):
             return 0.0
         depths = [self.depth_at(self.load_start + length * quarter / 4) for quarter in range(1, 5)]
         least = min(later - earlier for earlier, later in pairwise(depths))
-        if depths[-1] < GROWTH_DEPTH_MIN or least < GROWTH_PER_QUARTER * depths[-1]:
+        if depths[-1] < TREND_DEPTH_MIN or least < GROWTH_PER_QUARTER * depths[-1]:
             return 0.0
         return (depths[-1] - depths[0]) / (0.75 * length)
 
@@ -129,7 +136,7 @@ class Queues:
         self.last_step = 0.0
         """The time at which the latest step started."""
         self.backlogs: list[Backlog] = []
-        """The backlogs that have reached `GROWTH_DEPTH_MIN`."""
+        """The backlogs that have reached `TREND_DEPTH_MIN`."""
         self._current: dict[QueueName, Backlog] = {}
         self._last_load = -math.inf
 
@@ -150,7 +157,7 @@ class Queues:
                 backlog.note_load(self._last_load)
         if event.depth > (deepest := backlog.depth_at(math.inf)):
             backlog.rises.append(event)
-            if deepest < GROWTH_DEPTH_MIN <= event.depth:
+            if deepest < TREND_DEPTH_MIN <= event.depth:
                 self.backlogs.append(backlog)
 
     @on(QueueTrimmed)

@@ -143,7 +143,8 @@ class CheckBuilder:
 
         The load is the updates, steps, starts and stops while a queue is never empty on all nodes.
         The queue keeps growing if each quarter of that time adds a tenth of its peak, which is 32
-        or more.
+        or more. The check is unknown if a queue rises like that to a peak of 8 or more, or for less
+        than 10 s.
         """
         return CheckSpec("stable-queues", {})
 

@@ -240,3 +240,12 @@ def test_connection_that_is_refused_sends_no_state(on) -> None:
         return run(f"cluster: {{{cluster}}}\nsteps: [{fault}: node-2]\nduration: 200s", on)[0].bytes
 
     assert size("pause") > 2 * size("kill")
+
+
+@pytest.mark.parametrize(("seconds", "outcome"), [(15, "unknown"), (60, "failed")])
+def test_queue_that_grows_slowly_does_not_pass_because_its_load_is_short(seconds, outcome) -> None:
+    # Only pings and acks carry the updates, so about one of them per second stays queued.
+    cluster = "product: memberlist, nodes: 4, start: converged, overrides: {gossip_interval: 1h}"
+    step = f"broadcast: {{rate: 1.3, size: 1000B, for: {seconds}s, target: node-1}}"
+    text = f"cluster: {{{cluster}}}\nsteps: [{step}]\nexpect: [stable-queues]\nduration: 70s"
+    assert run(text)[0].checks[0].outcome == outcome

@@ -109,6 +109,19 @@ def test_unknown_checks_give_no_limit(limit):
     assert done.json()["conclusion"][0].startswith("The checks are unknown over the whole range")
 
 
+@pytest.mark.slow
+def test_unknown_values_before_the_first_failure_widen_the_interval(limit):
+    text = """\
+cluster: {nodes: 3, product: memberlist, start: converged}
+steps: [broadcast: {rate: 2, size: 1000B, for: 20s}]
+expect: [stable-queues: ]
+"""
+    done = limit("steps[0].broadcast.rate=0.5..12", text=text)
+    assert done.status == 0
+    assert "The first check to fail is `stable-queues`" in sentences(done)
+    assert "the outcome of a run was unknown" in sentences(done)
+
+
 def test_window_is_reported_as_not_monotonic(limit):
     text = """\
 cluster: {nodes: 3, start: converged}

@@ -15,10 +15,11 @@ from swimnomad.tools.sweep.limit.values import parse_range
 
 COUNT, SEEDS = 53, range(1, 21)
 TRIALS = 1000
+OUTCOMES = {True: "passed", False: "failed", None: "unknown"}
 
 
 def search(passes, seeds=SEEDS, count=COUNT, *, checks_far_end=True):
-    """Return the finding, and the position and seed of each distinct run."""
+    """Return the finding, and each distinct run. `passes` returns None for an unknown outcome."""
     steps, runs = Search(count, seeds, checks_far_end=checks_far_end).steps(), {}
     try:
         position, wanted = next(steps)
@@ -26,7 +27,7 @@ def search(passes, seeds=SEEDS, count=COUNT, *, checks_far_end=True):
             run = position, wanted[0]
             if run not in runs:
                 runs[run] = passes(*run)
-            position, wanted = steps.send(runs[run])
+            position, wanted = steps.send(OUTCOMES[runs[run]])
     except StopIteration as end:
         return end.value, list(runs)
 
@@ -60,6 +61,18 @@ def test_runs_stay_near_the_limit_unless_the_far_end_is_cheap():
 )
 def test_range_without_a_limit(passes, shape):
     assert search(passes)[0].shape == shape
+
+
+def test_unknown_values_next_to_the_limit_are_inside_the_interval():
+    finding, runs = search(lambda position, seed: None if 30 <= position < 33 else position < 30)
+    assert finding == Finding("limit", True, 29, 33)
+    assert len(runs) <= 27
+
+
+def test_search_for_a_failure_beyond_unknown_values_is_bounded():
+    finding, runs = search(lambda position, seed: position < 30 or None, checks_far_end=False)
+    assert (finding.passing, finding.failing) == (29, 30)
+    assert max(position for position, _ in runs) <= 30 + STRIDE_MAX
 
 
 def test_unlucky_first_seed_only_widens_the_interval():

@@ -143,7 +143,10 @@ def _median(numbers: Sequence[float | None]) -> float | None:
 def _deciding_check(question: Question, finding: Finding) -> DecidingCheck | None:
     """Return the check that decides the most runs up to the failing value, or in all runs."""
     positions = sorted(question.results)
+    skips_unknown = False
     if finding.failing is not None:
+        outcomes = Counter(run.outcome for run in question.results[finding.failing].values())
+        skips_unknown = outcomes["failed"] > outcomes["unknown"]
         # Start at the failing value, which is the one to quote, and go towards the passing end.
         positions.sort(reverse=bool(finding.passes_low))
         positions = positions[positions.index(finding.failing) :]
@@ -152,6 +155,7 @@ def _deciding_check(question: Question, finding: Finding) -> DecidingCheck | Non
         for position in positions
         for seed, run in sorted(question.results[position].items())
         for check in run.deciding_checks
+        if not (check.unknown and skips_unknown)
     ]
     counts = Counter((check.name, check.unknown) for check in checks)
     return max(checks, key=lambda check: counts[check.name, check.unknown], default=None)

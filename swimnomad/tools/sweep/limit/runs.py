@@ -76,7 +76,7 @@ class Question:
                 return
             self.results.setdefault(position, {})[known.seed] = known
             try:
-                self._request = self._steps.send(known.passed)
+                self._request = self._steps.send(known.outcome)
             except StopIteration as end:
                 self.finding = end.value
 

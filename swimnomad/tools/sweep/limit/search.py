@@ -22,6 +22,7 @@ from collections.abc import Generator, Iterable, Sequence
 from functools import lru_cache
 from typing import Literal, NamedTuple, TypeVar
 
+from swimnomad.scenario.facts.events import Outcome
 from swimnomad.tools.batch.statistics import CONFIDENCE
 
 LOCATING_SEEDS = 3
@@ -36,6 +37,11 @@ SHARP_RUNS = 6
 """The agreeing runs that confirm a value next to the rough limit. This takes most of the error."""
 
 Shape = Literal["limit", "passes", "fails", "not-monotonic", "unconfirmed"]
+Outcomes = tuple[Outcome, ...]
+PASSED: Outcomes = ("passed",)
+FAILED: Outcomes = ("failed",)
+NOT_PASSED: Outcomes = ("failed", "unknown")
+NOT_FAILED: Outcomes = ("passed", "unknown")
 
 
 class Request(NamedTuple):
@@ -61,8 +67,8 @@ class Finding(NamedTuple):
 
 
 _Answer = TypeVar("_Answer")
-Steps = Generator[Request, bool, _Answer]
-"""Yields requests, and is sent whether the run with the first seed of each has passed."""
+Steps = Generator[Request, Outcome, _Answer]
+"""Yields requests, and is sent the outcome of the run with the first seed of each."""
 
 
 class Search:
@@ -95,65 +101,78 @@ class Search:
 
     def _search_from(self, order: range) -> Steps[Finding]:
         """Search the positions in `order`, the first of which passes."""
-        passes_low = order[0] == 0
-        edge = yield from self._locate(order)
+        edge = yield from self._locate(order, PASSED, 0, self._count)
         is_inside = edge < self._count
         if is_inside and self._checks_far_end and (yield from self._clearly_passes(order[-1])):
             if not (yield from self._majority(order[edge])):
                 return Finding("not-monotonic")
             edge, is_inside = self._count, False  # The failure was an exception.
 
-        rungs = [order[index] for index in _rungs(edge, self._count)]
-        sharp = {True: order[edge - 1], False: order[edge] if is_inside else None}
+        # A check is often unknown just beyond its limit. Such values belong inside the interval.
+        outer, failures = edge, FAILED
+        if is_inside and (yield Request(order[edge], self._locating[:1])) == "unknown":
+            end = min(edge + STRIDE_MAX + 1, self._count)
+            outer = yield from self._locate(order, NOT_FAILED, edge, end)
+            if outer == end:
+                outer, failures = edge, NOT_PASSED
+        return (yield from self._bracket(order, edge - 1, outer, failures))
 
-        def first_confirmed(positions: Iterable[int], *, passes: bool) -> Steps[int | None]:
-            for position in positions:
-                is_sharp = position == sharp[passes]
-                if (yield from self._confirm(position, passes, len(rungs), is_sharp=is_sharp)):
-                    return position
+    def _bracket(self, order: range, inner: int, outer: int, failures: Outcomes) -> Steps[Finding]:
+        """Confirm a value on each side of the rough limit, which is between two indexes."""
+        rungs = _rungs(inner, outer, self._count)
+
+        def first_confirmed(indexes: Iterable[int], wanted: Outcomes) -> Steps[int | None]:
+            for index in indexes:
+                is_sharp = index == (inner if wanted == PASSED else outer)
+                if (yield from self._confirm(order[index], wanted, len(rungs), is_sharp=is_sharp)):
+                    return index
             return None
 
-        beyond = rungs[rungs.index(order[edge - 1]) + 1 :]
-        failing = yield from first_confirmed(beyond, passes=False)
-        before = rungs if failing is None else rungs[: rungs.index(failing)]
-        passing = yield from first_confirmed(reversed(before), passes=True)
-        if passing == order[-1]:
-            # No failing side is tested, so the other end can use that side's error.
-            if (yield from self._confirm(order[0], True, len(rungs), is_sharp=True)):
+        failing = yield from first_confirmed((one for one in rungs if one > inner), failures)
+        before = [index for index in rungs if failing is None or index < failing]
+        passing = yield from first_confirmed(reversed(before), PASSED)
+        if passing == self._count - 1:
+            # No failing side is claimed, so the other end takes the place of that side.
+            if (yield from self._confirm(order[0], PASSED, len(rungs), is_sharp=True)):
                 return Finding("passes")
             return Finding("unconfirmed")
         if passing is not None:  # If the rough limit was too far out, a nearer rung fails too.
-            failing = yield from first_confirmed(rungs[rungs.index(passing) + 1 :], passes=False)
-        shape: Shape = "unconfirmed" if passing is None or failing is None else "limit"
-        return Finding(shape, passes_low, passing, failing)
+            failing = yield from first_confirmed((one for one in rungs if one > passing), failures)
+        return Finding(
+            "unconfirmed" if passing is None or failing is None else "limit",
+            passes_low=order[0] == 0,
+            passing=None if passing is None else order[passing],
+            failing=None if failing is None else order[failing],
+        )
 
-    def _locate(self, order: range) -> Steps[int]:
-        """Return the index in `order` at which the first seed stops passing, or its length."""
-        passing, failing = 0, len(order)
-        while failing - passing > 1:
-            middle = passing + min((failing - passing) // 2, STRIDE_MAX)
-            if (yield Request(order[middle], self._locating[:1])):
-                passing = middle
+    def _locate(self, order: range, wanted: Outcomes, start: int, end: int) -> Steps[int]:
+        """Return the index after `start` at which the first seed's outcome changes, or `end`."""
+        while end - start > 1:
+            middle = start + min((end - start) // 2, STRIDE_MAX)
+            if (yield Request(order[middle], self._locating[:1])) in wanted:
+                start = middle
             else:
-                failing = middle
-        return failing
+                end = middle
+        return end
 
     def _clearly_passes(self, position: int) -> Steps[bool]:
         """Return whether the first seed and the majority pass. A failure costs only one run."""
-        if not (yield Request(position, self._locating[:1])):
+        if (yield Request(position, self._locating[:1])) != "passed":
             return False
         return (yield from self._majority(position))
 
     def _majority(self, position: int) -> Steps[bool]:
         votes: Counter[bool] = Counter()
         for seed in self._locating:
-            votes[(yield Request(position, [seed]))] += 1
+            votes[(yield Request(position, [seed])) == "passed"] += 1
             if 2 * max(votes.values()) > len(self._locating):
                 break
         return votes[True] > votes[False]
 
-    def _confirm(self, position: int, passes: bool, rungs: int, *, is_sharp: bool) -> Steps[bool]:
-        """Return whether significantly more than half of the runs have the outcome `passes`."""
+    def _confirm(
+        self, position: int, wanted: Outcomes, rungs: int, *, is_sharp: bool
+    ) -> Steps[bool]:
+        """Return whether significantly more than half of the runs have a wanted outcome."""
         runs = contrary = 0
         while True:
             needed = SHARP_RUNS if is_sharp and not contrary else runs_needed(contrary, rungs)
@@ -161,15 +180,15 @@ class Search:
                 return False
             if runs >= needed:
                 return True
-            contrary += (yield Request(position, self._confirming[runs:needed])) != passes
+            contrary += (yield Request(position, self._confirming[runs:needed])) not in wanted
             runs += 1
 
 
-def _rungs(edge: int, count: int) -> list[int]:
-    """Return both ends, and the indexes at growing distances from the gap before `edge`."""
+def _rungs(inner: int, outer: int, count: int) -> list[int]:
+    """Return both ends, and the indexes at growing distances below `inner` and above `outer`."""
     indexes, distance = {0, count - 1}, 0
     while distance < count:
-        indexes |= {edge - 1 - distance, edge + distance}
+        indexes |= {inner - distance, outer + distance}
         distance = max(distance + 1, math.ceil(distance * RUNG_GROWTH))
     return sorted(index for index in indexes if 0 <= index < count)
 

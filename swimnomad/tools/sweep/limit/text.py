@@ -112,6 +112,9 @@ def _bounded(limit: Limit, name: str, ends: Sequence[str]) -> Iterator[str]:
             f" {low} and {high}: {passing.passed} of {passing.runs} runs passed at {passing.value},"
             f" and {failing.passed} of {failing.runs} at {failing.value}."
         )
+        between = outwards[outwards.index(passing) + 1 : outwards.index(failing)]
+        if undecided := [tally.value for tally in between if tally.unknown]:
+            yield f"At {listed(undecided)}, the outcome of a run was unknown."
     if (furthest := outwards[-1].value) not in ends:
         yield f"Values {'above' if is_upper else 'below'} {furthest} were not run."
 

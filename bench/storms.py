@@ -13,7 +13,9 @@ print before many runs. It omits the start of Python, and should be right within
 from __future__ import annotations
 
 import argparse
+import math
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -60,6 +62,8 @@ class Storm(NamedTuple):
     """The file with ten times as much churn."""
     experiment: Experiment | None = None
     """The same storm for Go's memberlist."""
+    limit: str = ""
+    """The argument of `sweep --limit`, if that search is measured instead of one run."""
 
 
 def _file(cluster: str, *lines: str, start: str = "converged") -> str:
@@ -114,6 +118,14 @@ def _ring_rollout(nodes: int) -> Storm:
         "expect: [ring-quorum]",
     )
     return Storm(f"a rollout among {nodes:,} Mimir members", nodes, text, ())
+
+
+def _fleet_limit(nodes: int) -> Storm:
+    text = (ROOT / "examples" / "fleet" / "fleet.yaml").read_text()
+    text = re.sub(r"zones: \{.*\}", _thirds(nodes), text)
+    text = text.replace("nodes: 300", f"nodes: {math.ceil(300 * nodes / 8000)}")
+    label = f"the limit of replacements among {nodes:,}"
+    return Storm(label, nodes, text, (), limit="steps[0].replace.rate=0.1..10")
 
 
 def _leave(nodes: int, comparison: Comparison) -> Storm:
@@ -181,6 +193,7 @@ STORMS: dict[str, tuple[int, Callable[[int], Storm]]] = {
     # For more members, the queues of Go would not fit in its memory limit.
     "updates": (300, _updates),
     "ring-rollout": (1000, _ring_rollout),
+    "fleet-limit": (8000, _fleet_limit),
     "leave": (10_000, lambda nodes: _leave(nodes, "baseline")),
     "join": (5000, _join),
     "million": (1_000_000, _one_crash),
@@ -243,6 +256,14 @@ class Bench:
         cost = cost_of([*python_in(checkout), *words], NUMBA_CACHE_DIR=str(cache))
         return cost._replace(packets=msgspec.json.decode(result.read_bytes())["messages"] or 0)
 
+    def search(self, storm: Storm) -> Cost:
+        """Measure `swimnomad sweep --limit` in one process, with no run in its cache."""
+        file = self._directory / "storm.yaml"
+        file.write_text(storm.text)
+        words = ["-m", "swimnomad", "sweep", str(file), "--on", storm.on, "--limit", storm.limit]
+        words += ["--jobs", "1", "--cache-dir", tempfile.mkdtemp(dir=self._directory)]
+        return cost_of([*python_in(ROOT), *words], NUMBA_CACHE_DIR=str(self._directory / "cache"))
+
     def prepare(self, checkout: Path) -> Cost:
         """Compile the bytecode and the loops of a checkout, and return the cost of the loops."""
         command = [sys.executable, "-m", "compileall", "-q", str(checkout / "swimnomad")]
@@ -296,6 +317,9 @@ def _floor_line(nodes: int, own: Cost) -> str:
 
 def print_storm(bench: Bench, storm: Storm) -> None:
     """Print each line as soon as it is measured."""
+    if storm.limit:
+        print(f"{storm.label:40}{bench.search(storm)}", flush=True)
+        return
     own = bench.run(storm.text, storm.on)
     estimate = run_cost(load_text(storm.text, storm.on), storm.on)
     print(f"{storm.label:40}{own}   estimate: {estimate:.3g} s", flush=True)

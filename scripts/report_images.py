@@ -74,7 +74,10 @@ REPORTS: Mapping[str, Report] = {
     ),
     "gc-pause": Report({"timeline": "#timeline"}),
     "scale-in": Report({"charts": "#charts .charts"}, options=("--on", "model")),
-    "replace-fleet": Report({"charts": "#charts .charts"}, options=("--on", "model")),
+    "replace-fleet": Report(
+        {"charts": "#charts .charts"},
+        options=("--on", "model", "--set", "steps[0].rolling.batch=50"),
+    ),
     "kill-one": Report({"overview": "main"}, "index.html", ("--seeds", "1..100")),
     "crash-during-loss": Report(MEASURES, "index.html", SWEEP, command="sweep"),
     "size": _experiment("kill-one", "detection", "#detection_p99_s", "cluster.nodes=10,30,100,300"),
@@ -122,9 +125,9 @@ def main() -> None:
             ]
             command += report.options
             done = subprocess.run(command, check=False, stdout=subprocess.DEVNULL)
-            # A sweep that includes bad settings exits with 1, but still writes its report.
+            # A run or a sweep whose checks fail exits with 1, but still writes its report.
             has_report = (Path(directory) / report.page).exists()
-            if not (report.command == "sweep" and done.returncode == 1 and has_report):
+            if not (done.returncode == 1 and has_report):
                 done.check_returncode()
             trio.run(_draw, name, report, Path(directory))
 

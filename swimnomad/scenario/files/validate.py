@@ -135,6 +135,10 @@ class Validator(StepSurvey):
         later = [name for step in all_steps(scenario.steps) for name in step.args.new_nodes]
         if self.on != ATTACHED:  # A running cluster is valid as it is.
             yield from _local(cluster_problems(scenario.cluster, self.on, later))
+            if scenario.cluster.groups:
+                from swimnomad.scenario.spec.validate_groups import group_problems
+
+                yield from _local(group_problems(scenario.cluster, self.on))
             yield from _local(program_problems(scenario.cluster, self.on))
             yield from pool_problems(scenario.cluster, self._programs, self.on)
         wrong_network = list(_local(network_problems(scenario.network, self.places, self.on)))

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping
 from functools import lru_cache
 from itertools import cycle
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 import msgspec
 
@@ -35,6 +35,9 @@ from swimnomad.scenario.spec.quantities import (
 from swimnomad.scenario.spec.targets import NodePlaces, matching
 from swimnomad.sim.cluster import node_names
 from swimnomad.sim.model_limits import MEMBERS_MAX
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.spec.groups import Assignment, Wanted
 
 Targets = tuple[Target, ...]
 DiskCrash = Literal["keep", "lose", "tear"]
@@ -286,11 +289,13 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     @property
     def node_groups(self) -> Mapping[str, str]:
         """The group of each initial node that is in one."""
-        if not self.groups:
-            return {}
-        from swimnomad.scenario.spec.groups import assignment_of
+        return self.group_assignment.groups if self.groups else {}
 
-        return assignment_of(self).groups
+    @property
+    def group_assignment(self) -> Assignment:
+        """The `node_groups`, and why a group could not get its nodes."""
+        wanted = tuple((name, group.nodes, group.zones) for name, group in self.groups.items())
+        return _assignment(tuple((self.zones or self.by_region).items()), wanted)
 
     def group_named(self, name: str) -> NodeGroup:
         """Return an entry of `groups`, or a group without a configuration for an empty name."""
@@ -341,7 +346,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
     @property
     def node_regions(self) -> dict[str, str]:
         """The region of each node, in boot order."""
-        return places_by_node(tuple(self.by_region.items())).copy()
+        return _node_regions(tuple(self.by_region.items())).copy()
 
     @property
     def node_places(self) -> NodePlaces:
@@ -364,7 +369,7 @@ class ScenarioCluster(Value, frozen=True, rename="kebab"):
 
     @property
     def _places(self) -> Mapping[str, str]:
-        return places_by_node(tuple((self.zones or self.by_region).items()))
+        return _node_regions(tuple((self.zones or self.by_region).items()))
 
     @property
     def server_names(self) -> tuple[str, ...]:
@@ -463,7 +468,7 @@ def size_of(nodes: Nodes) -> int:
 
 
 @lru_cache(maxsize=2)  # a million names take half a second, and are asked for several times
-def places_by_node(groups: tuple[tuple[str, Nodes], ...]) -> dict[str, str]:
+def _node_regions(groups: tuple[tuple[str, Nodes], ...]) -> dict[str, str]:
     """Return the place of each node, given the nodes of each zone or region. Do not change it."""
     numbered = node_names({region: its if isinstance(its, int) else 0 for region, its in groups})
     if all(isinstance(nodes, int) for _, nodes in groups):
@@ -479,7 +484,7 @@ def places_by_node(groups: tuple[tuple[str, Nodes], ...]) -> dict[str, str]:
 def _servers(
     groups: tuple[tuple[str, Nodes], ...], servers: Selection, are_zones: bool
 ) -> tuple[str, ...]:
-    places = places_by_node(groups)
+    places = _node_regions(groups)
     if not isinstance(servers, int):
         chosen = {name for one in servers or ("*",) for name in matching(one, places, places)}
         return tuple(name for name in places if name in chosen)
@@ -492,6 +497,13 @@ def _servers(
         chosen = set(sorted(places, key=ranks.__getitem__)[:servers])
         return tuple(name for name in places if name in chosen)
     return tuple(name for name in places if ranks[name] < servers)
+
+
+@lru_cache(maxsize=2)
+def _assignment(sizes: tuple[tuple[str, Nodes], ...], wanted: Wanted) -> Assignment:
+    from swimnomad.scenario.spec.groups import assign
+
+    return assign(_node_regions(sizes), wanted)
 
 
 @lru_cache(maxsize=4)

@@ -1,21 +1,17 @@
-"""Assigns the nodes of a cluster to its named groups, and validates those."""
+"""Assigns the nodes of a cluster to its named groups."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from functools import lru_cache
 from itertools import chain, islice, zip_longest
 from typing import NamedTuple
 
-from swimnomad.base.suggestions import choices
-from swimnomad.scenario.spec.capabilities import capabilities
-from swimnomad.scenario.spec.cluster import NodeGroup, ScenarioCluster, places_by_node
-from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.quantities import Nodes, Selection
-from swimnomad.scenario.spec.targets import CLIENTS, NAME_ALLOWED, SERVERS, is_name, matching
-from swimnomad.scenario.spec.validate_cluster import cpu_problems, node_setting_problems
+from swimnomad.scenario.spec.quantities import Selection
+from swimnomad.scenario.spec.targets import matching
 
+Wanted = tuple[tuple[str, Selection, tuple[str, ...]], ...]
+"""The name, the nodes and the zones of each group."""
 _PERCENTAGE = re.compile(r"(\d{1,3}(?:\.\d{1,6})?)\s*%")
 
 
@@ -26,17 +22,9 @@ class Assignment(NamedTuple):
     errors: dict[str, str]
 
 
-def assignment_of(cluster: ScenarioCluster) -> Assignment:
+def assign(all_places: Mapping[str, str], wanted: Wanted) -> Assignment:
     """Return the initial nodes of the groups. They do not depend on the random seed."""
-    wanted = tuple((name, group.nodes, group.zones) for name, group in cluster.groups.items())
-    return _assign(tuple((cluster.zones or cluster.by_region).items()), wanted)
-
-
-@lru_cache(maxsize=2)
-def _assign(
-    sizes: tuple[tuple[str, Nodes], ...], wanted: tuple[tuple[str, Selection, tuple[str, ...]], ...]
-) -> Assignment:
-    found, all_places = Assignment({}, {}), places_by_node(sizes)
+    found = Assignment({}, {})
     for group, nodes, zones in wanted:
         places = {name: zone for name, zone in all_places.items() if not zones or zone in zones}
         count = _count(nodes, len(places))
@@ -77,38 +65,3 @@ def _last_of_each_zone(places: Mapping[str, str], taken: Mapping[str, str]) -> I
         if name not in taken:
             by_zone.setdefault(zone, []).append(name)
     return filter(None, chain.from_iterable(zip_longest(*map(reversed, by_zone.values()))))
-
-
-def group_problems(cluster: ScenarioCluster, on: str) -> Problems:
-    """Yield the errors in `cluster.groups`."""
-    places, zones = cluster.all_places, cluster.zones or cluster.regions
-    for name, group in cluster.groups.items():
-        key = f"cluster.groups.{name}"
-        if not is_name(name):
-            yield Problem(key, f"expected {NAME_ALLOWED}, got {name!r}")
-        elif name in places or name in places.values() or name in (SERVERS, CLIENTS, "each"):
-            yield Problem(key, f"{name!r} is already a target; give the group another name")
-        if unknown := [zone for zone in group.zones if zone not in zones]:
-            known = choices(unknown[0], zones, "(the cluster has no zones)")
-            yield Problem(f"{key}.zones", f"unknown zone {unknown[0]!r}; expected one of {known}")
-        elif error := assignment_of(cluster).errors.get(name):
-            yield Problem(f"{key}.nodes", error)
-        yield from _configuration_problems(cluster, group, key, on)
-
-
-def _configuration_problems(
-    cluster: ScenarioCluster, group: NodeGroup, key: str, on: str
-) -> Problems:
-    for name, is_set in (("tags", group.tags), ("cpu", group.cpu is not None)):
-        if is_set and not capabilities(on).is_simulated:
-            yield Problem(f"{key}.{name}", f"not supported on {on}; it works on sim and model")
-        elif is_set and cluster.runs_own_code:
-            yield Problem(f"{key}.{name}", "not supported with your own code")
-    if group.tags and not cluster.definition.serf:
-        yield Problem(f"{key}.tags", f"{cluster.definition.title} has no Serf, and so no tags")
-    if group.cpu is not None:
-        yield from cpu_problems(group.cpu, f"{key}.cpu")
-    if "advertise_addr" in group.overrides:
-        text = "belongs to a single node; set it in the `overrides` of a step"
-        yield Problem(f"{key}.overrides.advertise_addr", text)
-    yield from node_setting_problems(cluster, group.overrides, f"{key}.overrides", on)

@@ -75,10 +75,6 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
         from swimnomad.scenario.spec.validate_payloads import payload_problems
 
         yield from payload_problems(cluster, on)
-    if cluster.groups:
-        from swimnomad.scenario.spec.groups import group_problems
-
-        yield from group_problems(cluster, on)
     yield from _nomad_clients(cluster, on)
     yield from setting_problems(cluster, cluster.overrides, "cluster.overrides", on)
     if "advertise_addr" in cluster.overrides:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 
 from swimnomad.base.durations import duration_text
+from swimnomad.base.prose import plural
 from swimnomad.tools.tune.advice import Advice, Option, row_name
 from swimnomad.tools.tune.conclusion import changes_text, outage_text, time_text, value_text
 from swimnomad.tools.tune.limits import rounded
@@ -103,5 +104,5 @@ def progress_text(targets: Targets, progress: TuneProgress, left: float) -> str:
     """Describe the progress of the search."""
     return (
         f"simulating {changes_text(targets, progress.timings)}\n"
-        f"{progress.runs} runs, at most {duration_text(round(left))} remaining"
+        f"{plural(progress.runs, 'run')}, at most {duration_text(round(left))} remaining"
     )

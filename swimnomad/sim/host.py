@@ -637,9 +637,11 @@ class Host:
         match effect:
             case OpenStream(stream, to, data):
                 self.traffic.streams_opened += 1
+                self.traffic.stream_bytes_sent += len(data)
+                self._count_zones(to, data)
                 self._stream_network.dial(self, stream, to, data)
-                opened = self.streams[stream]
-                opened.on_established = partial(self._on_established, opened, effect)
+                if isinstance(effect, OpenOneWayStream):
+                    self._end_when_written(self.streams[stream])
             case WriteStream(stream, data):
                 if end := self.streams.get(stream):
                     self.traffic.stream_bytes_sent += len(data)
@@ -651,17 +653,14 @@ class Host:
             case _:
                 raise AssertionError(f"unknown effect {effect!r}")
 
-    def _on_established(self, end: StreamEnd, opening: OpenStream) -> None:
-        """Count the first data of a connection. One that is refused or blocked sends none."""
-        self.traffic.stream_bytes_sent += len(opening.data)
-        self._count_zones(opening.to, opening.data)
-        if isinstance(opening, OpenOneWayStream):
-            self._schedule.at(self._schedule.now, self._end_one_way, end)
-
-    def _end_one_way(self, end: StreamEnd) -> None:
+    def _end_when_written(self, end: StreamEnd) -> None:
         """Let the core close a stream that expects no reply, once the kernel has taken its data."""
-        if not end.is_closed:
-            self.receive_stream(StreamEnded(end.stream))
+
+        def notify() -> None:
+            if not end.is_closed:
+                self.receive_stream(StreamEnded(end.stream))
+
+        end.on_established = lambda: self._schedule.at(self._schedule.now, notify)
 
     def _count_zones(self, to: Address, data: bytes) -> None:
         if self._network.has_zones and self._network.crosses_zones(self, to):

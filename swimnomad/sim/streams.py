@@ -230,7 +230,6 @@ class StreamNetwork:
         end.peer = peer
         if end.on_established is not None:
             end.on_established()
-            end.on_established = None  # It refers to this end, which would need the collector.
         self._pump(end)
 
     def _pump(self, end: StreamEnd) -> None:

@@ -327,7 +327,6 @@ def test_server_config_can_be_used_without_raft(tmp_path, on):
         ("nomad", "server { raft_trailing_logs = 1 }", "raft_trailing_logs is not simulated."),
         ("serf", '{"enable_compression": false}', "enable_compression is not simulated."),
         ("mimir", "mimir -memberlist.zone-aware-routing.enabled", "enabled is not simulated."),
-        ("mimir", "ingester: {ring: {heartbeat_period: 2m}}", "period is not simulated."),
         ("alertmanager", "am --cluster.tls-config=a.yml", "tls_config is not simulated."),
         ("swimnomad", "gossip { scale = 2 }", "gossip.scale is not simulated."),
         ("consul", "raft_multiplier = 1", "ignored raft_multiplier, which is misplaced"),

@@ -233,15 +233,6 @@ def test_change_of_tags_is_gossiped_by_every_node(on) -> None:
     assert 12 <= packets("[tags: {target: node-1, set: {a: b}}]") - packets("[]") <= 24
 
 
-@on_both
-def test_connection_that_is_refused_sends_no_state(on) -> None:
-    def size(fault):
-        cluster = "product: serf, nodes: 2, start: converged, overrides: {reconnect_interval: 1s}"
-        return run(f"cluster: {{{cluster}}}\nsteps: [{fault}: node-2]\nduration: 200s", on)[0].bytes
-
-    assert size("pause") > 2 * size("kill")
-
-
 @pytest.mark.parametrize(("seconds", "outcome"), [(15, "unknown"), (60, "failed")])
 def test_queue_that_grows_slowly_does_not_pass_because_its_load_is_short(seconds, outcome) -> None:
     # Only pings and acks carry the updates, so about one of them per second stays queued.

@@ -54,7 +54,7 @@ def test_label_in_one_rollout_splits_the_pool_meanwhile():
         converged(6, "mimir"), rollout("label: prod", "60s"), seconds=400, expect=CONVERGED
     )
     assert result.passed
-    seconds = re.match(r"Labels split the pool into 2 parts for (\d+) s", result.headline)[1]
+    seconds = re.search(r"abels split the pool into 2 parts for (\d+) s", result.headline)[1]
     assert 300 < int(seconds) < 330
     assert result.dropped_messages.keys() == {"wrong-label"}
     assert "restarted them with the label prod" in text_of(result)

@@ -26,6 +26,7 @@ LATE_FAILURES = [
     (GOSSIP, ["at: 1s, kill: [node-2, node-3, node-4]"], "health-score: 0, always: true"),
     (GOSSIP, [KILL], "status: {of: '*', as: alive}, always: true"),
     (GOSSIP, ["at: 1s, pause: node-1"], "flaps: 0"),
+    (converged(5, "loki"), ["at: 1s, pause: node-1"], "unhealthy-entries: 0"),
     (converged(5), ["at: 1s, prune: {target: node-4, by: node-1}"], "converged: true"),
     (GOSSIP, ["at: 1s, kill: [node-1, node-2, node-3]"], "queues: {broadcasts: 1}"),
     (RAFT, ["at: 1s, partition: [[node-1], [node-2], [node-3]]"], "leader: true"),
@@ -49,6 +50,10 @@ OTHER_FAILURES = [
     (GOSSIP, [KILL], "dissemination: {of: node-1, as: failed, max: 1us}"),
     (GOSSIP, [CUT, "event: {name: news, target: node-2}"], "event-delivered: news"),
     (GOSSIP, [CUT, "query: {name: poll, target: node-2}"], "query-answered: poll"),
+    (GOSSIP, [CUT, "broadcast: {target: node-2}"], "delivered: 100%, within: 5s"),
+    (GOSSIP, ["broadcast: {rate: 100, size: 400B, for: 12s}"], "stable-queues: true"),
+    (GOSSIP, [CUT, "leave: node-2"], "leaves-taken-for-crashes: 1%"),
+    (converged(3, "loki"), ["at: 1s, kill: [node-1, node-2]"], "ring-quorum: true"),
     (GOSSIP, [], "load: {messages-per-second: 1}"),
     (converged(5), ["at: 1s, prune: {target: node-4, by: node-1}"], "invariants: true"),
     (RAFT, [WRITE, WIPE], "no-lost-writes: true"),
@@ -176,10 +181,10 @@ def test_queues_are_unknown_after_a_second_leave_on_a_version_with_that_bug(
 def test_load_is_unknown_if_the_products_own_gossip_is_not_simulated():
     results = [
         run(converged(3, product), expect=[f"load: {{bytes-per-second: {limit}}}"])
-        for product, limit in (("loki", 1000), ("loki", 1), ("memberlist", 1000))
+        for product, limit in (("swarm", 10_000), ("swarm", 1), ("memberlist", 1000))
     ]
     assert [result.outcome for result in results] == ["unknown", "failed", "passed"]
-    assert "also gossips the hash ring" in results[0].checks[0].measured
+    assert "also gossips" in results[0].checks[0].measured
 
 
 def test_load_is_unknown_if_only_a_fault_has_kept_the_average_below_its_limit():

@@ -135,8 +135,10 @@ def test_old_version_is_flagged_and_has_its_raft_protocol(version, is_old):
 
 
 @pytest.mark.parametrize("product", ["mimir", "loki", "tempo"])
-def test_result_says_that_the_ring_is_not_simulated(product):
-    assert "not the ring" in summary(run(question("ring-not-simulated").replace("mimir", product)))
+def test_result_says_that_a_paused_node_was_unhealthy_in_the_ring(product):
+    text = summary(run(question("ring-during-pause").replace("mimir", product)))
+    assert re.search(r"(entry|that) of node-1 (was unhealthy )?on 4 nodes", text)
+    assert "Only the ingesters' ring was simulated" in text
 
 
 @pytest.mark.parametrize("other", ["partition: {side: node-3", "loss: {rate: 1%"])
@@ -199,6 +201,6 @@ def test_one_setting_turns_lifeguard_off(on):
 @pytest.mark.parametrize("command", ["run", "sweep --set network.loss=0%,1%"])
 def test_many_runs_also_say_what_is_not_modelled(command, tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    file = Path(__file__).with_name("ring-not-simulated.yaml")
+    file = Path(__file__).with_name("ring-during-pause.yaml")
     main([*command.split(), str(file), "--seeds", "1..2", "--jobs", "1"])
-    assert "not the ring" in capsys.readouterr().err
+    assert "Only the ingesters' ring" in capsys.readouterr().err

@@ -40,7 +40,7 @@ def test_hints_are_given_only_if_they_apply_and_save_most_of_the_time():
     model, converged = "hint: --on model", "hint: --set cluster.start=converged"
     assert options(KILL % 1000) == [model, converged]
     assert options(KILL % 10) == []
-    assert options("cluster: {nodes: 1000}\nsteps: [force-leave: node-2]") == [converged]
+    assert options("cluster: {nodes: 1000}\nsteps: [conflict: node-2]") == [converged]
 
 
 def test_each_hint_can_be_followed(tmp_path, capsys, monkeypatch):

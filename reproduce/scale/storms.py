@@ -61,7 +61,8 @@ class Case(NamedTuple):
 
 
 CASES = (
-    *(Case(storm, 200, 4) for storm in STORMS),
+    # The peak of the intents varies widely if leaves and joins overlap.
+    *(Case(storm, 200, 12 if storm == "background" else 4) for storm in STORMS),
     *(Case(storm, 600, 2) for storm in ("start", "leave", "restart", "replace")),
     Case("leave", 2000, 1),
 )

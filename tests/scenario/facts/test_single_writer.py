@@ -16,6 +16,7 @@ from swimnomad.protocol.cluster_events import LifeChanged, SuspicionResolved, Vi
 from swimnomad.scenario.facts.facts import Facts
 from swimnomad.scenario.facts.faults import FaultInjected, FaultKind, FaultRemoved, FaultWidened
 from swimnomad.scenario.facts.stream import EventStream
+from swimnomad.scenario.facts.tally import Tally
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.results.figures import figures_of
 from swimnomad.scenario.run import RunOptions, probe_timing, simulated_run
@@ -108,6 +109,8 @@ def state_of(value, seen):
         return set(value)
     if isinstance(value, tuple | list | deque):
         return [state_of(item, seen) for item in value]
+    if isinstance(value, Tally):
+        return state_of(value._digits, seen)
     if hasattr(value, "items"):
         return [state_of(item, seen) for item in value.items()]
     if hasattr(value, "__dict__") and not isinstance(value, msgspec.Struct):

@@ -250,7 +250,7 @@ def test_saved_scenarios_show_the_shorter_outage(capsys, monkeypatch, tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("product", ["loki", "alertmanager"])
+@pytest.mark.parametrize("product", ["swarm", "weaviate"])
 def test_rollout_is_unknown_if_the_products_own_gossip_is_not_simulated(
     capsys, monkeypatch, tmp_path, product
 ):

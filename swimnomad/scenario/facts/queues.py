@@ -174,7 +174,7 @@ class Queues:
 
     @on(ProcessChanged)
     def _on_process(self, change: ProcessChanged) -> None:
-        if self._last_load > -math.inf:  # The initial joins are no load that could go on.
+        if self._last_load > -math.inf:  # The initial joins happen once, so they are no load.
             self._note_load(change.time)
 
     @on(UpdatesCounted)

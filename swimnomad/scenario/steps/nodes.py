@@ -257,7 +257,7 @@ class ReplaceStep(BootStep, frozen=True, tag="replace"):
 
     @property
     def span(self) -> float:
-        """Seconds until the last of the old nodes is told to stop."""
+        """Seconds until the step starts to stop its last node."""
         return self.length + self.overlap
 
     def problems(self, survey: Survey, key: str) -> Problems:

@@ -124,7 +124,7 @@ def search(case: PoolCase) -> Iterator[Explanation]:
             summary = (
                 "Elections fail again and again. The logs show failed Raft requests only to"
                 f" {lost.pop()}, which may be an old address. With three voters or more, another"
-                " voter must be unreachable too"
+                " voter must be unreachable too, or refuse its vote"
             )
     else:
         summary = "Requests fail because no leader is known; these lines do not show why"

@@ -26,6 +26,7 @@ FAULTS = (
     {"process": "stopped"},
     {"process": "stopped"},
     {"process": "hung"},
+    {"process": "hung", "has_moved": True},
     {"index": 0},
     {"index": 0, "seat": "none"},
     {"index": 10},

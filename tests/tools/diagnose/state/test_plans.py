@@ -58,6 +58,18 @@ def test_moved_voters_of_raft_protocol_2_are_not_taken_for_stopped_ones(moved):
     assert "192.0.2.101:8300" in json.loads(peers_files(finding)[0])
 
 
+@pytest.mark.parametrize("first", [Server(1), Server(1, index=0), Server(1, index=20)])
+@pytest.mark.parametrize("second", [Server(2), Server(2, "stopped"), Server(2, index=0)])
+def test_unknown_hung_address_may_be_a_silent_server(first, second):
+    state = raft_state("nomad", [first, second, Server(3, "hung", has_moved=True)])
+    (finding, *_) = assess(state).findings
+    outlines = [steps for steps in map(outline, finding.repairs) if "n3 start" in steps]
+    assert outlines
+    for steps in outlines:
+        assert "192.0.2.103 manual" not in steps[: steps.index("n3 start")]
+    assert any(line.startswith("192.0.2.103 may be a silent node") for line in finding.advice)
+
+
 def test_empty_server_is_stopped_before_an_unread_one_returns():
     """On real Nomad, the outdated n2 won with the vote of n1, and truncated the log of n3."""
     servers = [Server(1, index=0, seat="none"), Server(2, "stopped"), Server(3)]

@@ -1,6 +1,6 @@
 """Describes clusters by what is really the case, and derives what their APIs would answer."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from swimnomad.clusters.state.saved import ClusterState
 from swimnomad.products.state.views import (
@@ -43,6 +43,11 @@ class Server:
         return self.process == "running"
 
     @property
+    def is_stranger(self):
+        """Whether it hangs at a new address, of which no member has heard."""
+        return self.process == "hung" and self.has_moved
+
+    @property
     def host(self):
         return f"192.0.2.{self.address_of or self.number + (100 if self.has_moved else 0)}"
 
@@ -68,8 +73,17 @@ class Server:
 
 def raft_state(product, servers, leader=None, *, expect=3, last_contact=100.0):
     """Return two equal readings of some servers, of which the one numbered `leader` leads."""
-    views = tuple(_view(server, servers, leader, expect, last_contact) for server in servers)
+    known = [
+        replace(server, process="stopped", has_moved=False) if server.is_stranger else server
+        for server in servers
+    ]
+    views = tuple(_view(server, known, leader, expect, last_contact) for server in known)
+    views += tuple(_stranger_view(server.host) for server in servers if server.is_stranger)
     return ClusterState(product, (Reading(TIME, views), Reading(TIME + 12, views)))
+
+
+def _stranger_view(host):
+    return NodeView(url=f"http://{host}:8500", name=host, host=host, contact="hung", problem="no")
 
 
 def _member(server, observer):

@@ -80,6 +80,12 @@ class Cluster:
         live = (node for node in self.nodes.values() if node.is_up or node.view.has_answered)
         return {address: node for node in live for address in node.listen_addresses}
 
+    @cached_property
+    def hung_strangers(self) -> list[Node]:
+        """The hung nodes that are in no member list and not in the Raft configuration."""
+        hung = (node for node in self.nodes.values() if node.process is Process.HUNG)
+        return by_name(node for node in hung if not (node.member_name or node.key in self.seats))
+
     def successor_of(self, node: Node) -> Node | None:
         """Return the node that has taken over the address of a node that is down."""
         if node.is_up or node.view.has_answered:

@@ -107,6 +107,11 @@ class Start(Action):
                 f"{subject(displaced, 'needs a new address', 'need new addresses')}, to avoid a"
                 f" conflict with {named(list(successors.values()))}."
             )
+        if (strangers := cluster.hung_strangers) and not nodes[0].view.has_answered:
+            yield (
+                f"{subject(strangers, 'may be a silent node', 'may be silent nodes')} at a new"
+                " address. If a step starts such a node, resume its process instead."
+            )
 
 
 class Resume(Action):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -64,7 +65,10 @@ def test_servers_keep_their_promise(seed):
     with open_engine(1) as engine:
         report = search(BASE, RUNS, seed, engine)
     assert not [to_yaml(one.shrunk.scenario, f"seed {one.shrunk.seed}") for one in report.found]
-    assert not doubts(report)
+    # A rare schedule lets three empty servers bootstrap a second cluster, which is beyond the
+    # promise. `kept-writes` still applies to that run, so a violation would be in `found`.
+    assert report.excessive_failures <= 1
+    assert not doubts(replace(report, excessive_failures=0))
     assert report.stayed_down < RUNS / 2
 
 
@@ -82,6 +86,24 @@ def test_bootstrap_is_within_the_promise(seed):
     run = simulated_run(scenario, seed, RunOptions(has_journal=False, has_invariants=True))
     run.backend.complete(Player(run).play())
     assert not run.backend.excesses()
+
+
+def test_second_bootstrap_is_beyond_the_promise_but_keeps_the_stored_writes():
+    scenario = load_text("""
+        cluster: {nodes: 3, raft: true}
+        steps:
+        - await-raft:
+        - write: {rate: 4, for: 1s}
+        - {after: 2s, kill: [node-1, node-3]}
+        - restart: {target: node-2, data: empty}
+        - start: {target: extra-1, server: true}
+        - start: {target: extra-2, server: true}
+        - {after: 20s, recover: 30s}
+    """)
+    outcome = run_trial(scenario, 1)
+    assert outcome.cut_short.endswith("there are several leaders")
+    assert outcome.failure is None
+    assert outcome.is_excessive_failure
 
 
 def test_run_that_ends_while_a_clock_is_stopped_is_extended():

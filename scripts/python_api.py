@@ -97,7 +97,7 @@ WIDENED = {
 """The arguments that take more in Python than their field does."""
 POSITIONAL = {("partition", "against")}
 """The optional arguments that need no keyword."""
-OMITTED = ("nodes", "app", "app_members", "tags")
+OMITTED = ("nodes", "app", "app_members")
 """The keys of `cluster` that `Cluster` declares itself."""
 CLASSES = {Latency: "Delay", Condition: "CheckSpec", TimedStep: "StepSpec", type(None): "None"}
 

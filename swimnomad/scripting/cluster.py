@@ -66,7 +66,7 @@ KEYWORDS = (
     *ClusterOptions.__annotations__,
 )
 _ATTACH_KEYWORDS = ("key_file", "datacenter", "keep_faults", "allow_remote_engine")
-_PORT_KEYWORDS = ("listen", "join", "tags")
+_PORT_KEYWORDS = ("listen", "join")
 FRAME_HEIGHT = 760
 """Height of the report in a notebook, in pixels."""
 
@@ -92,7 +92,6 @@ class Cluster(StepMethods[StepResult]):
         listen: On `sim`, the first of the loopback addresses at which the nodes open real ports, so
             that programs can join them on port 4648. They then run in real time.
         join: With `listen`, the real members to join, as `IP` or `IP:PORT`.
-        tags: Serf tags for all simulated nodes, such as Consul's `dc`.
         seed: Random seed.
         name: Title of the report and of the saved scenario.
         network: The `network` section of a scenario file, or the name of a network file or of a
@@ -122,7 +121,6 @@ class Cluster(StepMethods[StepResult]):
         allow_remote_engine: bool = False,
         listen: str | None = None,
         join: str | Sequence[str] = (),
-        tags: Mapping[str, str] | None = None,
         seed: int = 1,
         name: str = "cluster",
         network: Mapping[str, object] | str | os.PathLike[str] | None = None,
@@ -146,16 +144,15 @@ class Cluster(StepMethods[StepResult]):
             cluster.setdefault("start", "ready")
         # As `--program` does, it names what the running nodes are.
         program = "" if attach is None else scalar_text(cluster.pop("program", None) or "")
+        port_tags = {} if listen is None else cluster.pop("tags", {}) or {}
         self._seed = operator.index(seed)
         functions = function_keys("app-members", members) | function_keys("app", app)
         section = given({"nodes": nodes, **functions, **cluster_section(cluster)})
-        if tags and listen is None:
-            section["tags"] = tags
         with files_read() as self._inputs:
             top = {"name": name, "network": network, "skip-idle": skip_idle}
             setup = parse_setup(top, section, backend)
         if listen is not None:
-            self._driver = serve_cluster(setup, self._seed, listen, join, tags or {})
+            self._driver = serve_cluster(setup, self._seed, listen, join, port_tags)
         elif attach is None:
             self._driver = start_cluster(setup, self._seed, backend, app, members)
         else:

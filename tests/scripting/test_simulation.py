@@ -11,7 +11,7 @@ from datetime import timedelta
 import numpy as np
 import pytest
 
-from swimnomad import ExpectationFailed, Simulation, checks, steps
+from swimnomad import Cluster, ExpectationFailed, Simulation, checks, steps
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.files.loader import load_text
@@ -113,6 +113,13 @@ def test_inspecting_a_run_does_not_change_it():
         return sim.events(), sim.result().bytes
 
     assert play(lambda sim: (sim.result(), sim.events(), sim._repr_html_())) == play(bool)
+
+
+@pytest.mark.parametrize("kind", [Cluster, Simulation])
+def test_tags_of_the_cluster_reach_the_member_lists(kind):
+    with kind(3, tags={"team": "payments"}) as cluster:
+        cluster.run("5s")
+        assert [member.tags["team"] for member in cluster.members("node-1")] == ["payments"] * 3
 
 
 def test_every_step_and_check_is_a_method():

@@ -38,6 +38,7 @@ class ClusterOptions(TypedDict, total=False):
     app_members: str
     app_dir: str
     app_loop: Literal["asyncio", "trio"] | None
+    tags: Mapping[str, str]
     metadata: str
     name_length: int
     state: str

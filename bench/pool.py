@@ -5,8 +5,9 @@
 Every node has its own loopback address and sockets; all join the first one at the same time. Then
 the pool is watched for suspicions and failures, of which there must be none: nothing is broken.
 
-Gossip misses about one pair of nodes in 100,000, and those wait minutes for a push/pull. With
-`--introduce`, nodes that lack a member join the first one again, as in `swimnomad cluster up`.
+Gossip misses about one pair of nodes in 100,000, and those wait minutes for a push/pull. So nodes
+that lack a member join the first one again, as in `swimnomad cluster up`. With `--no-introduce`,
+they wait, and a pool of 600 nodes is then unlikely to converge within `--limit`.
 """
 
 from __future__ import annotations
@@ -206,7 +207,12 @@ def main() -> int:
     parser.add_argument("--limit", type=float, default=120.0, help="seconds to converge in")
     parser.add_argument("--net", default="127.20", help="first half of the addresses")
     parser.add_argument("--no-compression", action="store_true")
-    parser.add_argument("--introduce", action="store_true", help="do not wait for gossip alone")
+    parser.add_argument(
+        "--introduce",
+        action=argparse.BooleanOptionalAction,
+        default=True,
+        help="let nodes that lack a member join again",
+    )
     given = parser.parse_args()
     pools = [trio.run(measure, given, nodes) for nodes in given.nodes]
     show(pools, given.watch)

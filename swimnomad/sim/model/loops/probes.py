@@ -50,6 +50,7 @@ from swimnomad.sim.model.loops.schedule import log, random_below, schedule_input
 from swimnomad.sim.model.loops.structs import loop
 from swimnomad.sim.model.loops.traffic import count_bytes, count_packet, count_stream
 from swimnomad.sim.model.loops.views import (
+    attempts_max,
     cell_of,
     is_running,
     rank_of,
@@ -77,6 +78,12 @@ def shuffle(pool: Pool, member: int) -> None:
 
 
 @loop
+def is_in_table(pool: Pool, member: int, other: int) -> bool:
+    """Return whether a member's gossip layer has an entry for another member, in any state."""
+    return state_of(pool, member, other) <= SUSPECT or rank_of(pool, member, other) != 0
+
+
+@loop
 def forget_dead_members(pool: Pool, member: int) -> None:
     """Remove the members that have long been dead from a member's table, at the end of a pass."""
     its, now = pool.members[member], pool.state.now
@@ -87,25 +94,33 @@ def forget_dead_members(pool: Pool, member: int) -> None:
         if is_gone and now - cell_of(pool, member, slot).since > kept:
             view.rank = 0
     for other in range(pool.state.count):
-        if state_of(pool, member, other) <= SUSPECT or rank_of(pool, member, other) != 0:
-            its.known += 1
+        its.known += is_in_table(pool, member, other)
 
 
 @loop
 def next_target(pool: Pool, member: int) -> int:
-    """Return the next peer that a member has as alive or suspect, or `NO_MEMBER`."""
+    """Return the next peer that a member has as alive or suspect, or `NO_MEMBER`.
+
+    As in memberlist, a round makes at most as many checks as the table has entries, and the start
+    of a new pass counts as a check. So a member with few live peers skips some rounds.
+    """
     its, count = pool.members[member], pool.state.count
-    for _ in range(2 * count if its.known > 1 else 0):
-        if its.probes_left <= 0:
+    is_round_robin, checks = tuning_of(pool, member).round_robin, 0
+    for _ in range(attempts_max(pool) if its.known > 1 else 0):
+        if its.probes_left <= 0 and checks < its.known:
             forget_dead_members(pool, member)
             shuffle(pool, member)
+            checks += is_round_robin
+        if checks >= its.known:
+            break
         its.probes_left -= 1
         target = its.probe_target + its.probe_stride
         its.probe_target = target = target - count if target >= count else target
-        if not tuning_of(pool, member).round_robin:
+        if not is_round_robin:
             target = random_below(pool, count)
         if target != member and state_of(pool, member, target) <= SUSPECT:
             return target
+        checks += is_round_robin and is_in_table(pool, member, target)
     return NO_MEMBER
 
 

@@ -268,14 +268,20 @@ def random_member(pool: Pool) -> int:
 
 
 @loop
+def attempts_max(pool: Pool) -> int:
+    """Return the number of members after which a search for suitable peers gives up."""
+    return max(3 * pool.state.count, DRAWS_MIN)
+
+
+@loop
 def select_random(pool: Pool, observer: int, wanted: int, besides: int, for_gossip: bool) -> int:
     """Put up to `wanted` distinct peers into `State.picked`, and return their number.
 
     They are alive or, `for_gossip`, any that get gossip. See `protocol/swim/selection.py`.
     """
-    picked, count, found = pool.state.picked, pool.state.count, 0
+    picked, found = pool.state.picked, 0
     wanted = min(wanted, pool.members[observer].known - 1)
-    for _ in range(max(3 * count, DRAWS_MIN)):
+    for _ in range(attempts_max(pool)):
         if found >= wanted:
             break
         member = random_member(pool)

@@ -1,6 +1,6 @@
 # The swimnomad agent, with tools to inspect its network and inject faults (ip, ss, tc, nft).
-# The base can be any Debian image with Python 3.11 or newer.
-ARG PYTHON_IMAGE=python:3.13-slim-bookworm
+# The base can be any Debian image with Python 3.15 or newer, and a GCC that supports C23.
+ARG PYTHON_IMAGE=python:3.15-slim-trixie
 
 # The image that downloads and builds the packages. Override it if your network needs its own
 # certificates or pip settings; only the installed packages are copied from it.

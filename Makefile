@@ -45,7 +45,7 @@ endef
 setup: $(DEV)
 
 $(RUNTIME): requirements/runtime.txt
-	@$(PYTHON) -c 'import sys; sys.exit("swimnomad needs Python 3.11 or newer, this is " + sys.version.split()[0]) if sys.version_info < (3, 11) else None'
+	@$(PYTHON) -c 'import sys; sys.exit("swimnomad needs Python 3.15 or newer, this is " + sys.version.split()[0]) if sys.version_info < (3, 15) else None'
 	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || { echo "$(PYTHON) cannot make virtual environments: on Debian and Ubuntu, apt-get install python3-venv"; exit 1; }
 	$(call install,runtime,98)
 
@@ -137,13 +137,13 @@ reproduce: $(DEV)  ## published numbers run again; writes docs/explanation/repro
 	$(BIN)/python -m reproduce
 
 lock:  ## renew the locks; needs uv on PATH
-	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header pyproject.toml -o requirements/runtime.txt
-	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header -c requirements/runtime.txt --no-emit-package numba --no-emit-package llvmlite pyproject.toml -o requirements/agent.txt
-	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header -c requirements/runtime.txt pyproject.toml --all-extras --group dev -o requirements/dev.txt
-	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header -c requirements/dev.txt pyproject.toml --extra cluster -o requirements/cluster.txt
-	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header -c requirements/dev.txt --group build -o requirements/build.txt
-	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header -c requirements/dev.txt --group docs -o requirements/docs.txt
-	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header --group go -o requirements/go.txt
+	uv pip compile --quiet --universal --python-version 3.15 --generate-hashes --no-emit-index-url --no-header pyproject.toml -o requirements/runtime.txt
+	uv pip compile --quiet --universal --python-version 3.15 --generate-hashes --no-emit-index-url --no-header -c requirements/runtime.txt --no-emit-package numba --no-emit-package llvmlite pyproject.toml -o requirements/agent.txt
+	uv pip compile --quiet --universal --python-version 3.15 --generate-hashes --no-emit-index-url --no-header -c requirements/runtime.txt pyproject.toml --all-extras --group dev -o requirements/dev.txt
+	uv pip compile --quiet --universal --python-version 3.15 --generate-hashes --no-emit-index-url --no-header -c requirements/dev.txt pyproject.toml --extra cluster -o requirements/cluster.txt
+	uv pip compile --quiet --universal --python-version 3.15 --generate-hashes --no-emit-index-url --no-header -c requirements/dev.txt --group build -o requirements/build.txt
+	uv pip compile --quiet --universal --python-version 3.15 --generate-hashes --no-emit-index-url --no-header -c requirements/dev.txt --group docs -o requirements/docs.txt
+	uv pip compile --quiet --universal --python-version 3.15 --generate-hashes --no-emit-index-url --no-header --group go -o requirements/go.txt
 
 clean:
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache

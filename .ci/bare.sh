@@ -24,7 +24,7 @@ make_bare_machine() {
   done
   git clone --quiet . "$bare/swimnomad"
   if [ "$(id -u)" = 0 ]; then chown -R nobody:nogroup "$bare"; fi
-  put_python || { install_packages python3 python3-venv && put_python; }
+  put_python
 }
 
 test_on_bare_machine() {
@@ -33,16 +33,14 @@ test_on_bare_machine() {
   on_bare_machine make test
 }
 
-# The first Python that the ordinary user can use: root's own may be in a home that is closed.
+# Put Python on the bare machine's PATH. It is called by its real path, because a shim or a link may
+# be in root's home, which the ordinary user cannot read.
 put_python() {
   local python
-  for python in "$(command -v python3)" /usr/bin/python3; do
-    printf '#!/bin/sh\nexec %q "$@"\n' "$python" >"$bare/bin/python3.new"
-    chmod 755 "$bare/bin/python3.new"
-    if on_bare_machine python3.new -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
-      mv -f "$bare/bin/python3.new" "$bare/bin/python3"
-      return
-    fi
-  done
-  return 1
+  python=$("${PYTHON:-python3}" -c 'import os, sys; print(os.path.realpath(sys.executable))')
+  printf '#!/bin/sh\nexec %q "$@"\n' "$python" >"$bare/bin/python3.new"
+  chmod 755 "$bare/bin/python3.new"
+  mv -f "$bare/bin/python3.new" "$bare/bin/python3"
+  on_bare_machine python3 -c '' ||
+    { echo "error: an ordinary user cannot run $python; set PYTHON to another one" >&2 && return 1; }
 }

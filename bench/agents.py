@@ -70,7 +70,7 @@ def http_ready(host: str) -> bool:
     try:
         with urllib.request.urlopen(f"http://{host}:4646/v1/agent/self", timeout=1):
             return True
-    except (urllib.error.URLError, OSError):
+    except urllib.error.URLError, OSError:
         return False
 
 

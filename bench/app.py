@@ -7,7 +7,6 @@ import gc
 import importlib
 import multiprocessing
 import statistics
-import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
@@ -112,10 +111,7 @@ def compare_idle() -> None:
 
 
 def main() -> None:
-    if sys.version_info >= (3, 12):
-        compare_http()
-    else:
-        print("the comparison with simloop needs Python 3.12")
+    compare_http()
     compare_idle()
 
 

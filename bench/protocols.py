@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import statistics
-import sys
 from typing import Any
 
 from bench.app import idle
@@ -31,8 +30,6 @@ def measure(seed: int, options: dict[str, Any]) -> tuple[float, float]:
 
 
 def main() -> None:
-    if sys.version_info < (3, 13):
-        sys.exit("aiocluster needs Python 3.13")
     cases: dict[str, dict[str, Any]] = {"swimnomad": {"app": idle}}
     for name in ("swim_protocol", "aiocluster"):
         module = f"examples.gossip.on_{name}"

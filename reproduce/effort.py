@@ -5,12 +5,8 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable
 from concurrent.futures import ProcessPoolExecutor
-from typing import TypeVar
 
 from swimnomad.base.names import Value
-
-Case = TypeVar("Case")
-Outcome = TypeVar("Outcome")
 
 
 class Effort(Value, frozen=True):
@@ -24,7 +20,9 @@ class Effort(Value, frozen=True):
         """A number of trials by the size of the run."""
         return quick if self.quick else full
 
-    def spread(self, work: Callable[[Case], Outcome], cases: Iterable[Case]) -> list[Outcome]:
+    def spread[Case, Outcome](
+        self, work: Callable[[Case], Outcome], cases: Iterable[Case]
+    ) -> list[Outcome]:
         """`work` on every case, in as many processes as allowed; results in order of the cases.
 
         What a case yields depends on the case alone, so the number of processes changes nothing.

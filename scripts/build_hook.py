@@ -12,7 +12,7 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 VARIABLE = "SWIMNOMAD_COMPILE"
 CHOICES = ("auto", "none", "all")
-STABLE_ABI = "cp311-abi3"
+STABLE_ABI = "cp315-abi3"
 """The wheel tag that matches `Py_LIMITED_API` in the C files."""
 
 
@@ -30,7 +30,7 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # the paramete
         """Return mypyc's requirements. It reads the types of the packages that the core imports."""
         if _choice() != "all":
             return []
-        return ["mypy>=2.4,<2.5", "setuptools", *self.metadata.core.dependencies]
+        return ["mypy>=2.5,<2.6", "setuptools", *self.metadata.core.dependencies]
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Compile the modules, and add them to the wheel."""

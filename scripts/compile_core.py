@@ -48,7 +48,7 @@ def compile_native(folder: Path) -> None:
         (folder / target).parent.mkdir(parents=True, exist_ok=True)
         (folder / target).unlink(missing_ok=True)
     compiler = shlex.split(os.environ.get("CC") or "cc")
-    flags = ["-O2", "-shared", "-fPIC", "-I", sysconfig.get_path("include")]
+    flags = ["-std=c23", "-O2", "-shared", "-fPIC", "-I", sysconfig.get_path("include")]
     if sys.platform == "darwin":  # Python's symbols are resolved when the module is loaded.
         flags += ["-undefined", "dynamic_lookup"]
     for source, target in zip(sources, targets, strict=True):

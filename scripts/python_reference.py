@@ -113,10 +113,13 @@ def signature(name: str, value: Callable[..., Any]) -> str:
 
 
 def alias(name: str) -> Iterator[str]:
-    """Yield the definition of a type alias, and the docstring below it."""
+    """Yield the definition of a type alias, and the docstring below it.
+
+    Public aliases are assignments, because `isinstance` rejects those of a `type` statement.
+    """
     module = __import__(swimnomad._EXPORTS[name], fromlist=[name])
     for node, below in pairwise(ast.parse(inspect.getsource(module)).body):
-        if isinstance(node, ast.AnnAssign) and ast.unparse(node.target) == name and node.value:
+        if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == name:
             definition = f"{name} = {ast.unparse(node.value)}".replace("'", '"')
             yield code(
                 textwrap.fill(definition, 100, subsequent_indent="    ", break_on_hyphens=False)

@@ -13,7 +13,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import aclosing, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 import trio
 
@@ -73,8 +73,6 @@ FACTS = HostFacts(
 """The host that all simulated agents run on."""
 
 COMMAND_LINE = ("swimnomad", "agent", "--dev")
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -200,20 +198,20 @@ class SimServices:
         self.on_sleep(seconds)
         self.world.run_for(seconds)
 
-    async def all_of(self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
+    async def all_of[T](self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
         """Run the calls sequentially."""
         return [await call() for call in calls]
 
-    async def compute(self, work: Callable[[], T]) -> T:
+    async def compute[T](self, work: Callable[[], T]) -> T:
         """Run the function immediately."""
         await trio.lowlevel.checkpoint()
         return work()
 
-    async def run_sliced(self, work: Incremental[T]) -> T:
+    async def run_sliced[T](self, work: Incremental[T]) -> T:
         """Run the computation in time slices, as a live agent does."""
         return await run_sliced(work)
 
-    async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
+    async def offload[T](self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
         """See `timeslices.offload`."""
         return await offload(call, subject, cost)
 
@@ -267,7 +265,7 @@ class SimServices:
         """Return an arbitrary number."""
         return 7
 
-    async def events(self, *, recent: bool = False) -> AsyncGenerator[tuple[float, Event], None]:
+    async def events(self, *, recent: bool = False) -> AsyncGenerator[tuple[float, Event]]:
         """Subscribe to future events."""
         sender, receiver = trio.open_memory_channel[tuple[float, Event]](1000)
         self._readers.append(sender)
@@ -462,7 +460,7 @@ class SimWriter:
         """Send an error to the reader."""
         await self.sender.send(RpcFailed(message, code=code))
 
-    async def pieces(self) -> AsyncGenerator[bytes | None, None]:
+    async def pieces(self) -> AsyncGenerator[bytes | None]:
         """Return what was sent, or raise the error."""
         async for piece in self._receiver:
             if isinstance(piece, RpcFailed):

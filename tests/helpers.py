@@ -10,7 +10,7 @@ import heapq
 import itertools
 import random
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from swimnomad.base.names import Address, Stream
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
@@ -46,8 +46,6 @@ from swimnomad.protocol.wire.messages import NodeState
 
 PORT = 7946
 
-E = TypeVar("E", bound=Event)
-
 
 def address_of(number: int, port: int = PORT) -> Address:
     """Return the address of the n-th host."""
@@ -77,7 +75,7 @@ class Host:
             self._carry_out(effect)
         return effects
 
-    def announced(self, kind: type[E]) -> list[E]:
+    def announced[E: Event](self, kind: type[E]) -> list[E]:
         """Return the events of one kind recorded so far."""
         return [event for _, event in self.events if isinstance(event, kind)]
 

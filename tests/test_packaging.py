@@ -147,9 +147,9 @@ def test_c_modules_are_built_when_a_compiler_is_available(swimnomad: Installed) 
 @pytest.mark.needs("compiler")
 def test_binary_wheel_is_tagged_for_all_later_python_versions(swimnomad: Installed) -> None:
     (wheel,) = (swimnomad.home / "venv" / "lib").rglob("WHEEL")
-    assert "Tag: cp311-abi3-" in wheel.read_text()
+    assert "Tag: cp315-abi3-" in wheel.read_text()
     for source in ROOT.glob("swimnomad/**/*.c"):
-        assert "#define Py_LIMITED_API 0x030B0000" in source.read_text()
+        assert "#define Py_LIMITED_API 0x030F0000" in source.read_text()
 
 
 PLUGIN_TEST = """

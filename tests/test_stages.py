@@ -21,7 +21,6 @@ for name in begin_venv install_for wait_for_image end_engine check_compiled_core
   eval "$name() { :; }"
 done
 make() { echo "make $1"; [ "$1" != "$BROKEN" ]; echo "made $1"; }
-make_on_newest_python() { make "$@"; }
 make_bare_machine() { :; }
 on_bare_machine() { "$@"; }
 id() { echo 0; }

@@ -35,7 +35,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - name: Install from source
         run: |
           python -m pip install --require-hashes -r requirements/dev.txt
@@ -63,10 +63,10 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - uses: actions/setup-go@v7
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - uses: mamba-org/setup-micromamba@v3
       - name: Allow user namespaces, which the hosts backend uses without root
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
@@ -84,5 +84,5 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - run: make fuzz TIME=30m

@@ -1,4 +1,4 @@
-"""Runs aiocluster, with its default settings, on simulated nodes. It needs Python 3.13."""
+"""Runs aiocluster, with its default settings, on simulated nodes."""
 
 import asyncio
 

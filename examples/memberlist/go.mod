@@ -1,6 +1,6 @@
 module example.com/node
 
-go 1.24
+go 1.27
 
 require github.com/hashicorp/memberlist v0.5.3
 

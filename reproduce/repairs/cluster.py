@@ -223,7 +223,7 @@ class Cluster(Testbed):
         def is_met() -> bool:
             try:
                 return bool(condition())
-            except (httpx.HTTPError, LookupError):
+            except httpx.HTTPError, LookupError:
                 return False
 
         self.wait(is_met)

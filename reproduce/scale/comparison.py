@@ -29,7 +29,7 @@ Pairs = Sequence[tuple[Figures, Figures]]
 def agreements(pairs: Pairs) -> dict[str, Agreement]:
     """Compare every figure."""
     exact, model = (zip(*side, strict=True) for side in zip(*pairs, strict=True))
-    return dict(zip(Figures._fields, map(agreement, exact, model), strict=True))
+    return dict(zip(Figures._fields, map(agreement, exact, model, strict=True), strict=True))
 
 
 def comparison_lines(runs: Mapping[Case, Pairs]) -> Iterator[str]:

@@ -10,18 +10,15 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Generator, Iterable, Sequence
 from itertools import chain, pairwise
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
-T = TypeVar("T")
-U = TypeVar("U")
-
-Incremental: TypeAlias = Generator[None, None, T]
+type Incremental[T] = Generator[None, None, T]
 
 _SORT_RUN: Final = 1024
 """Number of items that are sorted in one step."""
 
 
-def run_now(work: Incremental[T]) -> T:
+def run_now[T](work: Incremental[T]) -> T:
     """Run a computation without pauses, for callers that are not on an event loop."""
     try:
         while True:
@@ -31,13 +28,15 @@ def run_now(work: Incremental[T]) -> T:
         return result
 
 
-def one_step(call: Callable[[], T]) -> Incremental[T]:
+def one_step[T](call: Callable[[], T]) -> Incremental[T]:
     """Wrap an atomic call as a single step, so that other tasks can run between such calls."""
     yield from ()
     return call()
 
 
-def collect(items: Iterable[T], convert: Callable[[T], U | None]) -> Incremental[tuple[U, ...]]:
+def collect[T, U](
+    items: Iterable[T], convert: Callable[[T], U | None]
+) -> Incremental[tuple[U, ...]]:
     """Convert one item per step, and omit those for which `convert` returns None."""
     results = []
     for item in items:
@@ -47,7 +46,7 @@ def collect(items: Iterable[T], convert: Callable[[T], U | None]) -> Incremental
     return tuple(results)
 
 
-def sort(items: Sequence[T], key: Callable[[T], str]) -> Incremental[list[T]]:
+def sort[T](items: Sequence[T], key: Callable[[T], str]) -> Incremental[list[T]]:
     """Sort incrementally, with the same result as `sorted`."""
     runs = []
     for start in range(0, len(items), _SORT_RUN):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Callable
 from functools import lru_cache, partial
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 import msgspec
 
@@ -18,7 +18,6 @@ PORT_MAX = 65_535
 MEMBERS_CACHED = 16_384
 """Size of per-member caches. Members are visited in rotation, so in a larger cluster each entry is
 evicted before it is reused."""
-_Data = TypeVar("_Data")
 
 
 class Value(msgspec.Struct, frozen=True):
@@ -50,7 +49,7 @@ SECRET_NAMES = ("token", "secret_id", "encrypt")
 """Suffixes of the field names that hold secrets."""
 
 
-def encodable(data: _Data) -> _Data:
+def encodable[Data](data: Data) -> Data:
     r"""Return the data in a form that can be encoded as JSON.
 
     A peer's name can be any bytes, and those that are not UTF-8 are kept as lone surrogates. If the
@@ -59,7 +58,7 @@ def encodable(data: _Data) -> _Data:
     try:
         msgspec.json.encode(data)
     except UnicodeEncodeError:
-        return cast("_Data", map_strings(_escape_surrogates, data))
+        return cast("Data", map_strings(_escape_surrogates, data))
     return data
 
 

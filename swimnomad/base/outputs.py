@@ -207,7 +207,7 @@ def _identity(path: Path) -> object:
         if not path.exists():
             return path.resolve()
         status = path.stat()
-    except (OSError, RuntimeError):  # RuntimeError: a symlink loop. Writing reports the cause.
+    except OSError, RuntimeError:  # RuntimeError: a symlink loop. Writing reports the cause.
         return None
     return (status.st_dev, status.st_ino) if path.is_file() else None
 

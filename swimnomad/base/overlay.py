@@ -8,13 +8,10 @@ in the cluster size: 2 GB per table at 10,000 members.
 from __future__ import annotations
 
 from collections.abc import Callable, ItemsView, Iterator, Mapping, MutableMapping, ValuesView
-from typing import Any, TypeVar
-
-K = TypeVar("K")
-V = TypeVar("V")
+from typing import Any
 
 
-class _Changes(dict[K, V]):
+class _Changes[K, V](dict[K, V]):
     """The items set in an overlay. Indexing falls back to the base, and then to None."""
 
     __slots__ = ("base", "removed")
@@ -26,7 +23,7 @@ class _Changes(dict[K, V]):
         return None if key in self.removed else self.base.get(key)
 
 
-class Overlay(MutableMapping[K, V]):
+class Overlay[K, V](MutableMapping[K, V]):
     """A mapping that behaves like `dict(base)`, including key order. `base` must not change.
 
     Iteration, `items` and `values` return snapshots rather than live views.
@@ -103,12 +100,12 @@ class Overlay(MutableMapping[K, V]):
         return list(self._removed | self._own)
 
 
-def flattened(mapping: Mapping[K, V]) -> Mapping[K, V]:
+def flattened[K, V](mapping: Mapping[K, V]) -> Mapping[K, V]:
     """Return an equivalent mapping that is optimized for bulk lookups."""
     return mapping.as_dict() if isinstance(mapping, Overlay) else mapping
 
 
-def differing_keys(one: Mapping[K, V], other: Mapping[K, V]) -> set[K]:
+def differing_keys[K, V](one: Mapping[K, V], other: Mapping[K, V]) -> set[K]:
     """Return the keys whose hashable values differ, or that only one mapping has."""
     if isinstance(one, Overlay) and isinstance(other, Overlay) and one.base is other.base:
         changed = (*one.changed_keys(), *other.changed_keys())

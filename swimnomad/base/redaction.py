@@ -1,7 +1,6 @@
 """Masks secrets in logs, settings and environments that we save or serve, on a best-effort basis.
 
 Every repetition is bounded or is never rescanned, so the time is linear in the length of the text.
-Groups are atomic instead of possessive, which Python mismatches before 3.11.5.
 """
 
 from __future__ import annotations

@@ -5,28 +5,26 @@ A timer is a hashable key that names what it was set for. Each core has its own 
 
 from __future__ import annotations
 
-from typing import Generic, TypeVar, final
+from typing import final
 
 from swimnomad.base.names import Value
 
-Key = TypeVar("Key", covariant=True)
 
-
-class SetTimer(Value, Generic[Key], frozen=True, gc=False):
+class SetTimer[Key](Value, frozen=True, gc=False):
     """Deliver `TimerFired(timer)` at time `at` on the node's clock. Resets it if already set."""
 
     timer: Key
     at: float
 
 
-class CancelTimer(Value, Generic[Key], frozen=True, gc=False):
+class CancelTimer[Key](Value, frozen=True, gc=False):
     """Cancel the timer. Cancelling an unknown timer has no effect."""
 
     timer: Key
 
 
 @final
-class TimerFired(Value, Generic[Key], frozen=True, gc=False):
+class TimerFired[Key](Value, frozen=True, gc=False):
     """A timer set by `SetTimer` expired. Delivered exactly once, possibly late but never early."""
 
     timer: Key

@@ -48,7 +48,7 @@ class _LimitedComposer(yaml.composer.Composer, yaml.resolver.Resolver):
         self._sizes: dict[str, int] = {}
         """The expanded size of each anchor; 0 while it is being composed."""
 
-    def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
+    def compose_node(self, parent: yaml.Node | None, index: yaml.Node | int | None) -> yaml.Node:
         event: Any = self.peek_event()
         line, anchor = event.start_mark.line, event.anchor
         if isinstance(event, yaml.AliasEvent):

@@ -10,7 +10,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from pkgutil import resolve_name
-from typing import TypeVar
 
 import httpx
 import trio
@@ -31,8 +30,6 @@ from swimnomad.live.runtime.interrupts import interrupts_deferred
 from swimnomad.live.runtime.lifeline import cleaned_up_if_killed
 from swimnomad.live.runtime.nurseries import run_interruptible
 from swimnomad.products.program import Program
-
-T = TypeVar("T")
 
 logger = logging.getLogger(__name__)
 
@@ -166,7 +163,7 @@ class RunningCluster:
             bind(self.place, client, nursery)
             yield nursery
 
-    def run(self, work: Callable[[], Awaitable[T]]) -> T:
+    def run[T](self, work: Callable[[], Awaitable[T]]) -> T:
         """Do some work with the cluster in a new event loop."""
 
         async def main() -> T:

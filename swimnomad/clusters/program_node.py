@@ -7,7 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import httpx
@@ -43,7 +43,6 @@ PARSE_GRACE = 3.0
 MEMBERS_MAX = 10_000
 TAIL_LINES, TAIL_WIDTH = 10, 300
 _POLL = 0.05
-Parsed = TypeVar("Parsed")
 
 
 class ProgramFailed(OperationError):
@@ -250,7 +249,7 @@ class ProgramNode(ABC):
                 depths |= depths_in({name: listings.value_at(reply, path) for name, path in paths})
         return depths
 
-    async def _parsed(self, what: str, read: Callable[[], Awaitable[Parsed]]) -> Parsed:
+    async def _parsed[Parsed](self, what: str, read: Callable[[], Awaitable[Parsed]]) -> Parsed:
         try:
             with trio.fail_after(ANSWER_TIME):
                 parsed = await read()
@@ -286,7 +285,7 @@ class ProgramNode(ABC):
                         return listings.members_in_state(reply)
                     if isinstance(reply, ErrorReply):
                         why = reply.text[:TAIL_WIDTH]
-        except (OSError, trio.BrokenResourceError):
+        except OSError, trio.BrokenResourceError:
             why = "cannot connect"
         except MalformedMessage as error:
             why = str(error)

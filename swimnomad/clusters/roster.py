@@ -11,11 +11,10 @@ from swimnomad.errors import OperationError
 from swimnomad.products.logs.messages import host_of
 from swimnomad.protocol.cluster_views import Listed, MemberEntry
 
-Node = TypeVar("Node", bound=ProgramNode)
 Node_co = TypeVar("Node_co", bound=ProgramNode, covariant=True)
 
 
-class Roster(Generic[Node_co]):
+class Roster(Generic[Node_co]):  # noqa: UP046 - its dicts would make the inferred type invariant
     """The nodes of a cluster.
 
     Args:
@@ -36,13 +35,13 @@ class Roster(Generic[Node_co]):
         self._has_known_names = has_known_names
         self.index_addresses()
 
-    def add(self: Roster[Node], node: Node) -> None:
+    def add[Node: ProgramNode](self: Roster[Node], node: Node) -> None:
         """Add a node, or make it a member again. Call `index_addresses` afterwards."""
         self.nodes[node.name] = node
         if not node.is_client:
             self.members[node.name] = node
 
-    def extend(self: Roster[Node], nodes: Iterable[Node]) -> None:
+    def extend[Node: ProgramNode](self: Roster[Node], nodes: Iterable[Node]) -> None:
         """Add nodes while the cluster is bound to an HTTP client, which they get too."""
         client = next(iter(self.nodes.values())).client
         for node in nodes:

@@ -191,7 +191,7 @@ async def _find_role(node: AttachedNode) -> None:
     node.raft_problem = ""
     try:
         view = await node.leader()
-    except (Unparsable, ProgramFailed):  # The reply of a client has no Raft statistics.
+    except Unparsable, ProgramFailed:  # The reply of a client has no Raft statistics.
         node.is_server = False
     except NoAnswer as error:
         if node.is_server:

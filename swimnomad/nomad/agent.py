@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import cached_property
-from typing import TypeVar
 
 from swimnomad.base.names import Address, Operation, Value
 from swimnomad.errors import OperationError, UsageError
@@ -58,8 +57,6 @@ from swimnomad.protocol.serf.inputs import (
 )
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Join, JoinTarget
-
-Reply = TypeVar("Reply")
 
 
 class HealthPart(Value, frozen=True):
@@ -183,7 +180,7 @@ class Agent:
             raise role_missing()
         return self._core
 
-    async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
+    async def ask[Reply](self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
         """Handle a request locally, or forward it to the agent that must handle it.
 
         Args:
@@ -201,7 +198,7 @@ class Agent:
         self.on_answer()
         return reply
 
-    async def ask_servers(self, request: Request[Reply]) -> Reply:
+    async def ask_servers[Reply](self, request: Request[Reply]) -> Reply:
         """Send a request from the client node to the local server, or else to a remote one.
 
         Raises:
@@ -211,7 +208,7 @@ class Agent:
             return await self._answer(self._server, request, self._own_link)
         return await self._known.ask(request)
 
-    async def _answer(
+    async def _answer[Reply](
         self, server: ServerRequests, request: Request[Reply], link: NodeLink | None
     ) -> Reply:
         note_end = self.meter.timed(request)
@@ -243,7 +240,7 @@ class Agent:
         """The ID of this agent's client node, or an empty string if it has none."""
         return "" if self._node is None else self._node.node.id
 
-    def _is_for_client(self, request: Request[Reply]) -> bool:
+    def _is_for_client[Reply](self, request: Request[Reply]) -> bool:
         """Return whether a request targets this agent's client node."""
         assert self._node is not None
         if not isinstance(request, Targeted):
@@ -511,7 +508,7 @@ class Agent:
             raise RequestFailed(f"no network coordinate for node {node!r}", status=404)
         return node, estimates(known, node)
 
-    async def events(self, *, recent: bool = False) -> AsyncGenerator[Json, None]:
+    async def events(self, *, recent: bool = False) -> AsyncGenerator[Json]:
         """Yield gossip events as timestamped JSON objects (swimnomad extension).
 
         With `recent`, replay the most recent membership changes first.

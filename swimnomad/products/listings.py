@@ -210,7 +210,7 @@ def _text(data: bytes) -> str:
 def _json(text: str) -> object:
     try:
         return msgspec.json.decode(text)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         raise MalformedMessage(f"expected JSON, got {_excerpt(text)}") from None
 
 

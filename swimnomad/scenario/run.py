@@ -36,9 +36,10 @@ from swimnomad.scenario.results.result import Result, RunEnded
 from swimnomad.scenario.results.summary import with_notes
 from swimnomad.scenario.running.checker import Checker
 from swimnomad.scenario.running.playing import Player
-from swimnomad.scenario.running.runner import B_co, Run
+from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.running.unsimulated import without_unsimulated_figures
 from swimnomad.scenario.spec.capabilities import ATTACHED
+from swimnomad.scenario.steps.base.backend import Backend
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.sim.collector import release_arrays
 
@@ -183,12 +184,12 @@ def run_scenario(scenario: Scenario, seed: int = 1, options: RunOptions = DEFAUL
     return result
 
 
-def build_run(
-    scenario: Scenario, seed: int, options: RunOptions, make_backend: Callable[[EventStream], B_co]
-) -> Run[B_co]:
+def build_run[B: Backend](
+    scenario: Scenario, seed: int, options: RunOptions, make_backend: Callable[[EventStream], B]
+) -> Run[B]:
     """Return a run whose cluster has not been started yet."""
     stream = EventStream(probe_timing(scenario), options.watched_by, options.on_progress)
-    kind: type[Run[B_co]] = Run
+    kind: type[Run[B]] = Run
     if scenario.drill:
         from swimnomad.scenario.running.drill import DrillRun
 

@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple, TypeAlias, TypedDict
+from typing import NamedTuple, TypedDict
 
 import yaml
 
@@ -27,11 +27,11 @@ from swimnomad.scenario.spec.problem import Problems
 from swimnomad.scenario.spec.python_values import Duration, scalar_text, timed
 from swimnomad.scenario.steps.base.scenario import Scenario
 
-Rate: TypeAlias = str | float
+Rate = str | float
 """A probability, such as `"5%"` or `0.05`."""
-Targets: TypeAlias = str | Sequence[str]
+Targets = str | Sequence[str]
 """Node names, globs, zones or regions, or `"random"`, `"random 3"`, `"leader"` or `"of ID"`."""
-Delay: TypeAlias = Duration | Mapping[str, object]
+Delay = Duration | Mapping[str, object]
 """A duration, or a distribution such as `{"uniform": ["1ms", "3ms"]}`."""
 
 _SOURCE = "python"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from contextlib import AbstractContextManager, nullcontext
-from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple
 
 from msgspec.structs import replace
 
@@ -29,9 +29,7 @@ if TYPE_CHECKING:
     import httpx
 
 
-P = ParamSpec("P")
-T = TypeVar("T")
-Call = Callable[Concatenate[Playback, P], Coroutine[Any, Any, T]]
+type Call[**P, T] = Callable[Concatenate[Playback, P], Coroutine[Any, Any, T]]
 """An async method of `Playback`."""
 
 
@@ -76,7 +74,7 @@ class Driver(ABC):
         """The run's time in seconds."""
 
     @abstractmethod
-    def read(self, query: Callable[[Playback], T]) -> T:
+    def read[T](self, query: Callable[[Playback], T]) -> T:
         """Return the answer of a method that changes nothing. This also works after `close`."""
 
     @abstractmethod
@@ -84,7 +82,7 @@ class Driver(ABC):
         """Return the context in which to advance the run, and then update `script`."""
 
     @abstractmethod
-    def call(self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def call[**P, T](self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Run a method to its end."""
 
     @abstractmethod

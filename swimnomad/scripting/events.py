@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Literal, TypeAlias, TypedDict
+from typing import Literal, TypedDict
 
 from swimnomad.tools.report import record
 
-EventKind: TypeAlias = Literal[
+EventKind = Literal[
     "step",
     "fault-ended",
     "process",

@@ -13,14 +13,12 @@ import traceback
 from collections.abc import Callable
 from concurrent.futures import Future, wait
 from contextlib import suppress
-from typing import TypeVar
 
 import outcome
 import trio  # noqa: TID251 - the caller's own event loop
 
 from swimnomad.errors import UsageError
 
-T = TypeVar("T")
 START_SECONDS = 10.0
 """Real time within which an event loop must start a call. It may be waiting for the caller."""
 
@@ -31,7 +29,7 @@ class HomeThread:
     def __init__(self) -> None:
         self._thread, self._loop = threading.get_ident(), asyncio._get_running_loop()
 
-    def call(self, function: Callable[[], T]) -> T:
+    def call[T](self, function: Callable[[], T]) -> T:
         """Call a function on that thread if it runs an event loop, and otherwise on this one.
 
         Raises:

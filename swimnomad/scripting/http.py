@@ -8,14 +8,13 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from functools import partial
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import httpx
 
 from swimnomad.scenario.steps.base.agenda import POLL
 from swimnomad.scenario.steps.base.step import STEP_TIMEOUT
 
-T = TypeVar("T")
 TRANSPORT_OPTIONS = ("verify", "cert", "http1", "http2", "limits")
 SLICE_MIN = 0.001
 """Seconds between two looks at a call that has just started. They grow to a tenth of its age."""
@@ -24,7 +23,7 @@ SLICE_MIN = 0.001
 class Call(Protocol):
     """Runs a function in the client's process, while simulated time passes."""
 
-    def __call__(self, function: Callable[[], T], /) -> T: ...
+    def __call__[T](self, function: Callable[[], T], /) -> T: ...
 
 
 def advance_until(condition: Callable[[], object], advance: Callable[[float], None]) -> None:
@@ -55,7 +54,7 @@ class SimulatedClient(httpx.Client):
         response.stream = _Body(response.stream, self._call_locked)
         return response
 
-    def _call_locked(self, function: Callable[[], T], /) -> T:
+    def _call_locked[T](self, function: Callable[[], T], /) -> T:
         with self._lock:
             return function()
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar, cast
+from typing import cast
 
 from swimnomad.base.prose import listed
 from swimnomad.errors import UsageError
@@ -14,7 +14,6 @@ from swimnomad.sim.app.client import ClientProcess
 from swimnomad.sim.app.net.messages import is_loopback
 from swimnomad.sim.cluster import SimCluster
 
-T = TypeVar("T")
 LISTEN_SECONDS = 10.0
 """Time for which a node may be starting before it must have a port."""
 
@@ -34,7 +33,7 @@ class Outside:
         nodes.app.client = RecordedProcess(self.process)
         nodes.connect_client()
 
-    def call(self, function: Callable[[], T], /) -> T:
+    def call[T](self, function: Callable[[], T], /) -> T:
         """Run a blocking function, and advance the time until it returns."""
         self._cluster()  # A replay must come first, or it would not wake the process.
         outcomes = self.process.submit(function)

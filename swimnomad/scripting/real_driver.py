@@ -9,7 +9,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
-from typing import Any, TypeAlias, cast
+from typing import Any, cast
 
 import httpx
 import outcome
@@ -34,13 +34,13 @@ from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting import worker
 from swimnomad.scripting.arguments import python_name
 from swimnomad.scripting.attached import fitted_call, ignored_note
-from swimnomad.scripting.driver import Call, Driver, MemberView, P, T
+from swimnomad.scripting.driver import Call, Driver, MemberView
 from swimnomad.scripting.http import TRANSPORT_OPTIONS
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.real_playback import RealTimePlayback
 from swimnomad.scripting.script import Script
 
-Reply: TypeAlias = "outcome.Outcome[object] | worker.Ended"
+type Reply = outcome.Outcome[object] | worker.Ended
 
 
 class _Worker:
@@ -89,7 +89,7 @@ class _Worker:
         with interrupts_deferred():
             try:
                 reply: Reply = self._connection.recv()
-            except (EOFError, OSError):
+            except EOFError, OSError:
                 text = "the process that ran the cluster exited unexpectedly"
                 reply = worker.Ended(error=OperationError(text, may_have_happened=True))
             if isinstance(reply, worker.Ended):
@@ -128,7 +128,7 @@ class RealDriver(Driver):
     def now(self) -> float:
         return self.read(Playback.now)
 
-    def read(self, query: Callable[[Playback], T]) -> T:
+    def read[T](self, query: Callable[[Playback], T]) -> T:
         ended = self._worker.ended
         if ended and ended.answers:
             return cast(T, ended.answers[query])
@@ -137,7 +137,7 @@ class RealDriver(Driver):
     def advancing(self) -> AbstractContextManager[None]:
         return nullcontext()
 
-    def call(self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def call[**P, T](self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         return cast(T, self._worker.call(method, *args, **kwargs))
 
     def do(self, step: TimedStep, before: Script) -> Action:

@@ -8,7 +8,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppres
 from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, TypeVar
+from typing import Any
 
 import httpx
 import trio  # noqa: TID251 - real agents run in real time
@@ -27,8 +27,6 @@ from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.driver import MemberView
 from swimnomad.scripting.playback import Playback
 
-T = TypeVar("T")
-
 
 class RealTimePlayback(Playback, ABC):
     """A playback whose time passes by itself."""
@@ -39,7 +37,7 @@ class RealTimePlayback(Playback, ABC):
         self._transports: list[httpx.AsyncHTTPTransport] = []
         self._responses: dict[int, tuple[httpx.Response, AsyncIterator[bytes]]] = {}
 
-    async def complete(self, call: Coroutine[Any, Any, T]) -> T:
+    async def complete[T](self, call: Coroutine[Any, Any, T]) -> T:
         """Await a method of `Playback` or of the run."""
         return await call
 

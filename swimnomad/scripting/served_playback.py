@@ -14,7 +14,7 @@ from swimnomad.scenario.run import RunOptions
 from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scripting.driver import MemberView
-from swimnomad.scripting.real_playback import RealTimePlayback, T
+from swimnomad.scripting.real_playback import RealTimePlayback
 from swimnomad.scripting.sim_playback import member_list
 from swimnomad.sim.collector import collect_in_short_pauses
 from swimnomad.tools.served.api.agent import SimAgent
@@ -41,7 +41,7 @@ class ServedPlayback(RealTimePlayback):
         async with self._cluster.running():
             yield
 
-    async def complete(self, call: Coroutine[Any, Any, T]) -> T:
+    async def complete[T](self, call: Coroutine[Any, Any, T]) -> T:
         return await self._cluster.complete(call)
 
     async def open(self) -> None:

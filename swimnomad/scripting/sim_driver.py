@@ -37,7 +37,7 @@ from swimnomad.scenario.steps.base.step import TimedStep
 from swimnomad.scripting.arguments import (
     python_name,
 )
-from swimnomad.scripting.driver import Call, Driver, MemberView, P, T
+from swimnomad.scripting.driver import Call, Driver, MemberView
 from swimnomad.scripting.playback import Playback
 from swimnomad.scripting.script import PLACES, Script
 from swimnomad.scripting.sim_playback import SimPlayback, member_list
@@ -88,7 +88,7 @@ class SimDriver(Driver):
         with self._read_lock:
             return self._playback.now() if self._playback else self.script.now
 
-    def read(self, query: Callable[[Playback], T]) -> T:
+    def read[T](self, query: Callable[[Playback], T]) -> T:
         with self._read_lock:
             return query(self._current())
 
@@ -107,12 +107,12 @@ class SimDriver(Driver):
             raise
         self._wall_seconds += perf_counter() - start
 
-    def call(self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def call[**P, T](self, method: Call[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         playback = self._current()
         complete = playback.run.backend.complete
         return self._at_home(lambda: complete(method(playback, *args, **kwargs)))
 
-    def _at_home(self, function: Callable[[], T]) -> T:
+    def _at_home[T](self, function: Callable[[], T]) -> T:
         """Call a function that may run the `app`, which is tied to the thread that started it."""
         return self._home.call(function) if self._home else function()
 

@@ -4,10 +4,10 @@
  * quiet run. This module is optional: it is built where there is a C compiler.
  */
 
-#define Py_LIMITED_API 0x030B0000
+#define Py_LIMITED_API 0x030F0000
 #include <Python.h>
+#include <stddef.h>
 #include <stdint.h>
-#include <structmember.h>
 
 typedef struct {
     double time;
@@ -15,7 +15,7 @@ typedef struct {
     PyObject *given_time; /* as it was given: journals write 1 and 1.0 differently */
     PyObject *action;     /* of a timer, its Timers */
     PyObject *arguments;  /* of a timer, its setting */
-    PyObject *key;        /* NULL unless it is a timer */
+    PyObject *key;        /* nullptr unless it is a timer */
     long changes;
 } Entry;
 
@@ -57,16 +57,16 @@ static void sift_up(Entry *heap, Py_ssize_t place, Entry entry) {
     heap[place] = entry;
 }
 
-/* Adds an entry, of which the caller keeps its own references. Returns None, or NULL. */
+/* Adds an entry, of which the caller keeps its own references. Returns None, or nullptr. */
 static PyObject *push(Schedule *self, Entry entry) {
     entry.time = PyFloat_AsDouble(entry.given_time);
-    if (entry.time == -1.0 && PyErr_Occurred()) return NULL;
+    if (entry.time == -1.0 && PyErr_Occurred()) return nullptr;
     double now = PyFloat_AsDouble(self->now);
     if (entry.time < now) entry.time = now, entry.given_time = self->now;
     if (self->count == self->capacity) {
         Py_ssize_t larger = 2 * self->capacity + 64;
         Entry *heap = PyMem_Realloc(self->heap, (size_t)larger * sizeof(Entry));
-        if (heap == NULL) return PyErr_NoMemory();
+        if (heap == nullptr) return PyErr_NoMemory();
         self->heap = heap, self->capacity = larger;
     }
     entry.sequence = ++self->sequence;
@@ -94,12 +94,12 @@ static Entry pop(Schedule *self) {
 /* Drops cancelled timers from the top. Returns whether an entry is left; -1 with an exception. */
 static int has_first(Schedule *self) {
     while (self->count > 0) {
-        if (self->heap->key == NULL) return 1;
+        if (self->heap->key == nullptr) return 1;
         Entry first = *self->heap;
         Timers *timers = (Timers *)first.action;
         PyObject *setting = PyDict_GetItemWithError(timers->settings, first.key);
         if (setting == first.arguments && first.changes == timers->changes) return 1;
-        if (setting == NULL && PyErr_Occurred()) return -1;
+        if (setting == nullptr && PyErr_Occurred()) return -1;
         release(pop(self));
     }
     return 0;
@@ -117,20 +117,21 @@ static int run_first(Schedule *self) {
     set_now(self, entry.given_time);
     self->executed++;
     PyObject *result =
-        entry.key == NULL
-            ? PyObject_Call(entry.action, entry.arguments, NULL)
-            : PyObject_CallFunctionObjArgs(((Timers *)entry.action)->fire, entry.arguments, NULL);
+        entry.key == nullptr
+            ? PyObject_Call(entry.action, entry.arguments, nullptr)
+            : PyObject_CallFunctionObjArgs(((Timers *)entry.action)->fire, entry.arguments,
+                                           nullptr);
     release(entry);
     Py_XDECREF(result);
-    return result != NULL;
+    return result != nullptr;
 }
 
 /* --- Timers ----------------------------------------------------------------------------------- */
 
 static PyObject *timers_set(Timers *self, PyObject *const *given, Py_ssize_t count) {
     if (count != 2) return PyErr_Format(PyExc_TypeError, "set takes a setting and a time");
-    PyObject *key = PyObject_GetAttr(given[0], timer_name), *result = NULL;
-    if (key == NULL) return NULL;
+    PyObject *key = PyObject_GetAttr(given[0], timer_name), *result = nullptr;
+    if (key == nullptr) return nullptr;
     Entry entry = {.given_time = given[1], .action = (PyObject *)self, .arguments = given[0],
                    .key = key, .changes = self->changes};
     if (PyDict_SetItem(self->settings, key, given[0]) == 0) result = push(self->schedule, entry);
@@ -162,7 +163,7 @@ static void timers_free(Timers *self) {
 static PyObject *at(Schedule *self, PyObject *const *given, Py_ssize_t count) {
     if (count < 2) return PyErr_Format(PyExc_TypeError, "at takes a time and an action");
     PyObject *arguments = PyTuple_New(count - 2);
-    if (arguments == NULL) return NULL;
+    if (arguments == nullptr) return nullptr;
     for (Py_ssize_t place = 2; place < count; place++)
         PyTuple_SetItem(arguments, place - 2, Py_NewRef(given[place]));
     Entry entry = {.given_time = given[0], .action = given[1], .arguments = arguments};
@@ -173,37 +174,37 @@ static PyObject *at(Schedule *self, PyObject *const *given, Py_ssize_t count) {
 
 static PyObject *new_timers(Schedule *self, PyObject *fire) {
     Timers *timers = (Timers *)PyType_GenericAlloc((PyTypeObject *)timers_type, 0);
-    if (timers == NULL) return NULL;
+    if (timers == nullptr) return nullptr;
     timers->schedule = (Schedule *)Py_NewRef((PyObject *)self);
     timers->fire = Py_NewRef(fire);
-    if ((timers->settings = PyDict_New()) == NULL) Py_CLEAR(timers);
+    if ((timers->settings = PyDict_New()) == nullptr) Py_CLEAR(timers);
     return (PyObject *)timers;
 }
 
 static PyObject *next_time(Schedule *self, PyObject *Py_UNUSED(nothing)) {
     int found = has_first(self);
-    return found < 0 ? NULL : Py_NewRef(found ? self->heap->given_time : Py_None);
+    return found < 0 ? nullptr : Py_NewRef(found ? self->heap->given_time : Py_None);
 }
 
 static PyObject *step(Schedule *self, PyObject *Py_UNUSED(nothing)) {
     int found = has_first(self);
-    return found < 0 || (found && !run_first(self)) ? NULL : PyBool_FromLong(found);
+    return found < 0 || (found && !run_first(self)) ? nullptr : PyBool_FromLong(found);
 }
 
 static PyObject *run_until(Schedule *self, PyObject *time) {
     double end = PyFloat_AsDouble(time);
-    if (end == -1.0 && PyErr_Occurred()) return NULL;
+    if (end == -1.0 && PyErr_Occurred()) return nullptr;
     int found;
     while ((found = has_first(self)) > 0 && self->heap->time <= end)
-        if (!run_first(self) || PyErr_CheckSignals() < 0) return NULL;
-    if (found < 0) return NULL;
+        if (!run_first(self) || PyErr_CheckSignals() < 0) return nullptr;
+    if (found < 0) return nullptr;
     if (end > PyFloat_AsDouble(self->now)) set_now(self, time);
     Py_RETURN_NONE;
 }
 
 static PyObject *schedule_new(PyTypeObject *type, PyObject *arguments, PyObject *named) {
     Schedule *self = (Schedule *)PyType_GenericNew(type, arguments, named);
-    if (self != NULL && (self->now = PyFloat_FromDouble(0.0)) == NULL) Py_CLEAR(self);
+    if (self != nullptr && (self->now = PyFloat_FromDouble(0.0)) == nullptr) Py_CLEAR(self);
     return (PyObject *)self;
 }
 
@@ -237,49 +238,49 @@ static void schedule_free(Schedule *self) {
 enum { FLAGS = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_IMMUTABLETYPE | Py_TPFLAGS_HAVE_GC };
 
 static PyMethodDef timers_methods[] = {
-    {"set", (PyCFunction)(void (*)(void))timers_set, METH_FASTCALL, NULL},
-    {NULL, NULL, 0, NULL},
+    {"set", (PyCFunction)(void (*)(void))timers_set, METH_FASTCALL, nullptr},
+    {},
 };
 static PyMemberDef timers_members[] = {
-    {"settings", T_OBJECT_EX, offsetof(Timers, settings), READONLY, NULL},
-    {"changes", T_LONG, offsetof(Timers, changes), 0, NULL},
-    {NULL, 0, 0, 0, NULL},
+    {"settings", Py_T_OBJECT_EX, offsetof(Timers, settings), Py_READONLY, nullptr},
+    {"changes", Py_T_LONG, offsetof(Timers, changes), 0, nullptr},
+    {},
 };
 static PyType_Slot timers_slots[] = {
     {Py_tp_dealloc, timers_free},    {Py_tp_traverse, timers_traverse},
     {Py_tp_methods, timers_methods}, {Py_tp_members, timers_members},
-    {0, NULL},
+    {},
 };
 static PyType_Spec timers_spec = {"swimnomad.sim._schedule.Timers", sizeof(Timers), 0,
                                   FLAGS | Py_TPFLAGS_DISALLOW_INSTANTIATION, timers_slots};
 
 static PyMethodDef methods[] = {
-    {"at", (PyCFunction)(void (*)(void))at, METH_FASTCALL, NULL},
-    {"timers", (PyCFunction)new_timers, METH_O, NULL},
-    {"next_time", (PyCFunction)next_time, METH_NOARGS, NULL},
-    {"step", (PyCFunction)step, METH_NOARGS, NULL},
-    {"run_until", (PyCFunction)run_until, METH_O, NULL},
-    {NULL, NULL, 0, NULL},
+    {"at", (PyCFunction)(void (*)(void))at, METH_FASTCALL, nullptr},
+    {"timers", (PyCFunction)new_timers, METH_O, nullptr},
+    {"next_time", (PyCFunction)next_time, METH_NOARGS, nullptr},
+    {"step", (PyCFunction)step, METH_NOARGS, nullptr},
+    {"run_until", (PyCFunction)run_until, METH_O, nullptr},
+    {},
 };
 static PyMemberDef members[] = {
-    {"now", T_OBJECT_EX, offsetof(Schedule, now), READONLY, NULL},
-    {"executed", T_LONGLONG, offsetof(Schedule, executed), READONLY, NULL},
-    {NULL, 0, 0, 0, NULL},
+    {"now", Py_T_OBJECT_EX, offsetof(Schedule, now), Py_READONLY, nullptr},
+    {"executed", Py_T_LONGLONG, offsetof(Schedule, executed), Py_READONLY, nullptr},
+    {},
 };
 static PyType_Slot slots[] = {
     {Py_tp_new, schedule_new},     {Py_tp_dealloc, schedule_free}, {Py_tp_clear, schedule_clear},
     {Py_tp_methods, methods},      {Py_tp_members, members},
     {Py_tp_traverse, schedule_traverse},
-    {0, NULL},
+    {},
 };
 static PyType_Spec spec = {"swimnomad.sim._schedule.Schedule", sizeof(Schedule), 0, FLAGS, slots};
 static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "_schedule", .m_size = -1};
 
 PyMODINIT_FUNC PyInit__schedule(void) {
-    if ((timer_name = PyUnicode_InternFromString("timer")) == NULL) return NULL;
-    if ((timers_type = PyType_FromSpec(&timers_spec)) == NULL) return NULL;
+    if ((timer_name = PyUnicode_InternFromString("timer")) == nullptr) return nullptr;
+    if ((timers_type = PyType_FromSpec(&timers_spec)) == nullptr) return nullptr;
     PyObject *module = PyModule_Create(&definition), *type = PyType_FromSpec(&spec);
-    if (module == NULL || type == NULL || PyModule_AddObjectRef(module, "Schedule", type) < 0)
+    if (module == nullptr || type == nullptr || PyModule_AddObjectRef(module, "Schedule", type) < 0)
         Py_CLEAR(module);
     Py_XDECREF(type);
     return module;

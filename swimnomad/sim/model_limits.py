@@ -45,7 +45,7 @@ def is_compiler_disabled() -> bool:
     try:
         settings = yaml.safe_load(Path(".numba_config.yaml").read_bytes())
         return any(int(value) for key, value in settings.items() if key.lower() == "disable_jit")
-    except (OSError, yaml.YAMLError, AttributeError, TypeError, ValueError):
+    except OSError, yaml.YAMLError, AttributeError, TypeError, ValueError:
         return False  # Usually there is no file. An invalid one is reported when Numba is imported.
 
 

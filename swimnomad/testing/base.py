@@ -5,7 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.node_names import NodeResolver, RaftRoles, running_names
@@ -22,12 +22,10 @@ from swimnomad.protocol.serf.events import Status
 if TYPE_CHECKING:
     from swimnomad.tools.served.api.agent import SimAgent
 
-T = TypeVar("T")
-A = TypeVar("A", bound="LiveAgent | SimAgent")
 _PARTITION = "partition"
 
 
-class ClusterBase(ABC, Generic[A]):
+class ClusterBase[A: "LiveAgent | SimAgent"](ABC):
     """The servers s1, s2, … and the client nodes c1, c2, … of a test."""
 
     def __init__(self, servers: Iterable[str], clients: Iterable[str]) -> None:
@@ -73,7 +71,7 @@ class ClusterBase(ABC, Generic[A]):
         """
 
     @abstractmethod
-    async def _call(self, name: str, work: Callable[[Agent], Awaitable[T]]) -> T:
+    async def _call[T](self, name: str, work: Callable[[Agent], Awaitable[T]]) -> T:
         """Do some work with an agent's facade."""
 
     @abstractmethod

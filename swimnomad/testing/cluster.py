@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Literal, TypeVar
+from typing import TYPE_CHECKING, Literal
 
 import msgspec
 import trio
@@ -32,7 +32,6 @@ from swimnomad.testing.base import ClusterBase, is_ready
 if TYPE_CHECKING:
     from swimnomad.testing.simulated import InProcessSimulation
 
-T = TypeVar("T")
 NODES_MAX = 250
 READY_TIME = 30.0
 """Seconds to wait for agents to converge; generous, to allow for a busy machine."""
@@ -184,7 +183,7 @@ class InProcessCluster(ClusterBase[LiveAgent]):
 
         yield wait
 
-    async def _call(self, name: str, work: Callable[[Agent], Awaitable[T]]) -> T:
+    async def _call[T](self, name: str, work: Callable[[Agent], Awaitable[T]]) -> T:
         return await work(self[name].facade)
 
     async def _run(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from functools import partial
-from typing import TypeVar, cast
+from typing import cast
 
 import outcome
 from msgspec.structs import replace
@@ -24,7 +24,6 @@ from swimnomad.tools.served.cluster import ServedCluster
 from swimnomad.tools.served.description import bare_scenario, check_description, with_short_names
 from swimnomad.tools.served.gossip.options import PortOptions
 
-T = TypeVar("T")
 WAIT_TIME = 600.0
 """The default timeout in simulated seconds, longer than any of Nomad's."""
 WAIT_SPEED = 20.0
@@ -97,7 +96,7 @@ class InProcessSimulation(ClusterBase[SimAgent]):
             self._waits -= 1
             self._served.speed = WAIT_SPEED if self._waits else 1.0
 
-    async def _call(self, name: str, work: Callable[[Agent], Awaitable[T]]) -> T:
+    async def _call[T](self, name: str, work: Callable[[Agent], Awaitable[T]]) -> T:
         agent = self[name]
         results: list[outcome.Outcome[T]] = []
 

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal
 
 import trio
 
@@ -17,8 +17,6 @@ from swimnomad.testing.cluster import InProcessCluster, local_cluster
 
 if TYPE_CHECKING:
     from swimnomad.testing.simulated import InProcessSimulation
-
-T = TypeVar("T")
 
 
 class RunningCluster:
@@ -96,13 +94,13 @@ class RunningCluster:
             while not condition():
                 self._wait_for(pause)
 
-    def _do(self, call: Callable[[], T]) -> T:
+    def _do[T](self, call: Callable[[], T]) -> T:
         async def called() -> T:
             return call()
 
         return self._wait_for(called)
 
-    def _wait_for(self, call: Callable[..., Awaitable[T]], *arguments: object) -> T:
+    def _wait_for[T](self, call: Callable[..., Awaitable[T]], *arguments: object) -> T:
         if trio.lowlevel.in_trio_task():
             raise UsageError(
                 "the fixture `nomad_cluster` and `running_cluster` block, so trio code cannot call"

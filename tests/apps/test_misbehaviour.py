@@ -69,7 +69,6 @@ def test_refusal_names_the_way_out_for_the_calling_framework():
     assert "not simulated; pass --noreload, or" in failure_of(reload).error
 
 
-@pytest.mark.skipif(sys.version_info < (3, 14), reason="needs Python 3.14")
 def test_subinterpreter_is_refused():
     async def read_clock():
         from concurrent.futures import InterpreterPoolExecutor
@@ -189,7 +188,7 @@ def plain_factory(loop, coro, **options):
 def task_factory(request):
     if request.param == "custom":
         return plain_factory
-    return getattr(asyncio, "eager_task_factory", None) or pytest.skip("needs Python 3.12")
+    return asyncio.eager_task_factory
 
 
 def test_task_factory_does_not_hide_exceptions(task_factory):

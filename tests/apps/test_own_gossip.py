@@ -4,7 +4,6 @@ import asyncio
 import csv
 import shlex
 import shutil
-import sys
 from pathlib import Path
 
 import pytest
@@ -129,8 +128,6 @@ def test_explore_finds_lists_that_never_converge(cli):
 @pytest.mark.parametrize("scenario", ["kill-one", "partition-heal"])
 @pytest.mark.parametrize("adapter", ["on_swim_protocol", "on_aiocluster"])
 def test_third_party_protocol_gives_one_result_for_any_hash_seed(adapter, scenario):
-    if adapter == "on_aiocluster" and sys.version_info < (3, 13):
-        pytest.skip("aiocluster needs Python 3.13")
     module = f"examples.gossip.{adapter}"
     arguments = scenario, "--app", f"{module}:main", "--app-members", f"{module}:members"
     first, second = (run_with_hash_seed(seed, *arguments) for seed in (1, 2))

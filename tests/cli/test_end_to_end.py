@@ -82,7 +82,7 @@ class Machine:
         for process in psutil.process_iter():
             try:
                 words = process.cmdline()
-            except (psutil.NoSuchProcess, psutil.AccessDenied):
+            except psutil.NoSuchProcess, psutil.AccessDenied:
                 continue
             if "agent" in words and any(str(self.home) in word for word in words):
                 found.append(process)

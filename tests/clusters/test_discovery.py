@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 import trio
@@ -28,7 +27,6 @@ from swimnomad.tools.report.record import (
 from swimnomad.tools.report.recorder import Recorder, describe_recording
 
 SERVERS = ("a", "b", "c")
-T = TypeVar("T", bound=RecordLine)
 
 
 class World:
@@ -128,7 +126,7 @@ async def record(path: Path, script: Script, world: World | None = None) -> list
     return sorted(found.lines, key=lambda line: line.time)
 
 
-def of(kind: type[T], lines: list[RecordLine]) -> list[T]:
+def of[T: RecordLine](kind: type[T], lines: list[RecordLine]) -> list[T]:
     return [line for line in lines if isinstance(line, kind)]
 
 

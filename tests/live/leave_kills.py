@@ -171,7 +171,7 @@ class Pool:
         try:
             with self.journal.open(encoding="ascii") as lines:
                 outcome = replay(lines, GUEST)
-        except (OSError, ValueError):  # killed before it created a journal
+        except OSError, ValueError:  # killed before it created a journal
             return
         if outcome.difference is not None:
             raise CheckFailed(f"the guest's journal differs: {outcome.difference}")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from typing import TypeVar
 
 import msgspec
 import pytest
@@ -41,7 +40,6 @@ from swimnomad.nomad.client.node import (
 )
 from tests.nomad.state.state_support import node, uuid
 
-E = TypeVar("E")
 REGISTER, BEAT, POLL = NodeCall.REGISTER, NodeCall.BEAT, NodeCall.POLL
 SERVERS = (ServerInfo("127.0.61.1:4647", "dc1"), ServerInfo("127.0.61.2:4647", "dc1"))
 REPLY = NodeUpdate(heartbeat_ttl=15.0, index=7, servers=SERVERS)
@@ -103,7 +101,7 @@ class Client:
         self.feed(Beaten(REPLY))
 
 
-def only(kind: type[E], effects: list[NodeEffect]) -> list[E]:
+def only[E](kind: type[E], effects: list[NodeEffect]) -> list[E]:
     return [effect for effect in effects if isinstance(effect, kind)]
 
 

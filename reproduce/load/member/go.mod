@@ -1,6 +1,6 @@
 module swimnomad/reproduce/load/member
 
-go 1.24
+go 1.27
 
 require github.com/hashicorp/memberlist v0.5.3
 

@@ -60,7 +60,7 @@ class Fleet(Cluster):
             try:
                 if key.encode() in path.read_bytes():
                     return True
-            except (IsADirectoryError, FileNotFoundError):  # A snapshot is renamed when complete.
+            except IsADirectoryError, FileNotFoundError:  # A snapshot is renamed when complete.
                 continue
         return False
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 import click
 
@@ -78,8 +77,6 @@ NOMAD_KEYS = {
 }
 """The configuration key that each option sets."""
 
-Command = TypeVar("Command", bound=Callable[..., object])
-
 
 @option_reader
 def _meta(pairs: tuple[str, ...]) -> dict[str, str] | None:
@@ -93,7 +90,7 @@ def _meta(pairs: tuple[str, ...]) -> dict[str, str] | None:
 _switch = partial(option, type=bool, is_flag=False, flag_value=True)
 
 
-def nomad_flags(command: Command) -> Command:
+def nomad_flags[Command: Callable[..., object]](command: Command) -> Command:
     """Add Nomad's compatibility flags and the logging flags to a command."""
     for key, (metavar, kind, text) in reversed(_LOG_KEYS.items()):
         flag = f"--{key.replace('_', '-')}"

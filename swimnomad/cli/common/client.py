@@ -6,7 +6,7 @@ import base64
 import hashlib
 import re
 from collections.abc import Collection, Iterable, Iterator
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import httpx
 import msgspec
@@ -35,7 +35,6 @@ CERTAIN = (
 """Fragments of HTTP 500 errors that agents return before making any change."""
 
 Params = Iterable[tuple[str, str]]
-T = TypeVar("T")
 
 
 class AgentAnswer(NamedTuple):
@@ -45,7 +44,7 @@ class AgentAnswer(NamedTuple):
     content: bytes
     is_write: bool
 
-    def read(self, kind: type[T]) -> T:
+    def read[T](self, kind: type[T]) -> T:
         """Decode the response as `kind`; see `read_answer`.
 
         Raises:

@@ -6,7 +6,7 @@ import functools
 import inspect
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 from click.core import ParameterSource
@@ -21,8 +21,6 @@ if TYPE_CHECKING:
 
 DEFAULT_ADDRESS = "http://127.0.0.1:4646"
 
-Given = TypeVar("Given")
-Read = TypeVar("Read")
 Decorator = Callable[[Callable[..., object]], Callable[..., object]]
 
 
@@ -45,7 +43,7 @@ class NomadOption(click.Option):
 option = functools.partial(click.option, cls=NomadOption)
 
 
-def option_reader(read: Callable[[Given], Read]) -> Callable[..., Read | None]:
+def option_reader[Given, Read](read: Callable[[Given], Read]) -> Callable[..., Read | None]:
     """Turn a parsing function into a Click callback that skips absent values.
 
     A `UsageError` from the function is reported with the option's name.

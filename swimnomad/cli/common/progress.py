@@ -131,7 +131,7 @@ def progress_bar(*columns: ProgressColumn) -> Iterator[Progress]:
 def _stdout_is_pipe() -> bool:
     try:
         return stat.S_ISFIFO(os.fstat(sys.stdout.fileno()).st_mode)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

@@ -197,7 +197,7 @@ def _is_null(stream: TextIO) -> bool:
     """Return whether a stream is the null device, as standard input is in most scripts."""
     try:
         return os.path.samestat(os.fstat(stream.fileno()), os.stat(os.devnull))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import click
 
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from swimnomad.scenario.steps.base.scenario import Scenario
     from swimnomad.tools.sweep.grid import Setting
 
-Command = TypeVar("Command", bound=Callable[..., object])
 
 binary_option = option(
     "--binary",
@@ -34,7 +33,7 @@ allow_commands_option = option(
 )
 
 
-def program_options(command: Command) -> Command:
+def program_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add `--program`, `--binary` and `--allow-commands` to a command."""
     program = option(
         "--program",
@@ -47,7 +46,7 @@ def program_options(command: Command) -> Command:
     return program(binary_option(allow_commands_option(command)))
 
 
-def app_options(command: Command) -> Command:
+def app_options[Command: Callable[..., object]](command: Command) -> Command:
     """Add `--app` and `--app-members` to a command."""
     app = option(
         "--app",

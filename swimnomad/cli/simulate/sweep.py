@@ -309,7 +309,7 @@ def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool)
                     progress.say(_row_so_far(sweep, place))
                 else:
                     progress.report(partial(_row_so_far, sweep, place))
-    except (KeyboardInterrupt, click.Abort):
+    except KeyboardInterrupt, click.Abort:
         left = plural(forecast.runs_left, "run")
         click.echo(f"swimnomad sweep: interrupted with {left} left", err=True)
         return False

@@ -431,5 +431,5 @@ def _query(*command: str) -> subprocess.CompletedProcess[bytes]:
 def _succeeds(*command: str) -> bool:
     try:
         return _query(*command).returncode == 0
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return False

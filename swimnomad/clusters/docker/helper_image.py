@@ -19,7 +19,7 @@ from swimnomad.errors import OperationError, UsageError
 
 IMAGE = "swimnomad-helper"
 _DOCKERFILE = b"""\
-FROM python:3.13-slim-bookworm
+FROM python:3.15-slim-trixie
 RUN apt-get update && apt-get install --yes --no-install-recommends nftables
 """
 _LIST_MODULES = """

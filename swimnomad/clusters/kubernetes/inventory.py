@@ -6,7 +6,6 @@ import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from swimnomad.base.prose import abbreviated, listed, natural_order
 from swimnomad.base.redaction import redact
@@ -42,7 +41,6 @@ from swimnomad.products.program import Program
 
 _WORKLOAD_KINDS = ("statefulsets", "deployments", "daemonsets")
 _DNS_NAME = re.compile(r"[a-z0-9][a-z0-9-]*(?:\.[a-z0-9][a-z0-9-]*)*")
-T = TypeVar("T")
 
 
 @dataclass
@@ -183,7 +181,7 @@ class Inventory:
             case _:
                 return ""
 
-    async def list_all(self, kind: type[T], resource: str, *flags: str) -> Sequence[T] | None:
+    async def list_all[T](self, kind: type[T], resource: str, *flags: str) -> Sequence[T] | None:
         """Return the objects of a kind; if that fails, note why and return None."""
         try:
             listing: Items[T] = await self.kubectl.read(Items[kind], "get", resource, *flags)  # type: ignore[valid-type]

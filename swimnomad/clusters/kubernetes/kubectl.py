@@ -7,7 +7,7 @@ import shutil
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Literal, TypeVar
+from typing import Literal
 
 import msgspec
 import trio
@@ -25,7 +25,6 @@ PARALLEL_MAX = 8
 ReadVerb = Literal["config", "version", "get", "logs", "port-forward"]
 _FORBIDDEN = re.compile(r'cannot (\w+) resource "([\w/]+)"')
 _ERROR_MAX = 300
-T = TypeVar("T")
 
 
 class KubectlError(OperationError):
@@ -88,7 +87,7 @@ class Kubectl:
             raise KubectlError(errors.decode(errors="replace"))
         return output
 
-    async def read(self, kind: type[T], verb: ReadVerb, *arguments: str) -> T:
+    async def read[T](self, kind: type[T], verb: ReadVerb, *arguments: str) -> T:
         """Return the decoded JSON output of a call."""
         output = await self.run(verb, *arguments, "--output=json")
         try:

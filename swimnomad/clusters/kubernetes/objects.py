@@ -5,12 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping
 from datetime import datetime
-from typing import Generic, TypeVar
 
 import msgspec
 from msgspec import field
 
-T = TypeVar("T")
 IntOrString = int | str
 
 
@@ -18,7 +16,7 @@ class _Object(msgspec.Struct, rename="camel", frozen=True, kw_only=True):
     """Base class of all objects and their parts."""
 
 
-class Items(_Object, Generic[T], frozen=True):
+class Items[T](_Object, frozen=True):
     """The output of `kubectl get` for a kind."""
 
     items: tuple[T, ...]

@@ -6,7 +6,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 import httpx
 import msgspec
@@ -38,7 +38,6 @@ ERROR_CHARACTERS_MAX: Final = 200
 NUMBER_DIGITS_MAX: Final = 19
 _EVENTS_BUFFERED: Final = 1000
 
-T = TypeVar("T")
 _Events = AsyncIterator[AgentEvent | None]
 _EventSender = trio.MemorySendChannel[AgentEvent | None]
 
@@ -71,13 +70,13 @@ class HttpSource(ABC):
     def at(self, host: str) -> Self:
         return type(self)(self._http, str(httpx.URL(self.address).copy_with(host=host)))
 
-    async def get(
+    async def get[T](
         self, path: str, kind: type[T], decode: Callable[[bytes, type[T]], T] = read_answer
     ) -> T:
         """Return the decoded response to a GET request."""
         return await self.get_parsed(path, lambda data: decode(data, kind))
 
-    async def get_parsed(self, path: str, parse: Callable[[bytes], T]) -> T:
+    async def get_parsed[T](self, path: str, parse: Callable[[bytes], T]) -> T:
         """Return the response to a GET request, parsed by a function that decodes with msgspec."""
         try:
             response = await self._http.get(self.address + path)
@@ -295,7 +294,7 @@ def _figure(stats: Mapping[str, Mapping[str, str]], section: str, name: str) -> 
     return int(text) if text.isdecimal() and len(text) < NUMBER_DIGITS_MAX else 0
 
 
-def _decode_json(data: bytes, kind: type[T]) -> T:
+def _decode_json[T](data: bytes, kind: type[T]) -> T:
     return msgspec.json.decode(data, type=kind)
 
 
@@ -303,7 +302,7 @@ def _read_event(line: bytes) -> AgentEvent:
     return read_answer(line, AgentEvent)
 
 
-def _parsed(data: bytes, parse: Callable[[bytes], T]) -> T:
+def _parsed[T](data: bytes, parse: Callable[[bytes], T]) -> T:
     try:
         return parse(data)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:

@@ -42,7 +42,7 @@ class SerfConnection:
         try:
             async with self._lock:
                 await self._stream.send_all(data)
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             raise Unavailable("the agent closed the connection") from None
 
     async def read(self) -> Any:  # noqa: ANN401 - untrusted input
@@ -53,7 +53,7 @@ class SerfConnection:
                 if not data:
                     raise Unavailable("the agent closed the connection")
                 self._objects += map(load_untrusted, self._splitter.receive(bytes(data)))
-            except (trio.BrokenResourceError, trio.ClosedResourceError):
+            except trio.BrokenResourceError, trio.ClosedResourceError:
                 raise Unavailable("the agent closed the connection") from None
             except MalformedMessage as error:
                 raise Unavailable(f"the response is not valid Serf RPC ({error})") from None

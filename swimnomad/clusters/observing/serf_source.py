@@ -65,7 +65,7 @@ class SerfSource:
         try:
             members = tuple(map(_read_member, listed[b"Members"] or ()))
             self._name = text_of(stats[b"agent"][b"name"])
-        except (TypeError, KeyError, AttributeError):
+        except TypeError, KeyError, AttributeError:
             raise Unavailable("the response is not valid Serf RPC") from None
         return Snapshot(self._name, members, health=_health_in(stats))
 

@@ -91,7 +91,7 @@ def normalized_url(text: str) -> str:
         parts, url = urlsplit(text), httpx.URL(text)
         is_valid = is_url(text) and parts.hostname and parts.port != 0
         url.host.encode("idna")
-    except (ValueError, httpx.InvalidURL):
+    except ValueError, httpx.InvalidURL:
         is_valid = False
     if not is_valid or "?" in text or "#" in text or "@" in parts.netloc:
         raise UsageError(f"expected http://HOST:PORT or https://HOST:PORT, got {redact(text)!r}")

@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Se
 from dataclasses import dataclass
 from enum import IntEnum
 from http import HTTPStatus
-from typing import TypeVar
 from urllib.parse import quote
 
 import httpx
@@ -33,7 +32,6 @@ INTERVAL = 1.0
 ROUNDS_MAX = 4
 """Maximum number of discovery rounds in one reading."""
 _DENIAL = re.compile(rb"Permission denied|ACL (?:token )?not found")
-T = TypeVar("T")
 
 
 class Interest(IntEnum):
@@ -357,7 +355,7 @@ def _address_leads(view: NodeView, names: Mapping[str, str]) -> Iterator[_Lead]:
         yield _Lead(interest, host, names.get(host, ""), pool)
 
 
-def _spread(items: Sequence[T], count: int) -> Sequence[T]:
+def _spread[T](items: Sequence[T], count: int) -> Sequence[T]:
     """Return at most `count` items, evenly spaced."""
     if len(items) <= count:
         return items
@@ -376,7 +374,7 @@ class NodeRequests:
         self._is_stalled = False
         self.gaps: list[Gap] = []
 
-    async def get(self, path: str, kind: type[T], *, is_optional: bool = False) -> T | None:
+    async def get[T](self, path: str, kind: type[T], *, is_optional: bool = False) -> T | None:
         if (reply := await self.get_reply(path)) is None:
             return None
         return self.decode(path, reply, kind, is_optional=is_optional)
@@ -395,7 +393,7 @@ class NodeRequests:
         self._has_replied = True
         return reply
 
-    def decode(
+    def decode[T](
         self, path: str, reply: Reply, kind: type[T], *, is_optional: bool = False
     ) -> T | None:
         status, body, headers = reply

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Sequence
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import trio
 
@@ -28,8 +28,6 @@ from swimnomad.nomad.client import node as client
 from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
 from swimnomad.nomad.config.agent import AgentConfig
 
-Reply = TypeVar("Reply")
-
 MODULE: Final = "client"
 NO_ANSWER: Final = "rpc error: i/o deadline reached: no response within {:.0f} s"
 _OUTCOMES: Final[dict[client.NodeCall, Callable[[Any], client.NodeInput]]] = {
@@ -42,7 +40,7 @@ _OUTCOMES: Final[dict[client.NodeCall, Callable[[Any], client.NodeInput]]] = {
 class NodeServers(Protocol):
     """The interface through which a client node reaches the servers."""
 
-    async def ask_servers(self, request: Request[Reply]) -> Reply:
+    async def ask_servers[Reply](self, request: Request[Reply]) -> Reply:
         """Send a request to any reachable server, or raise `OperationError`."""
         ...
 

@@ -81,7 +81,7 @@ def _total(times: tuple[float, ...]) -> float:
 
 def _idle(times: tuple[float, ...]) -> float:
     """Return the idle CPU time, including I/O wait."""
-    return sum(getattr(times, name, 0.0) for name in ("idle", "iowait"))
+    return float(sum(getattr(times, name, 0.0) for name in ("idle", "iowait")))
 
 
 def _disk(path: str, device: str = "") -> DiskStats | None:

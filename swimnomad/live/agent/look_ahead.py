@@ -87,7 +87,7 @@ async def _servers_at(target: Address, codec: StreamCodec) -> list[Server]:
                 message = reader.feed(data)
                 if message is not None:
                     return _servers_of(message) if isinstance(message, PushPull) else []
-    except (OSError, trio.BrokenResourceError, MalformedMessage):
+    except OSError, trio.BrokenResourceError, MalformedMessage:
         pass
     return []
 

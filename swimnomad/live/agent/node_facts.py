@@ -96,7 +96,7 @@ def megahertz() -> int:
     """Return the maximum frequency of one CPU core in MHz, or 0 if it is unknown."""
     try:
         frequency = psutil.cpu_freq()
-    except (OSError, NotImplementedError, RuntimeError, AttributeError):  # absent on some Macs
+    except OSError, NotImplementedError, RuntimeError, AttributeError:  # absent on some Macs
         return 0
     return int(frequency.max or frequency.current) if frequency is not None else 0
 

@@ -7,7 +7,6 @@ import socket
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager
-from typing import TypeVar
 
 import trio
 
@@ -29,8 +28,6 @@ from swimnomad.nomad.process.services import HostReading
 from swimnomad.nomad.telemetry.metrics import Readings
 from swimnomad.protocol.serf.inputs import SerfInput
 from swimnomad.protocol.swim.effects import Event
-
-T = TypeVar("T")
 
 CALLS_AT_ONCE = 64
 """Maximum number of concurrent calls in `all_of`."""
@@ -115,7 +112,7 @@ class LiveServices:
     async def sleep(self, seconds: float) -> None:
         await trio.sleep(seconds)
 
-    async def all_of(self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
+    async def all_of[T](self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
         """Run the calls concurrently and return their results in order."""
         results: dict[int, T] = {}
         limit = trio.CapacityLimiter(CALLS_AT_ONCE)
@@ -129,15 +126,15 @@ class LiveServices:
                 nursery.start_soon(make, number, call)
         return [results[number] for number in range(len(calls))]
 
-    async def compute(self, work: Callable[[], T]) -> T:
+    async def compute[T](self, work: Callable[[], T]) -> T:
         """Run work in a thread, one call at a time, to keep threads free for Raft's writes."""
         return await trio.to_thread.run_sync(work, limiter=self._computing)
 
-    async def run_sliced(self, work: Incremental[T]) -> T:
+    async def run_sliced[T](self, work: Incremental[T]) -> T:
         """See `timeslices.run_sliced`."""
         return await run_sliced(work)
 
-    async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
+    async def offload[T](self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
         """See `timeslices.offload`."""
         return await offload(call, subject, cost)
 

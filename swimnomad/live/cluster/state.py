@@ -8,7 +8,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Literal, TypeVar
+from typing import Literal
 
 import msgspec
 
@@ -23,7 +23,6 @@ SIMULATED_VERSION = 2
 """The same fields, for a simulated cluster. Older programs must not take it for real agents."""
 _FILE = "cluster.json"
 _LOCK = "lock"
-T = TypeVar("T")
 Condition = Literal["running", "paused", "stopped"]
 """The state of a node's process."""
 
@@ -92,7 +91,7 @@ def read_state(directory: Path) -> ClusterState | None:
     return state
 
 
-def read_json(path: Path, kind: type[T]) -> T | None:
+def read_json[T](path: Path, kind: type[T]) -> T | None:
     """Read another file of a cluster, or raise `UsageError`. Return None if it does not exist."""
     try:
         return msgspec.json.decode(path.read_bytes(), type=kind)

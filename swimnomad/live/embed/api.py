@@ -343,7 +343,7 @@ class BlockingMember(LocalMember):
                 with backlog.readable() as readable:
                     readable.result(timeout)
                 event = backlog.take()
-            except (EOFError, TimeoutError):
+            except EOFError, TimeoutError:
                 return
             if event is not None:
                 yield event

@@ -6,7 +6,6 @@ import ipaddress
 import math
 import re
 from collections.abc import Mapping
-from typing import TypeVar
 
 import msgspec
 
@@ -24,7 +23,6 @@ from swimnomad.protocol.gossip_settings import (
 from swimnomad.protocol.serf.config import SerfConfig
 
 SERF_PORT = 7946
-T = TypeVar("T")
 
 
 class MemberOptions(Value, frozen=True):
@@ -42,7 +40,7 @@ class MemberOptions(Value, frozen=True):
     allow_unencrypted: bool = False
 
 
-def checked(name: str, value: object, kind: type[T]) -> T:
+def checked[T](name: str, value: object, kind: type[T]) -> T:
     """Return an argument as `kind`. A wrong type would otherwise stop the member's core.
 
     Raises:
@@ -95,7 +93,7 @@ def checked_address(name: str, text: str | None, default_port: int) -> Address |
     try:
         written = split_address(checked(name, text, str), default_port)
         return Address(str(ipaddress.ip_address(written.host)), written.port)
-    except (BadAddress, ValueError):
+    except BadAddress, ValueError:
         raise UsageError(f"{name}: expected IP or IP:PORT, got {text!r}") from None
 
 

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Literal, TypeAlias, cast
+from typing import Literal, cast
 
 from swimnomad.base.names import Value, address_at
 from swimnomad.nomad.process.events_lost import EventsLost
 from swimnomad.protocol.serf import events as serf
 from swimnomad.protocol.swim.effects import Event
 
-MemberStatus: TypeAlias = Literal["alive", "leaving", "left", "failed"]
+MemberStatus = Literal["alive", "leaving", "left", "failed"]
 """The status of a member, as `serf members` shows it."""
 
 
@@ -62,7 +62,7 @@ class QueryResult(Value, frozen=True):
     acks: frozenset[str]
 
 
-PoolEvent: TypeAlias = MembershipEvent | BroadcastEvent | QueryEvent | EventsLost
+PoolEvent = MembershipEvent | BroadcastEvent | QueryEvent | EventsLost
 """An item of a member's `events()`."""
 
 _CHANGES: Mapping[type[Event], Literal["join", "leave", "failed", "update", "reap"]] = {

@@ -8,7 +8,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from concurrent.futures import Future
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from swimnomad.base.names import Operation, Value, address_at
 from swimnomad.errors import OperationError
@@ -38,7 +38,6 @@ BURST_QUIET_INTERVALS = 10
 SYNC_WAIT_INTERVALS = 10
 """Maximum gossip intervals for which a leave waits for the push/pull after a burst."""
 Job = Callable[[], Coroutine[Any, Any, None]]
-T = TypeVar("T")
 _log = logging.getLogger("swimnomad")
 
 
@@ -99,7 +98,9 @@ class MemberSession(ABC):
 
     # Commands.
 
-    def submit(self, call: Callable[[], Awaitable[T]], early: Future[T] | None = None) -> Future[T]:
+    def submit[T](
+        self, call: Callable[[], Awaitable[T]], early: Future[T] | None = None
+    ) -> Future[T]:
         """Run a coroutine function, and return a future for its result.
 
         `early` is the future to use, if something else may complete it first.

@@ -8,15 +8,13 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from typing import ClassVar, NoReturn, Protocol, TypeVar
+from typing import ClassVar, NoReturn, Protocol
 
 import trio
 
 from swimnomad.errors import UsageError
 from swimnomad.live.embed.options import MemberOptions
 from swimnomad.live.embed.session import MemberSession
-
-T = TypeVar("T")
 
 
 class GossipThread:
@@ -107,7 +105,7 @@ def _in_trio() -> bool:
     return True
 
 
-async def result_of(future: Future[T], *, shield: bool = False) -> T:
+async def result_of[T](future: Future[T], *, shield: bool = False) -> T:
     """Wait for a future in trio or asyncio. Cancellation does not affect the future.
 
     Args:

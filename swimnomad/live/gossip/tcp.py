@@ -105,7 +105,7 @@ class StreamTable:
             for _ in range(_ACCEPTS_PER_WAKE):
                 try:
                     sock, peer = listener.accept()
-                except (BlockingIOError, ConnectionAbortedError):
+                except BlockingIOError, ConnectionAbortedError:
                     break
                 except OSError as error:
                     self._counters.accept_errors += 1

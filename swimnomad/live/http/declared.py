@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar, get_args, get_origin
+from typing import TYPE_CHECKING, Any, get_args, get_origin
 
 import msgspec
 
@@ -40,7 +40,6 @@ from swimnomad.nomad.interfaces.failures import RequestFailed
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
 
-Asked = TypeVar("Asked", bound=Request[Any])
 
 LAST_CONTACT_MS_MAX = 9_223_372_036_854
 """Go's longest duration in milliseconds, reported when there has been no leader contact."""
@@ -48,7 +47,13 @@ _OMITTED_IF_NULL: Mapping[type, str] = {JobStub: "Meta", ListedToken: "Expiratio
 """Fields that may be omitted from a row but can still be used in a filter."""
 
 
-def make_request(kind: type[Asked], agent: Agent, call: Call, /, **fields: Any) -> Asked:  # noqa: ANN401
+def make_request[Asked: Request[Any]](
+    kind: type[Asked],
+    agent: Agent,
+    call: Call,
+    /,
+    **fields: Any,  # noqa: ANN401
+) -> Asked:
     """Build an RPC request from a call; a malformed `index` or `wait` is treated as 0."""
     query = call.query
     given: dict[str, Any] = {

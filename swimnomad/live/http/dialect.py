@@ -11,13 +11,10 @@ from __future__ import annotations
 import re
 import zlib
 from collections.abc import Iterable, Iterator
-from typing import TypeVar
 
 import msgspec
 
 from swimnomad.base.names import map_strings
-
-Body = TypeVar("Body", bound=msgspec.Struct)
 
 _ENCODER = msgspec.json.Encoder(order="sorted")
 _ENCODER_AS_WRITTEN = msgspec.json.Encoder()
@@ -51,7 +48,7 @@ def encode_json_list(rows: Iterable[object], *, pretty: bool) -> Iterator[bytes]
         yield b"\n]\n" if pretty else b"]"
 
 
-def decode_json(data: bytes, kind: type[Body]) -> Body:
+def decode_json[Body: msgspec.Struct](data: bytes, kind: type[Body]) -> Body:
     """Decode a JSON object as Go does, ignoring the case of keys and treating null as absent.
 
     Raises:

@@ -83,7 +83,7 @@ async def _shake_hands(stream: trio.SocketStream, context: ssl.SSLContext) -> En
     """Return the TLS stream, or the final bytes to send to a rejected peer."""
     try:
         first = await stream.socket.recv(1, socket.MSG_PEEK)
-    except (OSError, trio.ClosedResourceError):  # reset, or closed by us
+    except OSError, trio.ClosedResourceError:  # reset, or closed by us
         return b""
     if not first:
         return b""
@@ -109,7 +109,7 @@ async def _plain_answer(stream: trio.SocketStream) -> bytes:
             if not part:
                 break
             start += part
-    except (trio.BrokenResourceError, trio.ClosedResourceError):
+    except trio.BrokenResourceError, trio.ClosedResourceError:
         return b""
     is_http = start in _HTTP_STARTS
     _log(stream, PLAIN_HTTP if is_http else NOT_TLS)

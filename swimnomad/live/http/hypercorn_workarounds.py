@@ -90,7 +90,7 @@ class HypercornConnection(TCPServer):
             async with self.send_lock:
                 await self.stream.send_all(data)
             is_sent = True
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             self._stop_reading()
             await self.protocol.handle(Closed())
         finally:
@@ -118,7 +118,7 @@ class HypercornConnection(TCPServer):
             while not self._is_ending:
                 try:
                     data = bytes(await self.stream.receive_some(PORTION))
-                except (trio.BrokenResourceError, trio.ClosedResourceError):
+                except trio.BrokenResourceError, trio.ClosedResourceError:
                     break
                 self._is_ending = not data
                 await self.protocol.handle(RawData(data))

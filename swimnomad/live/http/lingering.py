@@ -25,5 +25,5 @@ async def linger(stream: trio.abc.Stream, last_words: bytes = b"") -> None:
                 await stream.send_eof()
             while left > 0 and (part := await stream.receive_some()):
                 left -= len(part)
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             pass

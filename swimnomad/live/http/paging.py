@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote, unquote
 
 from swimnomad.base.incremental import Incremental, sort
@@ -15,12 +15,10 @@ from swimnomad.live.http.calls import QueryParameters, read_index
 from swimnomad.live.http.filters import compile_filter
 from swimnomad.nomad.interfaces.failures import RequestFailed
 
-Row = TypeVar("Row")
-
 PER_PAGE_MAX = 2**31 - 1
 
 
-def select_page(
+def select_page[Row](
     rows: Sequence[Row],
     query: QueryParameters,
     token_of: Callable[[Row], str],

@@ -7,13 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
 from swimnomad.live.http.calls import GZIP, JSON, Call, HttpAnswer, parse_bool, read_index
 from swimnomad.live.http.declared import (
-    Asked,
     fields_in,
     found_answer,
     json_object,
@@ -57,10 +56,14 @@ from swimnomad.nomad.interfaces.failures import RequestFailed, UnsupportedFeatur
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
 
-Reply = TypeVar("Reply")
 
-
-def request_to_one(kind: type[Asked], agent: Agent, call: Call, /, **fields: Any) -> Asked:  # noqa: ANN401
+def request_to_one[Asked: Request[Any]](
+    kind: type[Asked],
+    agent: Agent,
+    call: Call,
+    /,
+    **fields: Any,  # noqa: ANN401
+) -> Asked:
     """Build a request for the agent selected by `node_id` or `server_id`, if either is set."""
     node_id, server_id = call.query.first("node_id"), call.query.first("server_id")
     if node_id and server_id:
@@ -68,7 +71,13 @@ def request_to_one(kind: type[Asked], agent: Agent, call: Call, /, **fields: Any
     return make_request(kind, agent, call, node_id=node_id, server_id=server_id, **fields)
 
 
-async def _ask(kind: type[Request[Reply]], agent: Agent, call: Call, /, **fields: Any) -> Reply:  # noqa: ANN401
+async def _ask[Reply](
+    kind: type[Request[Reply]],
+    agent: Agent,
+    call: Call,
+    /,
+    **fields: Any,  # noqa: ANN401
+) -> Reply:
     return await agent.ask(make_request(kind, agent, call, **fields))
 
 
@@ -189,7 +198,8 @@ async def set_scheduler(agent: Agent, call: Call) -> object:
     except RequestFailed as error:
         raise RequestFailed(f"Error parsing scheduler config: {error}", status=400) from None
     reject_fields(body, _SCHEDULER_FEATURES)
-    config = SchedulerConfig(**fields | {"modify_index": _cas(call)})
+    fields["modify_index"] = _cas(call)
+    config = SchedulerConfig(**fields)
     if (algorithm := config.scheduler_algorithm) not in ("", "binpack", "spread"):
         raise RequestFailed(f"invalid scheduler algorithm: {algorithm}", status=400)
     kind = OperatorSchedulerSetConfiguration

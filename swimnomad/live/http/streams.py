@@ -38,7 +38,7 @@ HEARTBEAT = 1.0
 """Seconds without an event after which an empty line is sent as a heartbeat."""
 
 Json = dict[str, object]
-Events = AsyncGenerator[Json, None]
+Events = AsyncGenerator[Json]
 
 
 def event_stream(source: Events, place: AbstractContextManager[None]) -> AnswerStream:

@@ -86,7 +86,7 @@ class Session:
         async for data in self._outgoing:
             try:
                 await self._connection.send_all(data)
-            except (trio.BrokenResourceError, trio.ClosedResourceError):
+            except trio.BrokenResourceError, trio.ClosedResourceError:
                 connection_tasks.cancel()
                 return
 
@@ -100,7 +100,7 @@ class Session:
             try:
                 data = await self._connection.receive_some(READ_BYTES)
                 self._objects += self._splitter.receive(bytes(data)) if data else ()
-            except (trio.BrokenResourceError, trio.ClosedResourceError, MalformedMessage):
+            except trio.BrokenResourceError, trio.ClosedResourceError, MalformedMessage:
                 raise SessionOver from None
             if not data:
                 raise SessionOver

@@ -96,7 +96,7 @@ def _functions(file: str) -> tuple[_Function, ...]:
     """Return the functions defined in a source file."""
     try:
         tree = ast.parse(Path(file).read_bytes())
-    except (OSError, SyntaxError, ValueError):  # generated code, as in dataclasses
+    except OSError, SyntaxError, ValueError:  # generated code, as in dataclasses
         return ()
     found: list[_Function] = []
 

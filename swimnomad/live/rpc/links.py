@@ -8,7 +8,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -24,8 +24,6 @@ from swimnomad.nomad.api.agents import AgentMonitor
 from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.interfaces.node_links import NodeLink
 from swimnomad.nomad.interfaces.remote import Pieces
-
-Reply = TypeVar("Reply")
 
 _RELAYED: Final = "rpc error: "
 
@@ -62,7 +60,7 @@ class SessionLink:
         """Whether streams can be opened."""
         return self._session.is_open
 
-    async def ask(self, request: Request[Reply]) -> Reply:
+    async def ask[Reply](self, request: Request[Reply]) -> Reply:
         """Call the peer. Its errors are passed on without the `rpc error:` prefix.
 
         Raises:

@@ -126,7 +126,7 @@ async def accept_forever(
         for _ in range(_ACCEPTS_PER_WAKE):
             try:
                 sock, name = listener.accept()
-            except (BlockingIOError, ConnectionAbortedError):
+            except BlockingIOError, ConnectionAbortedError:
                 break
             except OSError as error:
                 is_temporary = error.errno in _TEMPORARY
@@ -231,7 +231,7 @@ class Acceptor:
         inbound = _Incoming(self, connection, remote, local)
         try:
             await inbound.run()
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             pass
         finally:
             self.leave(remote, handshake_done=inbound.handshake_done)
@@ -355,7 +355,7 @@ class _Incoming:
             try:
                 await serve(line, peer)
                 is_whole = True
-            except (trio.BrokenResourceError, trio.ClosedResourceError):
+            except trio.BrokenResourceError, trio.ClosedResourceError:
                 pass
             nursery.cancel_scope.cancel()
         if is_whole:

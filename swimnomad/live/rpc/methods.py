@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.live.rpc.failures import BadArguments, RpcFailed, unknown_method
@@ -24,8 +24,6 @@ if TYPE_CHECKING:
     from swimnomad.nomad.api.fields import Codec
     from swimnomad.nomad.interfaces.node_links import NodeLink
     from swimnomad.nomad.interfaces.remote import Pieces
-
-Reply = TypeVar("Reply")
 
 
 METHODS: Final[Mapping[str, Operation]] = {
@@ -51,7 +49,7 @@ NO_RECORD: Final = "only encoded map or array can be decoded into a struct"
 class Answerer(Protocol):
     """The agent, or the subset of it that servers may call back."""
 
-    async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
+    async def ask[Reply](self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
         """Handle or forward a request, raising `OperationError` on failure."""
 
     def monitor(self, request: Streamed) -> AbstractAsyncContextManager[Pieces]:
@@ -147,7 +145,7 @@ def encode_request(request: Request[Any]) -> tuple[str, bytes]:
     return method.name, method.arguments.encode(request)
 
 
-async def decode_reply(request: Request[Reply], body: bytes, peer: Address) -> Reply:
+async def decode_reply[Reply](request: Request[Reply], body: bytes, peer: Address) -> Reply:
     """Decode the reply that `peer` sent to a request.
 
     Raises:

@@ -53,7 +53,7 @@ class PlainLine:
         while True:
             try:
                 data = await self._connection.receive_some(READ_BYTES)
-            except (trio.BrokenResourceError, trio.ClosedResourceError):
+            except trio.BrokenResourceError, trio.ClosedResourceError:
                 self._is_broken = True
                 data = b""
             if data:
@@ -116,6 +116,6 @@ async def close_gently(connection: trio.abc.Stream) -> None:
                     if not await connection.receive_some(READ_BYTES):
                         break
             await connection.aclose()
-        except (trio.BrokenResourceError, trio.ClosedResourceError):
+        except trio.BrokenResourceError, trio.ClosedResourceError:
             pass
     await trio.aclose_forcefully(connection)

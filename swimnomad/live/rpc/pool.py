@@ -13,7 +13,6 @@ import itertools
 import math
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
-from typing import TypeVar
 
 import trio
 
@@ -33,8 +32,6 @@ from swimnomad.live.rpc.service import FileTransfer, Peer, RpcLog, RpcService, n
 from swimnomad.live.rpc.serving import MULTIPLEX_V2, RpcServer
 from swimnomad.live.rpc.yamux.session import YamuxRole
 from swimnomad.live.tls.contexts import TlsClient
-
-Call = TypeVar("Call")
 
 
 class _Pooled:
@@ -204,7 +201,7 @@ class Pool:
             yield call
 
     @asynccontextmanager
-    async def _opened(
+    async def _opened[Call](
         self,
         to: Address,
         region: str,

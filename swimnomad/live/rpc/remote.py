@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
 from functools import partial
-from typing import Final, Protocol, TypeVar, cast
+from typing import Final, Protocol, cast
 
 from swimnomad.base.names import Address
 from swimnomad.live.rpc.failures import RpcFailed
@@ -17,8 +17,6 @@ from swimnomad.nomad.api.events import Streamed
 from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.api.operators import OperatorSnapshotRestore, OperatorSnapshotSave
 from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
-
-Reply = TypeVar("Reply")
 
 _NO_METHOD: Final = "NoSuchMethod"
 _NO_ARGUMENTS: Final = b"\x80"
@@ -56,7 +54,7 @@ class PoolRemote:
     def __init__(self, pool: Caller) -> None:
         self._pool = pool
 
-    async def ask(self, server: Address, region: str, request: Request[Reply]) -> Reply:
+    async def ask[Reply](self, server: Address, region: str, request: Request[Reply]) -> Reply:
         """Send a request to one server; see `Remote.ask`.
 
         There is no deadline: blocking queries are slow by design, and the pool detects dead peers.
@@ -125,7 +123,7 @@ async def stream_log(
         raise _as_stream_failure(error, 500) from None
 
 
-async def _pieces(pieces: AsyncIterator[bytes | None]) -> AsyncGenerator[bytes | None, None]:
+async def _pieces(pieces: AsyncIterator[bytes | None]) -> AsyncGenerator[bytes | None]:
     try:
         async for piece in pieces:
             yield piece

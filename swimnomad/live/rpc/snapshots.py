@@ -15,7 +15,7 @@ import base64
 import hashlib
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 import trio
@@ -44,7 +44,6 @@ END: Final = "EOF"
 PIECE_BYTES: Final = 65_536
 _GONE: Final = (trio.BrokenResourceError, trio.ClosedResourceError)
 
-SnapshotReply = TypeVar("SnapshotReply", bound=SnapshotRestored)
 OpenTransfer = Callable[[str, bytes], AbstractAsyncContextManager[FileTransfer]]
 
 
@@ -119,7 +118,9 @@ async def _send_archive(call: FileTransfer, archive: bytes) -> None:
         pass  # the task that reads the reply reports the error
 
 
-async def _read_reply(call: FileTransfer, kind: type[SnapshotReply]) -> tuple[SnapshotReply, bytes]:
+async def _read_reply[SnapshotReply: SnapshotRestored](
+    call: FileTransfer, kind: type[SnapshotReply]
+) -> tuple[SnapshotReply, bytes]:
     """Read the reply and return it with the first bytes that follow it.
 
     Raises:
@@ -200,7 +201,9 @@ async def _receive_archive(call: FileTransfer) -> bytes:
     raise RequestFailed("failed to read stream: unexpected EOF", status=400)
 
 
-def _refusal(kind: type[SnapshotReply], error: Exception) -> SnapshotReply:
+def _refusal[SnapshotReply: SnapshotRestored](
+    kind: type[SnapshotReply], error: Exception
+) -> SnapshotReply:
     """Build an error reply from an exception."""
     text = str(error)
     status = error.status if isinstance(error, RequestFailed) else 500

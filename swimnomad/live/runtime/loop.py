@@ -9,14 +9,12 @@ import math
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import trio
 
 from swimnomad.base.incremental import Incremental
 from swimnomad.live.runtime import timeslices
-
-T = TypeVar("T")
 
 
 class Signal(Protocol):
@@ -48,7 +46,7 @@ class EventLoop(Protocol):
     async def checkpoint(self) -> None:
         """Let other tasks run, if a busy task could starve them."""
 
-    async def first_of(
+    async def first_of[T](
         self, main: Callable[[], Awaitable[T]], other: Callable[[], Awaitable[T]]
     ) -> T:
         """Start both in this order, return the first result, and cancel the remaining call."""
@@ -56,10 +54,10 @@ class EventLoop(Protocol):
     def client_timeout(self, seconds: float) -> AbstractContextManager[TimeLimit]:
         """Limit the time for which a block waits for an HTTP client's socket."""
 
-    async def run_sliced(self, work: Incremental[T]) -> T:
+    async def run_sliced[T](self, work: Incremental[T]) -> T:
         """See `timeslices.run_sliced`."""
 
-    async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
+    async def offload[T](self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
         """See `timeslices.offload`."""
 
 
@@ -85,7 +83,7 @@ class _TrioLoop:
     run_sliced = staticmethod(timeslices.run_sliced)
     offload = staticmethod(timeslices.offload)
 
-    async def first_of(
+    async def first_of[T](
         self, main: Callable[[], Awaitable[T]], other: Callable[[], Awaitable[T]]
     ) -> T:
         results: list[T] = []

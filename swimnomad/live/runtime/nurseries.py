@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from contextlib import asynccontextmanager, contextmanager
-from typing import TypeVar
 
 import trio
 
 from swimnomad.errors import OperationError
 from swimnomad.live.runtime.interrupts import interrupts_deferred
-
-Item = TypeVar("Item")
-T = TypeVar("T")
 
 
 @asynccontextmanager
@@ -36,7 +32,9 @@ async def plain_nursery() -> AsyncIterator[trio.Nursery]:
         raise lone from None
 
 
-async def run_for_each(work: Callable[[Item], Awaitable[object]], items: Iterable[Item]) -> None:
+async def run_for_each[Item](
+    work: Callable[[Item], Awaitable[object]], items: Iterable[Item]
+) -> None:
     """Do the work for all items concurrently, and then raise the first `OperationError`."""
     errors: list[OperationError] = []
 
@@ -53,7 +51,7 @@ async def run_for_each(work: Callable[[Item], Awaitable[object]], items: Iterabl
         raise errors[0]
 
 
-async def run_shielded(work: Callable[[], Awaitable[T]]) -> T:
+async def run_shielded[T](work: Callable[[], Awaitable[T]]) -> T:
     """Run `work` to completion, even if the caller is cancelled or Ctrl-C is pressed.
 
     Ctrl-C interrupts only the main task, so the work runs in a separate task.
@@ -69,7 +67,7 @@ async def run_shielded(work: Callable[[], Awaitable[T]]) -> T:
     return results[0]
 
 
-def run_interruptible(work: Callable[[], Awaitable[T]]) -> T:
+def run_interruptible[T](work: Callable[[], Awaitable[T]]) -> T:
     """Like `trio.run`, but Ctrl-C cancels the work, and is raised after the event loop has ended.
 
     Unlike a `KeyboardInterrupt`, cancellation respects the shields around a clean-up. Besides, a

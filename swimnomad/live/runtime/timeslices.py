@@ -13,14 +13,12 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from time import perf_counter
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 import trio
 
 from swimnomad.base.incremental import Incremental
-
-T = TypeVar("T")
 
 FIRST_SLICE: Final = 0.0005
 """Length of a computation's first time slice in seconds, enough for short requests."""
@@ -54,7 +52,7 @@ class _Queues:
 _current: Final = trio.lowlevel.RunVar[_Queues]("swimnomad time slices")
 
 
-async def run_sliced(work: Incremental[T]) -> T:
+async def run_sliced[T](work: Incremental[T]) -> T:
     """Run a computation and return its result. Other tasks may run before each of its steps."""
     queues, start = _queues(), perf_counter()
     try:
@@ -76,7 +74,7 @@ async def run_sliced(work: Incremental[T]) -> T:
         return result
 
 
-async def offload(call: Callable[[], T], subject: object, cost: int = 1) -> T:
+async def offload[T](call: Callable[[], T], subject: object, cost: int = 1) -> T:
     """Call a function that cannot be made incremental, in a thread if its input is large.
 
     Only one such thread runs at a time.
@@ -97,11 +95,11 @@ def _size_of(subject: object) -> float:
         return len(subject)
     try:
         return len(msgspec.msgpack.encode(subject))
-    except (TypeError, ValueError, OverflowError, RecursionError):
+    except TypeError, ValueError, OverflowError, RecursionError:
         return math.inf  # For example, text that is not UTF-8.
 
 
-def _advance(work: Incremental[T], deadline: float) -> None:
+def _advance[T](work: Incremental[T], deadline: float) -> None:
     """Run at least one step; raise `StopIteration` when the computation is finished."""
     next(work)
     while perf_counter() < deadline:

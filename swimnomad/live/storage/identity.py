@@ -148,7 +148,7 @@ def _ring_of(texts: list[str]) -> Keyring:
     try:
         keys = [base64.b64decode(text, validate=True) for text in texts]
         return Keyring(keys[1:], keys[0], nonces=partial(os.urandom, NONCE_BYTES))
-    except (binascii.Error, KeyringError):
+    except binascii.Error, KeyringError:
         raise UsageError(
             "failed to configure keyring: Invalid key: key size must be 16, 24 or 32 bytes"
         ) from None

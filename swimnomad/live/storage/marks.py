@@ -50,6 +50,6 @@ def read_marks(directory: Path) -> tuple[Mark, ...]:
         if int(checksum, 16) != zlib.crc32(body):
             return ()
         found = msgspec.json.decode(body, type=list[tuple[str, int, int]])
-    except (OSError, ValueError):  # includes msgspec's errors
+    except OSError, ValueError:  # includes msgspec's errors
         return ()
     return tuple(Mark(*mark) for mark in found)

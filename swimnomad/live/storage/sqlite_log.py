@@ -362,7 +362,7 @@ class RaftDatabase:
         try:
             is_whole = checksum == _checksum(expected, term, kind, data)
             entry = entry_from_data_untrusted(expected, term, kind, data) if is_whole else None
-        except (MalformedMessage, struct.error):
+        except MalformedMessage, struct.error:
             entry = None
         if entry is None:
             self._refuse(f"the checksum of entry {expected} does not match")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -15,8 +15,6 @@ from swimnomad.protocol.raft.effects import Change
 from swimnomad.protocol.raft.inputs import Ticket
 from swimnomad.protocol.raft.log import Snapshot
 from swimnomad.protocol.raft.messages import Mark
-
-T = TypeVar("T")
 
 PIECE_BYTES: Final = 256 * 1024
 
@@ -71,7 +69,7 @@ class _Sink:
             self._draft.discard()
 
 
-async def in_thread(store: RaftStore, work: Callable[[], T]) -> T:
+async def in_thread[T](store: RaftStore, work: Callable[[], T]) -> T:
     """Run a store operation in a worker thread, unless the store never blocks."""
     if store.is_instant:
         await trio.lowlevel.checkpoint()
@@ -131,7 +129,7 @@ class StoreWorker:
         with self._store.open_contents(snapshot) as file:
             return file.read(snapshot.size)
 
-    async def pieces(self, snapshot: Snapshot) -> AsyncGenerator[bytes, None]:
+    async def pieces(self, snapshot: Snapshot) -> AsyncGenerator[bytes]:
         """Yield a snapshot's data in chunks, for sending to another server.
 
         Raises:
@@ -164,14 +162,14 @@ class StoreWorker:
                 await in_thread(self._store, partial(self._store.remember, marks))
         self._marks = None
 
-    def work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
+    def work[T](self, task: Callable[[], T], then: Callable[[T], None]) -> None:
         """Run a computation in a thread. Only one runs at a time, to limit GIL contention."""
         if self._compute_inline or self._nursery is None:
             then(task())
         else:
             self._nursery.start_soon(self._work, task, then, self._computing)
 
-    async def _work(
+    async def _work[T](
         self,
         task: Callable[[], T],
         then: Callable[[T], None],

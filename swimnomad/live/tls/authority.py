@@ -234,7 +234,7 @@ def _open_authority(authority: KeyPair) -> tuple[x509.Certificate, SigningKey]:
         key = load_pem_private_key(authority.key, password=None)
     except TypeError:
         raise UsageError("the CA key is encrypted with a password") from None
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise UsageError("the CA key is not a valid PEM private key") from None
     if not isinstance(key, SigningKey):
         raise UsageError("the CA key cannot sign certificates")
@@ -243,7 +243,7 @@ def _open_authority(authority: KeyPair) -> tuple[x509.Certificate, SigningKey]:
         raise UsageError("the CA key does not match the CA certificate")
     try:
         constraints = certificate.extensions.get_extension_for_class(x509.BasicConstraints)
-    except (x509.ExtensionNotFound, ValueError):
+    except x509.ExtensionNotFound, ValueError:
         constraints = None
     if constraints is None or not constraints.value.ca:
         raise UsageError("the signing certificate is not a CA certificate")

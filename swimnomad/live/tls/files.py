@@ -116,7 +116,7 @@ def _check_pair(tls: TlsConfig, certificate: x509.Certificate, key_data: bytes) 
     except TypeError:
         text = f"tls.key_file cannot be used: {tls.key_file} is encrypted with a password"
         raise ConfigError(text) from None
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         text = f"tls.key_file cannot be used: {tls.key_file} contains no PEM private key"
         raise ConfigError(text) from None
     form = (Encoding.DER, PublicFormat.SubjectPublicKeyInfo)

@@ -21,7 +21,7 @@ import typing
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from operator import attrgetter
-from typing import Annotated, Any, Final, NamedTuple, Protocol, Self, TypeVar
+from typing import Annotated, Any, Final, NamedTuple, Protocol, Self
 
 import msgspec
 
@@ -42,7 +42,6 @@ from swimnomad.protocol.wire.dialect import (
     pack,
 )
 
-T = TypeVar("T")
 Json = dict[str, Any]
 NANOSECONDS: Final = 1_000_000_000
 
@@ -87,7 +86,7 @@ UNSENT: Final = Named("")
 """Marks a field that is not serialized with its record."""
 
 
-class Codec(Protocol[T]):
+class Codec[T](Protocol):
     """A MessagePack encoder and decoder for one type."""
 
     def encode(self, value: T) -> bytes:
@@ -352,7 +351,7 @@ def _codec(kind: Any) -> Codec[Any]:  # noqa: ANN401
     return _record(kind) if kind.__struct_fields__ else _Empty(kind)
 
 
-def codec_of(kind: type[T]) -> Codec[T]:
+def codec_of[T](kind: type[T]) -> Codec[T]:
     """Return the MessagePack codec for a record or a plain type such as `tuple[str, ...]`."""
     return _codec(typing.cast(Any, kind))
 
@@ -454,7 +453,7 @@ def _shown_struct(kind: type[ApiRecord]) -> type[msgspec.Struct]:
     return msgspec.defstruct(kind.__name__, fields, namespace=about, frozen=True, kw_only=True)
 
 
-def shown_type(kind: type[T]) -> type[T]:
+def shown_type[T](kind: type[T]) -> type[T]:
     """Return the JSON view of a type: the same attributes, with durations and times as strings.
 
     It is used for the OpenAPI schema and to parse responses. Non-record types are unchanged.

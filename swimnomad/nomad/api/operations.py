@@ -14,12 +14,9 @@ from __future__ import annotations
 import typing
 from collections.abc import Callable
 from enum import Enum
-from typing import Annotated, Any, Final, Generic, NamedTuple, TypeVar
+from typing import Annotated, Any, Final, NamedTuple
 
 from swimnomad.nomad.api.fields import ApiRecord, Codec, Duration, Named, codec_of
-
-Reply_co = TypeVar("Reply_co", covariant=True)
-Kind = TypeVar("Kind", bound="type[Request[Any]]")
 
 
 class Right(Enum):
@@ -49,15 +46,15 @@ class Right(Enum):
     """Reserved for management tokens."""
 
 
-class Request(ApiRecord, Generic[Reply_co], frozen=True, kw_only=True):
-    """Base class of all requests; `Reply_co` is the reply type."""
+class Request[Reply](ApiRecord, frozen=True, kw_only=True):
+    """Base class of all requests; `Reply` is the reply type."""
 
 
 class Done(ApiRecord, frozen=True):
     """An empty reply."""
 
 
-class Read(Request[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
+class Read[Reply](Request[Reply], frozen=True, kw_only=True):
     """Base class of read requests, with Nomad's query options.
 
     `region` is the target region, and `stale` allows a follower to respond. `min_index` and `wait`
@@ -75,7 +72,7 @@ class Read(Request[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
     forwarded: bool = False
 
 
-class Write(Request[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
+class Write[Reply](Request[Reply], frozen=True, kw_only=True):
     """Base class of write requests; the fields have the same meaning as in `Read`."""
 
     region: str = ""
@@ -84,7 +81,7 @@ class Write(Request[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
     forwarded: bool = False
 
 
-class Targeted(Read[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
+class Targeted[Reply](Read[Reply], frozen=True, kw_only=True):
     """A request for a specific agent, or for any server if both IDs are empty.
 
     `server_id` is a member name, a server ID or `leader`. `node_id` is a client node's ID.
@@ -151,7 +148,7 @@ OPERATIONS: Final[dict[type[Request[Any]], Operation]] = {}
 """All operations, keyed by request class."""
 
 
-def operation(
+def operation[Kind: type[Request[Any]]](
     name: str,
     right: Right | None,
     *,

@@ -7,19 +7,18 @@ import types
 import typing
 from collections.abc import Iterator
 from functools import cache
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 
 import msgspec
 from msgspec import UNSET
 
 from swimnomad.nomad.api.fields import ApiRecord, shown_type
 
-T = TypeVar("T")
 _EMPTY: Final = (str, bool, int, float, bytes, list, dict)
 _SET_BY_SERVERS: Final = {"secret_id", "hash", "create_time_ns", "create_index", "modify_index"}
 
 
-def read_answer(data: bytes, kind: type[T]) -> T:
+def read_answer[T](data: bytes, kind: type[T]) -> T:
     """Parse a JSON response into `shown_type(kind)`.
 
     Other agent versions may send more or fewer fields. Unknown fields are ignored. Missing or null

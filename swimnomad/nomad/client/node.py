@@ -410,7 +410,7 @@ def addresses_of(servers: Sequence[ServerInfo]) -> tuple[Address, ...]:
     for server in servers[:SERVERS_MAX]:
         try:
             host, port = split_server(server.rpc_address)
-        except (BadAddress, UsageError):
+        except BadAddress, UsageError:
             continue
         if host and port:
             found.append(Address(host, port))

@@ -9,7 +9,6 @@ import logging
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import TypeVar
 
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
@@ -36,8 +35,6 @@ REBALANCE_MAX = 600.0
 """Bounds in seconds on the random interval between rebalances of the server list."""
 BLOCK_MAX = 300.0
 """Maximum and default wait time of a blocking query, in seconds."""
-
-Reply = TypeVar("Reply")
 
 
 class KnownServers:
@@ -84,7 +81,7 @@ class KnownServers:
         """Return the sorted addresses of all known servers, reachable or not."""
         return sorted(map(str, (await self._resolved()).in_order))
 
-    async def ask(self, request: Request[Reply]) -> Reply:
+    async def ask[Reply](self, request: Request[Reply]) -> Reply:
         """Send a request to the first reachable server.
 
         An unreachable server cannot have executed the request, so the next one is tried
@@ -211,13 +208,13 @@ class KnownServers:
 _NOT_REACHED = ("rpc error: failed to get conn", "rpc error: failed to start stream")
 
 
-def _time_to_block(request: Request[Reply]) -> float:
+def _time_to_block[Reply](request: Request[Reply]) -> float:
     if isinstance(request, Read) and request.min_index > 0:
         return min(request.wait, BLOCK_MAX) or BLOCK_MAX
     return 0.0
 
 
-def _may_ask_again(request: Request[Reply], text: str) -> bool:
+def _may_ask_again[Reply](request: Request[Reply], text: str) -> bool:
     if NO_LEADER in text:
         return True  # Without a leader, the request cannot have had any effect.
     is_lost = "stream closed" in text or "session shutdown" in text or text.endswith(": EOF")

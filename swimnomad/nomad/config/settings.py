@@ -161,7 +161,7 @@ def _number_of(value: object, *, whole: bool) -> int | float | None:
         return None
     try:
         number = int(value) if whole else float(value)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     if isinstance(value, float) and number != value:  # 1.5 is not an integer
         return None

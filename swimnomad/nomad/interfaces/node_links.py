@@ -9,15 +9,13 @@ Source: nomad v1.0.4, nomad/client_rpc.go, addNodeConn, getNodeConn.
 from __future__ import annotations
 
 from contextlib import AbstractAsyncContextManager
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from swimnomad.base.names import Redacted
 from swimnomad.nomad.api.agents import AgentMonitor
 from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.interfaces.identifiers import key_of
 from swimnomad.nomad.interfaces.remote import Pieces
-
-Reply = TypeVar("Reply")
 
 
 class NodeLink(Protocol):
@@ -38,7 +36,7 @@ class NodeLink(Protocol):
         """Whether the connection is multiplexed, so that the server can send requests over it."""
         ...
 
-    async def ask(self, request: Request[Reply]) -> Reply:
+    async def ask[Reply](self, request: Request[Reply]) -> Reply:
         """Send a request to the node.
 
         Raises:

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.events import Streamed
 from swimnomad.nomad.api.operations import Request
-
-Reply = TypeVar("Reply")
 
 Pieces = AsyncIterator[bytes | None]
 """The chunks of a stream. None is a keepalive."""
@@ -32,7 +30,7 @@ class RemoteStreamFailed(OperationError):
 class Remote(Protocol):
     """An RPC client for other agents. Error messages match Nomad's, including the prefix."""
 
-    async def ask(self, server: Address, region: str, request: Request[Reply]) -> Reply:
+    async def ask[Reply](self, server: Address, region: str, request: Request[Reply]) -> Reply:
         """Send a request to one server and wait for the reply while the connection is open.
 
         Args:

@@ -72,7 +72,7 @@ def periodic_problems(job: NomadJob) -> Iterator[str]:
         yield 'Periodic can only be used with "batch" scheduler'
     try:
         _zone(periodic.time_zone)
-    except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError):
+    except zoneinfo.ZoneInfoNotFoundError, ValueError, OSError:
         yield f'Invalid time zone "{periodic.time_zone}"'
     if not periodic.expressions:
         yield "Must specify a spec"

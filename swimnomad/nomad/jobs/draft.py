@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from operator import attrgetter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -23,9 +23,7 @@ from swimnomad.nomad.interfaces.failures import coded
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.nomad.state.commands import ChangeWork, Written
-from swimnomad.nomad.state.work import THIS_ENTRY, W, Work, WorkRecords, key_of_work
-
-T = TypeVar("T")
+from swimnomad.nomad.state.work import THIS_ENTRY, Work, WorkRecords, key_of_work
 
 VERSIONS_KEPT: Final = 6
 FINISHED_KEPT: Final = 200
@@ -48,7 +46,7 @@ class JobDraft:
         self._before = self.state.work.of_job(job_id)
         self._records = dict(self._before)
 
-    def all(self, kind: type[W], matches: Callable[[W], object] | None = None) -> list[W]:
+    def all[W: Work](self, kind: type[W], matches: Callable[[W], object] | None = None) -> list[W]:
         """Return the matching records of a kind, oldest first."""
         found = [one for one in self._records.values() if isinstance(one, kind)]
         order = attrgetter("create_index", "version" if kind is NomadJob else "id")
@@ -73,7 +71,7 @@ class JobDraft:
         """The latest deployment."""
         return next(reversed(self.all(Deployment)), None)
 
-    def put(self, record: W, **changes: Any) -> W:  # noqa: ANN401 - fields of any type
+    def put[W: Work](self, record: W, **changes: Any) -> W:  # noqa: ANN401 - fields of any type
         """Store a record in the draft with `changes` applied, and return it."""
         changes |= {"create_index": record.create_index or THIS_ENTRY, "modify_index": THIS_ENTRY}
         if isinstance(record, Evaluation | Allocation):
@@ -190,7 +188,7 @@ class JobWriter:
         """Return the Unix time in nanoseconds."""
         return int(self._services.wall_time() * NANOSECONDS)
 
-    async def change(
+    async def change[T](
         self, job_id: str, event_type: str, edit: Callable[[JobDraft], T]
     ) -> tuple[T, int]:
         """Apply `edit` to a draft and commit it, retrying if the job changed concurrently.

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Generator, Iterable
 from functools import partial
 from itertools import pairwise
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -35,7 +35,14 @@ from swimnomad.nomad.api.job_records import (
     ScalingPolicyStub,
     WorkRecord,
 )
-from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, OPERATIONS, Read, Right, namespace_of
+from swimnomad.nomad.api.operations import (
+    DEFAULT_NAMESPACE,
+    OPERATIONS,
+    Answered,
+    Read,
+    Right,
+    namespace_of,
+)
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.interfaces.identifiers import key_of, uuid_problem
@@ -46,10 +53,8 @@ from swimnomad.nomad.jobs.scaling_policies import all_policies
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.routing.access import Access
 from swimnomad.nomad.routing.forwarding import Forwarding
-from swimnomad.nomad.routing.replicated import Found, Replicated
-from swimnomad.nomad.state.work import TABLE_OF, WORK_TABLES, W, Work, WorkTables, WorkView
-
-Stub = TypeVar("Stub", bound=ApiRecord)
+from swimnomad.nomad.routing.replicated import Replicated
+from swimnomad.nomad.state.work import TABLE_OF, WORK_TABLES, Work, WorkTables, WorkView
 
 
 class JobReads:
@@ -259,12 +264,12 @@ class JobReads:
 
         return await self._read(request, Deployment, look)
 
-    def _look_up(self, work: WorkView, kind: type[W], uuid: str) -> W | None:
+    def _look_up[W: Work](self, work: WorkView, kind: type[W], uuid: str) -> W | None:
         """Look up a record by ID in the current tables; return it if it is also in `work`."""
         found = look_up(self._replicated.state.work, kind, uuid)
         return found if found and found.id in work.of_job(found.job_id) else None
 
-    async def _read(
+    async def _read[Found: Answered](
         self, request: Read[Found], kind: type[Work] | None, look: Callable[[WorkView], object]
     ) -> Found:
         """Run the query `look`, which may be incremental, against a snapshot of the tables.
@@ -276,7 +281,7 @@ class JobReads:
             request, lambda: self._read_here(request, kind, look, is_visible=is_visible)
         )
 
-    async def _read_here(
+    async def _read_here[Found: Answered](
         self,
         request: Read[Found],
         kind: type[Work] | None,
@@ -294,12 +299,13 @@ class JobReads:
                 found = yield from found
             if isinstance(found, WorkRecord):
                 index = found.modify_index
-            return reply(**self._replicated.about(index) | {first_field(reply)[0]: found or None})
+            fields: dict[str, Any] = {first_field(reply)[0]: found or None}
+            return reply(**self._replicated.about(index), **fields)
 
         return await self._replicated.read(request, tables, answer, self._services)
 
 
-def look_up(work: WorkTables, kind: type[W], uuid: str) -> W | None:
+def look_up[W: Work](work: WorkTables, kind: type[W], uuid: str) -> W | None:
     """Look up an evaluation, allocation or deployment by ID.
 
     Raises:
@@ -311,18 +317,18 @@ def look_up(work: WorkTables, kind: type[W], uuid: str) -> W | None:
     return work.get(kind, uuid.lower())
 
 
-def _from_index_1(found: Found) -> Found:
+def _from_index_1[Found: Answered](found: Found) -> Found:
     """Clamp a reply's index to at least 1, because clients cannot block on index 0."""
     return msgspec.structs.replace(found, index=found.index or 1)
 
 
-def _by_prefix(work: WorkView, kind: type[W], prefix: str) -> Incremental[tuple[W, ...]]:
+def _by_prefix[W: Work](work: WorkView, kind: type[W], prefix: str) -> Incremental[tuple[W, ...]]:
     # Nomad rejects a prefix that is not whole hexadecimal bytes. Here it just matches by its text.
     key = key_of(prefix)
     return tuple((yield from work.scan(kind, lambda one: key_of(one.id).startswith(key))))
 
 
-def _stub(kind: type[Stub], record: ApiRecord, **given: Any) -> Stub:  # noqa: ANN401 - any fields
+def _stub[Stub: ApiRecord](kind: type[Stub], record: ApiRecord, **given: Any) -> Stub:  # noqa: ANN401 - any fields
     copied = {name: getattr(record, name) for name in kind.__struct_fields__ if name not in given}
     return kind(**copied, **given)
 

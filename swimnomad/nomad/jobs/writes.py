@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -36,8 +35,6 @@ from swimnomad.nomad.jobs.specs import LIMIT_PREFIX, job_problems
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.routing.forwarding import Forwarding
 from swimnomad.nomad.routing.replicated import Replicated
-
-Reply = TypeVar("Reply")
 
 
 class JobWrites:
@@ -76,7 +73,7 @@ class JobWrites:
             api.DeploymentSetAllocHealth: self.set_health,
         }
 
-    async def _at_leader(
+    async def _at_leader[Reply](
         self, request: Write[Reply], answer: Callable[[], Awaitable[Reply]]
     ) -> Reply:
         async def checked() -> Reply:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.incremental import Incremental
@@ -18,8 +18,6 @@ from swimnomad.nomad.telemetry.metrics import Readings
 from swimnomad.nomad.telemetry.pprof import Activity, Samples
 from swimnomad.protocol.serf.inputs import SerfInput
 from swimnomad.protocol.swim.effects import Event
-
-T = TypeVar("T")
 
 
 class FaultPort(Protocol):
@@ -138,19 +136,19 @@ class Services(Protocol):
         """Sleep for `seconds`."""
         ...
 
-    async def all_of(self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
+    async def all_of[T](self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
         """Run calls concurrently and return their results in order."""
         ...
 
-    async def compute(self, work: Callable[[], T]) -> T:
+    async def compute[T](self, work: Callable[[], T]) -> T:
         """Run a slow function without blocking the agent. It must not access agent state."""
         ...
 
-    async def run_sliced(self, work: Incremental[T]) -> T:
+    async def run_sliced[T](self, work: Incremental[T]) -> T:
         """Run a computation in time slices. The state may change between slices."""
         ...
 
-    async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
+    async def offload[T](self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
         """Call a pure function, in a thread if the size of `subject` times `cost` is large."""
         ...
 

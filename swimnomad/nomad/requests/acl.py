@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -38,10 +38,6 @@ if TYPE_CHECKING:
     from swimnomad.nomad.routing.access import Access
     from swimnomad.nomad.routing.forwarding import Forwarding
     from swimnomad.nomad.routing.replicated import Look, Replicated
-
-Reply = TypeVar("Reply")
-Found = TypeVar("Found", bound=Answered)
-Change = TypeVar("Change", bound=Write[Any])
 
 
 class ACLRequests:
@@ -351,13 +347,17 @@ class ACLRequests:
         # Like Nomad, return at least 1, because clients cannot block on index 0.
         return self._replicated.about(max(1, self._state.index_of(table)))
 
-    async def _read(self, request: Read[Found], table: Table, look: Look[Found]) -> Found:
+    async def _read[Found: Answered](
+        self, request: Read[Found], table: Table, look: Look[Found]
+    ) -> Found:
         return await self._at_leader(request, lambda: self._look(request, table, look))
 
-    async def _look(self, request: Read[Found], table: Table, look: Look[Found]) -> Found:
+    async def _look[Found: Answered](
+        self, request: Read[Found], table: Table, look: Look[Found]
+    ) -> Found:
         return await self._replicated.read(request, (table,), look, self._services)
 
-    async def _at_authority(
+    async def _at_authority[Reply](
         self, request: Write[Reply], answer: Callable[[], Awaitable[Reply]]
     ) -> Reply:
         """Handle a write on the leader of the authoritative region."""
@@ -367,10 +367,10 @@ class ACLRequests:
             raise coded(400, f"{text} {self._authority}")
         return await self._at_leader(self._for_authority(request), answer)
 
-    def _for_authority(self, request: Change) -> Change:
+    def _for_authority[Change: Write[Any]](self, request: Change) -> Change:
         return msgspec.structs.replace(request, region=self._authority)
 
-    async def _at_leader(
+    async def _at_leader[Reply](
         self,
         request: Read[Reply] | Write[Reply],
         answer: Callable[[], Awaitable[Reply]],

@@ -13,7 +13,7 @@ from swimnomad.base.incremental import Incremental, collect, sort
 from swimnomad.nomad.api import catalog as api
 from swimnomad.nomad.api.job_records import ScalingPolicy
 from swimnomad.nomad.api.nodes import Node
-from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, Read, Right, namespace_of
+from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, Answered, Read, Right, namespace_of
 from swimnomad.nomad.interfaces.failures import RequestFailed, UnsupportedFeature, permission_denied
 from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.jobs.scaling_policies import all_policies
@@ -21,7 +21,7 @@ from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.requests.node_pools import readable_pools
 from swimnomad.nomad.routing.access import Access
 from swimnomad.nomad.routing.forwarding import Forwarding
-from swimnomad.nomad.routing.replicated import Found, Look, Replicated
+from swimnomad.nomad.routing.replicated import Look, Replicated
 from swimnomad.nomad.state.tables import Table
 from swimnomad.nomad.state.work import TABLE_OF, Work, WorkView
 
@@ -151,12 +151,14 @@ class CatalogRequests:
         """Return an empty list of CSI volumes."""
         return await self._nothing(request, api.VolumesFound, 0)
 
-    async def _nothing(self, request: Read[Found], reply: type[Found], index: int) -> Found:
+    async def _nothing[Found: Answered](
+        self, request: Read[Found], reply: type[Found], index: int
+    ) -> Found:
         return await self._forwarding.at_leader(
             request, lambda: self._read(request, lambda: reply(**self._replicated.about(index)))
         )
 
-    async def _read(self, request: Read[Found], look: Look[Found]) -> Found:
+    async def _read[Found: Answered](self, request: Read[Found], look: Look[Found]) -> Found:
         """Read constant data. A blocking query waits until it times out."""
         return await self._replicated.read(request, (), look, self._services)
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from swimnomad.errors import OperationError
 from swimnomad.nomad.api.agents import (
@@ -33,8 +33,6 @@ if TYPE_CHECKING:
     from swimnomad.nomad.process.services import Services
     from swimnomad.nomad.routing.access import Access
 
-Reply = TypeVar("Reply")
-
 
 class ClientRequests:
     """A client node's request handlers. Replies identify the agent by its node ID."""
@@ -53,7 +51,7 @@ class ClientRequests:
         self._monitors = monitors
         self._meter = HostMeter(services, config.data_dir or "/")
 
-    async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
+    async def ask[Reply](self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
         """Handle a request. `link` is ignored.
 
         Raises:
@@ -105,7 +103,7 @@ class OwnLink:
         self.established = established
         self._client = client
 
-    async def ask(self, request: Request[Reply]) -> Reply:
+    async def ask[Reply](self, request: Request[Reply]) -> Reply:
         """Send a request to the local client node."""
         return await self._client.ask(request)
 

@@ -45,7 +45,7 @@ _RIGHTS: Final = {topic: right for topic, _, right in _TOPICS.values()}
 
 async def state_events(
     request: EventStream, replicated: Replicated, access: Access, services: Services
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     """Yield the requested events as JSON, with `{}` at the start and as a heartbeat.
 
     Raises:

@@ -156,7 +156,7 @@ class Framer:
 
 async def log_pieces(
     lines: LogLines, clock: Callable[[], float], *, plain: bool
-) -> AsyncGenerator[bytes | None, None]:
+) -> AsyncGenerator[bytes | None]:
     """Yield frames and heartbeats for a log subscription, indefinitely."""
     now = clock()
     framer, report_at = Framer(now, plain=plain), now + REPORT_INTERVAL

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -54,8 +54,6 @@ from swimnomad.nomad.routing.catch_up import CatchUp
 from swimnomad.nomad.routing.forwarding import Forwarding
 from swimnomad.nomad.routing.node_reach import NodeReach
 from swimnomad.nomad.routing.replicated import Replicated
-
-Reply = TypeVar("Reply")
 
 
 class ServerRequests:
@@ -111,7 +109,7 @@ class ServerRequests:
         """Unregister a client connection that has closed."""
         self._links.forget(link)
 
-    async def answer(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
+    async def answer[Reply](self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
         """Dispatch a request to its handler, which may forward it to another agent.
 
         Args:
@@ -236,7 +234,7 @@ class ServerRequests:
             code = 403 if str(error) in (PERMISSION_DENIED, TOKEN_EXPIRED) else None
             raise RemoteStreamFailed(str(error), code=code) from None
 
-    async def _ask_node(self, request: Targeted[Reply]) -> Reply:
+    async def _ask_node[Reply](self, request: Targeted[Reply]) -> Reply:
         """Send a request to the client node that it targets."""
         server = await self._who_knows_node(request.node_id)
         if server is not None:

@@ -5,7 +5,7 @@ Source: Nomad v1.0.4, nomad/status_endpoint.go, nomad/regions_endpoint.go.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from swimnomad.nomad.routing.forwarding import Forwarding
     from swimnomad.nomad.routing.replicated import Replicated
 
-Asked = TypeVar("Asked", bound=Read[Any])
 
 VERSION = api.Version(NOMAD_VERSION, {"protocol": 1, "api.major": 1, "api.minor": 1})
 
@@ -83,7 +82,7 @@ class StatusRequests:
             self._with_region(request), lambda: tuple(map(str, voters_of(self._raft.configuration)))
         )
 
-    def _with_region(self, request: Asked) -> Asked:
+    def _with_region[Asked: Read[Any]](self, request: Asked) -> Asked:
         """Default the request's region to the local one."""
         if request.region:
             return request

@@ -12,7 +12,7 @@ import logging
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from swimnomad.errors import OperationError
 from swimnomad.nomad.acl.capabilities import rights_in, rights_in_pool
@@ -63,8 +63,6 @@ ANONYMOUS: Final = Token(
 """The anonymous token, used when a request has no token."""
 REMEMBERED_MAX = 64
 """Maximum number of entries in each of a client's token and policy caches."""
-
-Kept = TypeVar("Kept")
 
 
 class Tokens(Protocol):
@@ -270,7 +268,7 @@ class ClientTokens:
         return self._policies.is_fresh(name) and self._policies.value(name) is not None
 
 
-class _Cache(Generic[Kept]):
+class _Cache[Kept]:
     """A bounded cache that keeps entries after their TTL has expired."""
 
     def __init__(self, clock: Callable[[], float], ttl: float) -> None:

@@ -10,8 +10,6 @@ startup, because a leader's log contains every committed entry.
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 import msgspec
 
 from swimnomad.errors import OperationError
@@ -22,8 +20,6 @@ from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.routing.region_leader import RegionLeader
 from swimnomad.nomad.server_core.view import ConsensusView
-
-Reply = TypeVar("Reply")
 
 
 class CatchUp:
@@ -92,7 +88,7 @@ class CatchUp:
                 raise
             return None
 
-    async def ask(self, server: Server, request: Read[Reply]) -> Reply:
+    async def ask[Reply](self, server: Server, request: Read[Reply]) -> Reply:
         """Forward a read to the server returned by `who_knows`.
 
         Raises:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Awaitable, Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -31,8 +31,6 @@ from swimnomad.nomad.interfaces.remote import Remote
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.routing.access import Access
 from swimnomad.nomad.routing.catch_up import CatchUp
-
-Reply = TypeVar("Reply")
 
 
 class Forwarding:
@@ -55,7 +53,7 @@ class Forwarding:
     def _own_name(self) -> str:
         return self._core.serf.local_member.name
 
-    async def to_leader(self, request: Read[Reply], answer: Callable[[], Reply]) -> Reply:
+    async def to_leader[Reply](self, request: Read[Reply], answer: Callable[[], Reply]) -> Reply:
         """Handle a request on its region's leader, or on any server if it allows stale results.
 
         The server that handles the request checks the caller's permissions.
@@ -76,7 +74,7 @@ class Forwarding:
         await self._access.check(request)
         return answer()
 
-    async def at_leader(
+    async def at_leader[Reply](
         self, request: Read[Reply] | Write[Reply], answer: Callable[[], Awaitable[Reply]]
     ) -> Reply:
         """Like `to_leader`, but for reads and writes of the replicated state.
@@ -95,7 +93,7 @@ class Forwarding:
         await self._access.check(request)
         return await answer()
 
-    async def in_region(
+    async def in_region[Reply](
         self, request: Read[Reply], answer: Callable[[], Awaitable[Reply]]
     ) -> Reply:
         """Handle a request on any server in its region.
@@ -115,7 +113,7 @@ class Forwarding:
             raise RequestFailed("missing region for target RPC")
         return None if request.region == self._region else self._some_server(request.region)
 
-    def to_target(self, request: Targeted[Reply]) -> Server | None:
+    def to_target[Reply](self, request: Targeted[Reply]) -> Server | None:
         """Return the server to forward a targeted request to, or None to handle it locally.
 
         Raises:
@@ -150,7 +148,7 @@ class Forwarding:
             found = self._look_up(server_id, region)
         return None if found.name == self._own_name else found
 
-    async def pass_on(self, server: Server, request: Read[Reply] | Write[Reply]) -> Reply:
+    async def pass_on[Reply](self, server: Server, request: Read[Reply] | Write[Reply]) -> Reply:
         """Forward a request to another server.
 
         Raises:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import TypeVar
 
 import msgspec
 
@@ -26,8 +25,6 @@ from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
 from swimnomad.nomad.routing.forwarding import Forwarding
 from swimnomad.nomad.routing.replicated import Replicated
 
-Reply = TypeVar("Reply")
-
 _VERSION = re.compile(r"v?([0-9]+)(?:\.([0-9]+))?")
 
 
@@ -39,7 +36,7 @@ class NodeReach:
         self._forwarding = forwarding
         self._replicated = replicated
 
-    async def ask(self, request: Targeted[Reply]) -> Reply:
+    async def ask[Reply](self, request: Targeted[Reply]) -> Reply:
         """Send a request to the node that it targets.
 
         Raises:

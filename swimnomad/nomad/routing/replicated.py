@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable
-from typing import Any, Protocol, TypeAlias, TypeVar
+from typing import Any, Protocol
 
 from swimnomad.base.incremental import Incremental
 from swimnomad.errors import UsageError
@@ -32,8 +32,7 @@ BLOCK_MAX = 300.0
 BLOCK_JITTER = 16
 """Blocking queries add up to 1/16 of their wait as jitter, to desynchronize clients."""
 
-Found = TypeVar("Found", bound=Answered)
-Look: TypeAlias = Callable[[], Found | Incremental[Found]]
+type Look[Found: Answered] = Callable[[], Found | Incremental[Found]]
 
 
 class Watch(Protocol):
@@ -112,7 +111,7 @@ class Replicated:
             raise coded(outcome.code, outcome.text)
         return outcome
 
-    async def read(
+    async def read[Found: Answered](
         self,
         request: Read[Found],
         tables: tuple[Table, ...],

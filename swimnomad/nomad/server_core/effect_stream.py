@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import msgspec
 
@@ -47,7 +47,6 @@ from swimnomad.protocol.raft.log import LogEntry, Snapshot
 from swimnomad.protocol.raft.messages import Mark
 from swimnomad.protocol.raft.writing import CHANGES, take_changes
 
-T = TypeVar("T")
 OnWritten = Callable[[str | None], None]
 """Callback for a write: called once with None when it is durable, or with an error message."""
 
@@ -92,7 +91,7 @@ class Storage(Protocol):
         """Store the marks for other servers. The write does not have to be durable."""
         ...
 
-    def work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
+    def work[T](self, task: Callable[[], T], then: Callable[[T], None]) -> None:
         """Run a slow task in the background and pass its result to `then`."""
         ...
 

@@ -6,9 +6,6 @@ import enum
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import compress
-from typing import Generic, TypeVar
-
-R = TypeVar("R")
 
 _FEW_KEYS = 256
 """Maximum number of keys to delete individually. Larger deletions rebuild the lists."""
@@ -39,7 +36,7 @@ Listener = Callable[[tuple[Table, ...]], None]
 """Callback that receives the changed tables. It must not raise, block or modify the state."""
 
 
-class Records(Generic[R]):
+class Records[R]:
     """Records in key order. An iterator is a snapshot: later writes do not affect it."""
 
     def __init__(self, records: Mapping[str, R] | None = None) -> None:

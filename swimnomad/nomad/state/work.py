@@ -7,7 +7,7 @@ entry involves no scheduling logic, so that logic can change without a new log f
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec.structs import astuple, force_setattr, replace
 
@@ -17,8 +17,6 @@ from swimnomad.nomad.api.job_records import Allocation, AllocStub, Deployment, E
 from swimnomad.nomad.state.tables import Table
 
 Work = NomadJob | Evaluation | Allocation | Deployment
-W = TypeVar("W", bound=Work)
-T = TypeVar("T")
 
 THIS_ENTRY: Final = 2**63 - 1
 """Placeholder in a proposed record for the index of its log entry, which is not yet known."""
@@ -60,7 +58,7 @@ _INDEX_FIELDS: Final = {
 }
 
 
-def stamped(record: W, index: int) -> W:
+def stamped[W: Work](record: W, index: int) -> W:
     """Return a copy of a proposed record with the index of its log entry."""
     names = [name for name in _INDEX_FIELDS[type(record)] if getattr(record, name) == THIS_ENTRY]
     return replace(record, **dict.fromkeys(names, index))
@@ -76,7 +74,7 @@ class Deduplicator:
     def __init__(self) -> None:
         self._previous: dict[tuple[str, str], AllocStub] = {}
 
-    def share(self, record: T) -> T:
+    def share[T](self, record: T) -> T:
         """Deduplicate a record in place; nothing else may refer to it yet."""
         if isinstance(record, AllocStub):
             group = record.job_id, record.task_group
@@ -97,7 +95,7 @@ class _JobRecords:
         self.revision = max((one.modify_index for one in by_key.values()), default=0), len(by_key)
         self._by_kind: dict[type, tuple[Any, ...]] = {}
 
-    def of_kind(self, kind: type[W]) -> tuple[W, ...]:
+    def of_kind[W: Work](self, kind: type[W]) -> tuple[W, ...]:
         if kind not in self._by_kind:
             keys = sorted(key for key, one in self.by_key.items() if type(one) is kind)
             self._by_kind[kind] = tuple(self.by_key[key] for key in keys)
@@ -129,7 +127,7 @@ class WorkView:
         """Return a job's last index and record count, which change with every write to it."""
         return self._by_job.get(job_id, _NO_RECORDS).revision
 
-    def find(self, kind: type[W], job_id: str) -> tuple[W, ...]:
+    def find[W: Work](self, kind: type[W], job_id: str) -> tuple[W, ...]:
         """Return a job's records of one kind, in key order."""
         return self._by_job.get(job_id, _NO_RECORDS).of_kind(kind)
 
@@ -137,7 +135,7 @@ class WorkView:
         """Return the latest version of a job."""
         return next(reversed(self.find(NomadJob, job_id)), None)
 
-    def scan(
+    def scan[W: Work](
         self, kind: type[W], matches: Callable[[W], object] | None = None
     ) -> Incremental[list[W]]:
         """Return the matching records of all jobs in key order, as of the start of the scan."""
@@ -161,7 +159,7 @@ class WorkTables(WorkView):
         self._all: dict[str, Work] = {}
         self.change(records)
 
-    def get(self, kind: type[W], key: str) -> W | None:
+    def get[W: Work](self, kind: type[W], key: str) -> W | None:
         """Return the record of this kind with this key."""
         found = self._all.get(key)
         return found if isinstance(found, kind) else None

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Hashable
-from typing import TypeVar
 
 from swimnomad.nomad.telemetry.pprof import CodeFrame, Stack, varint
 
@@ -25,7 +24,6 @@ STRING_BYTES_MAX = 1024
 FRAMES_MAX = 128
 
 _GENERATION = 1
-_Key = TypeVar("_Key", bound=Hashable)
 
 
 class GoEvent(enum.IntEnum):
@@ -113,7 +111,7 @@ class GoTraceWriter:
         self.size += len(entry)
 
 
-def _id_in(table: dict[_Key, int], key: _Key) -> int:
+def _id_in[Key: Hashable](table: dict[Key, int], key: Key) -> int:
     return table.setdefault(key, len(table) + 1)
 
 

@@ -100,7 +100,7 @@ async def read_settings(
     for path in flag_values(command, joining.config_at):
         try:
             texts = await read(path)
-        except (OSError, OperationError, UsageError):
+        except OSError, OperationError, UsageError:
             unread.append(path)
             continue
         for name, text in texts.items():

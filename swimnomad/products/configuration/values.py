@@ -105,6 +105,6 @@ def _decode(text: str, source: str) -> tuple[bytes, ...]:
         words = msgspec.json.decode(text, type=list[str]) if is_json else text.split()
         if keys := tuple(map(checked_key, words)):
             return keys
-    except (KeyringError, msgspec.DecodeError):
+    except KeyringError, msgspec.DecodeError:
         pass
     raise UsageError(f"{source}: expected a gossip key: 16, 24 or 32 bytes in Base64")

@@ -209,7 +209,7 @@ def _fields(body: str) -> Mapping[str, object]:
     if body.startswith("{"):
         try:
             return msgspec.json.decode(body.rstrip(", \t\n"), type=dict[str, object])
-        except (msgspec.DecodeError, RecursionError, UnicodeError):
+        except msgspec.DecodeError, RecursionError, UnicodeError:
             return {}
     if not _LOGFMT.match(body):
         return {}

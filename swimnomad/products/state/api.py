@@ -5,14 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from swimnomad.base.names import Value
 from swimnomad.products.joining import Places
 from swimnomad.products.state.probe_counts import ProbeCounts
 from swimnomad.products.state.views import NodeView
-
-T = TypeVar("T")
 
 
 class Reply(NamedTuple):
@@ -34,13 +32,13 @@ class Forwarded(NamedTuple):
 class Requests(Protocol):
     """GET requests to one node. Whatever fails is recorded as a gap in the node's view."""
 
-    async def get(self, path: str, kind: type[T], *, is_optional: bool = False) -> T | None:
+    async def get[T](self, path: str, kind: type[T], *, is_optional: bool = False) -> T | None:
         """Return the decoded JSON reply, or None. An optional path may be missing on the node."""
 
     async def get_reply(self, path: str) -> Reply | None:
         """Return a reply of any status, or None if there is none. No gap quotes its body."""
 
-    def decode(self, path: str, reply: Reply, kind: type[T]) -> T | None:
+    def decode[T](self, path: str, reply: Reply, kind: type[T]) -> T | None:
         """Return the decoded JSON in a reply of `get_reply`, or None."""
 
     async def forward(self, path: str) -> Forwarded:

@@ -197,7 +197,7 @@ async def _with_configuration(requests: Requests, view: NodeView, path: str) -> 
         return replace(view, replication_factor=0)
     try:
         (root,) = compose_all(sections, path)
-    except (ConfigError, ValueError):
+    except ConfigError, ValueError:
         requests.note_gap(path, "unexpected reply: not YAML")
         return view
     # Some versions print the list as one string with commas.

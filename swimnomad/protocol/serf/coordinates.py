@@ -74,7 +74,7 @@ def distance(a: Coordinate, b: Coordinate) -> float:
 def push(coordinate: Coordinate, force: float, other: Coordinate, rng: random.Random) -> Coordinate:
     """Return the coordinate moved away from `other` by `force`, or towards it if negative."""
     mine, height = coordinate.vec, coordinate.height
-    away = list(map(sub, mine, other.vec))
+    away = list(map(sub, mine, other.vec, strict=False))
     length = math.hypot(*away)
     if length > ZERO:
         height = max(HEIGHT_MIN, (height + other.height) * force / length + height)

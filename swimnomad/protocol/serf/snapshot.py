@@ -109,7 +109,7 @@ class PoolSnapshot:
             for kind, old, new in zip(_CLOCKS, self.ltimes, ltimes, strict=True)
             if new > old
         ]
-        self.ltimes = Ltimes(*map(max, self.ltimes, ltimes))
+        self.ltimes = Ltimes(*map(max, self.ltimes, ltimes, strict=True))
         return "".join(lines)
 
     def text(self) -> str:

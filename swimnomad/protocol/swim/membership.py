@@ -8,7 +8,7 @@ Source: memberlist v0.5.1, state.go, aliveNode, suspectNode, deadNode, refute.
 
 from __future__ import annotations
 
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal
 
 from msgspec.structs import replace
 
@@ -51,10 +51,8 @@ _ALIVE: Final = NodeState.ALIVE
 _DEAD: Final = NodeState.DEAD
 _NEVER: Final = float("-inf")
 
-_View = TypeVar("_View", bound=NodeView)
 
-
-def view_of(entry: NodeEntry, cls: type[_View], **more: object) -> _View:
+def view_of[View: NodeView](entry: NodeEntry, cls: type[View], **more: object) -> View:
     """Return an event of type `cls` that describes the entry."""
     return cls(
         entry.name,

@@ -4,7 +4,7 @@
  * where there is a C compiler. The decoder, which reads what peers send, is only in Python.
  */
 
-#define Py_LIMITED_API 0x030B0000
+#define Py_LIMITED_API 0x030F0000
 #include <Python.h>
 #include <stdint.h>
 #include <string.h>
@@ -68,10 +68,10 @@ static void put_pieces(Output *restrict out, const uint8_t *data, Py_ssize_t siz
 static PyObject *compress(PyObject *Py_UNUSED(module), PyObject *message) {
     char *data;
     Py_ssize_t size;
-    if (PyBytes_AsStringAndSize(message, &data, &size) < 0) return NULL;
+    if (PyBytes_AsStringAndSize(message, &data, &size) < 0) return nullptr;
     /* At worst 12 bits for each byte, a clear for every 3,838, the first clear and the end. */
-    uint8_t *start = size < PY_SSIZE_T_MAX / 4 ? PyMem_Malloc(2 * (size_t)size + 8) : NULL;
-    if (start == NULL) return PyErr_NoMemory();
+    uint8_t *start = size < PY_SSIZE_T_MAX / 4 ? PyMem_Malloc(2 * (size_t)size + 8) : nullptr;
+    if (start == nullptr) return PyErr_NoMemory();
 
     Output out = {.next = start, .width = WIDTH_MIN, .counter = END};
     put(&out, CLEAR);
@@ -86,7 +86,7 @@ static PyObject *compress(PyObject *Py_UNUSED(module), PyObject *message) {
 
 static PyMethodDef functions[] = {
     {"compress", compress, METH_O, "Bytes compressed by LZW, as Go does it."},
-    {NULL, NULL, 0, NULL},
+    {},
 };
 static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "_lzw", .m_methods = functions};
 

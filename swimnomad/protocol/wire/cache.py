@@ -8,9 +8,7 @@ are complete byte strings, so the cache can never change a result.
 from __future__ import annotations
 
 from collections import OrderedDict
-from typing import Final, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 COUNT_MAX: Final = 8
 BYTES_MAX: Final = 8 << 20
@@ -29,7 +27,7 @@ def keep_in_flight(total_bytes: int) -> None:
     _in_flight_bytes = total_bytes
 
 
-class Cache(Generic[T]):
+class Cache[T]:
     """An LRU cache keyed by bytes. Values are shared, so they must be immutable.
 
     Args:

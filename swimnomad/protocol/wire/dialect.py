@@ -22,13 +22,12 @@ import contextlib
 import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from operator import attrgetter
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import msgpack  # type: ignore[import-untyped]  # the package ships no types
 
 from swimnomad.errors import MalformedMessage
 
-T = TypeVar("T")
 Buffer = bytes | bytearray
 
 DEPTH_MAX = 16
@@ -378,7 +377,7 @@ class Field(NamedTuple):
     omit_empty: bool = False
 
 
-class Schema(Generic[T]):
+class Schema[T]:
     """The wire format of one message class.
 
     Args:

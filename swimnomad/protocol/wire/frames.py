@@ -253,7 +253,7 @@ class StreamReader:
 
     # --- steps: each returns with the position behind what it read -------------------------------
 
-    def _need(self, end: int) -> Generator[None, None, None]:
+    def _need(self, end: int) -> Generator[None]:
         """Yield until the buffer holds at least `end` bytes."""
         if end > self._settings.total_bytes_max:
             raise MalformedMessage(
@@ -299,7 +299,7 @@ class StreamReader:
             raise MalformedMessage(f"message type {first} is not expected on this stream")
         return (yield from body(self))
 
-    def _read_label(self) -> Generator[None, None, None]:
+    def _read_label(self) -> Generator[None]:
         yield from self._need(1)
         label = b""
         if self._buffer[0] == MessageType.HAS_LABEL:

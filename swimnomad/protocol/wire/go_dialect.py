@@ -14,13 +14,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from operator import attrgetter
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.wire import dialect
 from swimnomad.protocol.wire.dialect import I64, TEXT, Field, Kind, Schema, pack
 
-T = TypeVar("T")
 Pack = Callable[[Any], bytes]
 
 NIL: Final = b"\xc0"
@@ -242,7 +241,7 @@ def map_of(item: Kind) -> Kind:
 # --- records --------------------------------------------------------------------------------------
 
 
-class Record(Schema[T]):
+class Record[T](Schema[T]):
     """A schema that supports the field types of this module as well as those of `dialect`.
 
     It takes the same arguments as `Schema`.

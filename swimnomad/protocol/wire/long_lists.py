@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import io
 from collections.abc import Callable, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgpack  # type: ignore[import-untyped]  # the package ships no types
 
@@ -16,7 +16,6 @@ from swimnomad.base.incremental import Incremental
 from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.wire.dialect import OBJECTS_MAX, load_untrusted
 
-T = TypeVar("T")
 KeyPath = tuple[str, ...]
 """The key path from the top-level map to a list."""
 
@@ -86,7 +85,7 @@ class _Extractor:
     def _next_value(self) -> bytes:
         return self._read(self._unpacker.skip)[1]
 
-    def _read(self, read: Callable[[], T]) -> tuple[T, bytes]:
+    def _read[T](self, read: Callable[[], T]) -> tuple[T, bytes]:
         """Call a method of the unpacker; return its result and the bytes that it consumed."""
         try:
             result = read()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, MutableMapping
-from typing import TypeVar
 
 from swimnomad.base.overlay import Overlay
 from swimnomad.protocol.cluster_events import HealthScoreChanged, RunEvent, ViewChanged
@@ -22,7 +21,6 @@ from swimnomad.scenario.facts.tables import CORRECT, ListTables, ListWatch, Repo
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Aspect, Change, on
 
-V = TypeVar("V")
 _LISTED: Mapping[str, Seen] = {
     "alive": "alive",
     "suspect": "alive",
@@ -256,7 +254,7 @@ class MemberLists:
         seen = None if event.seen == "none" else event.seen
         self._put_entry(self.strangers, event.observer, event.member, seen)
 
-    def _put_entry(
+    def _put_entry[V](
         self, table: dict[str, dict[str, V]], observer: str, member: str, value: V | None
     ) -> None:
         if observer not in table:

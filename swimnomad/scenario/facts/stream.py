@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from swimnomad.protocol.cluster_events import (
     Life,
@@ -20,7 +20,6 @@ from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.facts.timeline import Timeline
 from swimnomad.scenario.facts.topic import Aspect, Change
 
-E = TypeVar("E", bound=RunEvent)
 MOMENT = 2e-9
 """The shortest time that the checker takes for a later one, in seconds."""
 UNKNOWN_TIMING = ProbeTiming(0.0, 0.0, 0.0)
@@ -85,7 +84,7 @@ class EventStream:
         """Decide the checks on the present state, before tables change without an event."""
         self.checker.before_change(now + MOMENT, ())
 
-    def listen(self, kind: type[E], listener: Callable[[E], None]) -> None:
+    def listen[E: RunEvent](self, kind: type[E], listener: Callable[[E], None]) -> None:
         """Let a part of the run react to the events of one type. It may emit further ones."""
         self._listeners.setdefault(kind, []).append(listener)
 

@@ -9,11 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, MutableMapping
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from swimnomad.base.names import Value
-
-V = TypeVar("V")
 
 
 @dataclass(slots=True)
@@ -43,7 +41,7 @@ class Timeline:
         self.is_kept = False
         self.entries: list[object] = []
 
-    def put(self, table: MutableMapping[str, V], key: str, value: V | None) -> None:
+    def put[V](self, table: MutableMapping[str, V], key: str, value: V | None) -> None:
         """Set an item of a table, or remove it with None, so that `rewind` can undo it."""
         if self.is_kept:
             self.entries.append(_Edit(table, key, table.get(key)))
@@ -52,7 +50,7 @@ class Timeline:
         else:
             table[key] = value
 
-    def append(self, items: list[V], item: V) -> None:
+    def append[V](self, items: list[V], item: V) -> None:
         """Add an item to a list, so that `rewind` can undo it."""
         self.add(_Appended(items, item))
         items.append(item)

@@ -7,7 +7,7 @@ That is passed to the other topics like an event, and then to the running checks
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import Any, Literal, NamedTuple
 
 from swimnomad.base.names import Value
 
@@ -25,7 +25,6 @@ Aspect = Literal[
 ]
 """What a check can depend on. `nodes` stands for processes, steps and faults, which all do."""
 Handler = Callable[[Any, Any], "Change | None"]
-H = TypeVar("H", bound=Handler)
 
 
 class Change(Value, frozen=True, gc=False):
@@ -44,7 +43,7 @@ SUBSCRIPTIONS: dict[str, list[Subscription]] = {}
 """The handlers of each topic, by the name of its class."""
 
 
-def on(kind: type, *aspects: Aspect) -> Callable[[H], H]:
+def on[H: Handler](kind: type, *aspects: Aspect) -> Callable[[H], H]:
     """Declare a method as the handler of an event or a change.
 
     The checks that read `aspects` are decided on the old state before the handler runs.

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 
 from swimnomad.errors import ConfigError
 
 ERRORS_MAX = 20
 """Number of errors after which reading stops."""
-_Item = TypeVar("_Item")
-_Value = TypeVar("_Value")
 
 
 class InvalidFile(ConfigError):
@@ -53,7 +50,7 @@ class Errors:
             raise InvalidFile(self._found)
 
 
-def read_each(items: Iterable[_Item], read: Callable[[_Item], _Value]) -> list[_Value]:
+def read_each[Item, Value](items: Iterable[Item], read: Callable[[Item], Value]) -> list[Value]:
     """Return `read(item)` for every item, or raise `InvalidFile` with the errors of all items."""
     errors, values = Errors(), []
     for item in items:

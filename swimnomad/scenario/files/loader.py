@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from functools import cached_property, partial
 from itertools import islice
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal
 
 import msgspec
 import yaml
@@ -55,8 +55,6 @@ if TYPE_CHECKING:
 ALL_BACKENDS = tuple(CAPABILITIES)
 RECURRENCES = 5
 """Default of `times` for a fault with `every`, in a file that has no `duration`."""
-Word = TypeVar("Word", StepKind, CheckKind)
-_Entry = TypeVar("_Entry", TimedStep, Expectation)
 _ENTRY_KEY = re.compile(r"(steps|expect)\[(\d+)\]")
 
 
@@ -339,9 +337,9 @@ class _Parser:
         kinds |= {"skip-idle": bool, "exact-timing": bool, "settle": Duration, "drill": bool}
         return self._reader.read(node, kinds[key], key)
 
-    def _readable(
-        self, node: yaml.Node, section: str, read: Callable[[yaml.Node, str], _Entry]
-    ) -> tuple[_Entry, ...]:
+    def _readable[Entry: (TimedStep, Expectation)](
+        self, node: yaml.Node, section: str, read: Callable[[yaml.Node, str], Entry]
+    ) -> tuple[Entry, ...]:
         """Parse the valid steps or checks, and record errors for the rest."""
         entries = []
         for place, item in enumerate(self._reader.items(node, section)):
@@ -419,7 +417,7 @@ class _Parser:
             self._reader.fail(node, key, text)
         return condition
 
-    def _word(
+    def _word[Word: (StepKind, CheckKind)](
         self,
         kind: str,
         found: Mapping[str, yaml.Node],

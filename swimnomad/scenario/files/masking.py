@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -19,8 +19,6 @@ from swimnomad.protocol.gossip_keys import encode_key
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.loops import map_steps
-
-_Request = TypeVar("_Request", bound=NodeRequest)
 
 
 def shareable_yaml(scenario: Scenario, comment: str = "") -> str:
@@ -68,5 +66,5 @@ def _masked_program(program: Program) -> Program:
         )
 
 
-def _masked_request(request: _Request) -> _Request:
+def _masked_request[Request: NodeRequest](request: Request) -> Request:
     return replace(request, url=redact(request.url), command=redact_arguments(request.command))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from copy import copy
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 import yaml
@@ -17,8 +17,6 @@ from swimnomad.scenario.files.validate_form import arguments_of
 from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.steps.base.check import Condition, Expectation
 from swimnomad.scenario.steps.base.step import TimedStep
-
-Node = TypeVar("Node", bound=yaml.Node)
 
 
 class WrittenField(NamedTuple):
@@ -52,7 +50,7 @@ def _with_parts(field: WrittenField) -> Iterator[WrittenField]:
             yield from written_fields(value, node)
 
 
-def copy_tree(node: Node, replacements: Mapping[yaml.Node, yaml.Node]) -> Node:
+def copy_tree[Node: yaml.Node](node: Node, replacements: Mapping[yaml.Node, yaml.Node]) -> Node:
     """Copy a tree, and replace some nodes below its root. Each alias gets its own copy."""
 
     def copy_child(child: yaml.Node) -> yaml.Node:

@@ -21,7 +21,7 @@ from swimnomad.scenario.facts.tables import Reports
 from swimnomad.scenario.files.attaching import with_aliases
 from swimnomad.scenario.results.result import FaultCost
 from swimnomad.scenario.running.checker import Checker
-from swimnomad.scenario.running.runner import B_co, Run
+from swimnomad.scenario.running.runner import Run
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.base.agenda import POLL
 from swimnomad.scenario.steps.base.backend import Backend, RaftAccess, ability
@@ -103,13 +103,13 @@ class _Writer:
         return max(self.longest_wait, self._backend.now - self.waiting_since)
 
 
-class DrillRun(Run[B_co]):
+class DrillRun[B: Backend](Run[B]):
     """A run that measures each kill, pause and partition, and waits for the recovery."""
 
     def __init__(
         self,
         scenario: Scenario,
-        backend: B_co,
+        backend: B,
         stream: EventStream,
         seed: int,
         checker: type[Checker],

@@ -13,7 +13,7 @@ import warnings
 from collections.abc import Callable, Iterable
 from contextlib import redirect_stdout, suppress
 from importlib import import_module
-from typing import NoReturn, TypeVar
+from typing import NoReturn
 
 import outcome
 
@@ -23,11 +23,10 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.sim.app.confinement import confine_thread, is_unconfined_allowed
 from swimnomad.sim.app.installation import is_installed
 
-T = TypeVar("T")
 CAN_ISOLATE = hasattr(os, "fork")
 
 
-def isolated(cluster: ScenarioCluster, run: Callable[[], T], *, preloads: bool = False) -> T:
+def isolated[T](cluster: ScenarioCluster, run: Callable[[], T], *, preloads: bool = False) -> T:
     """Return the result of a function that runs a cluster, which must be picklable.
 
     Args:

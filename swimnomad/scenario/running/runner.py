@@ -12,7 +12,7 @@ import random
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import Generic, TypeVar
+from typing import Final
 
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.scenario.expect.programs import with_test_check
@@ -46,22 +46,22 @@ from swimnomad.scenario.steps.rollout import RolloutStep
 
 ELECTION_TIME, ELECTION_POLL = 5.0, 0.5
 """Seconds for which a step on real agents waits for a leader, and between two requests."""
-B_co = TypeVar("B_co", bound=Backend, covariant=True)
 
 
-class Run(Generic[B_co]):
+class Run[B: Backend]:
     """One run of one scenario, as `run.build_run` makes it. Call `open`, `submit` and `close`."""
 
     def __init__(
         self,
         scenario: Scenario,
-        backend: B_co,
+        backend: B,
         stream: EventStream,
         seed: int,
         checker: type[Checker] = Checker,
     ) -> None:
         self.scenario = scenario = with_test_check(scenario)
-        self.backend, self.stream, self.facts, self.seed = backend, stream, stream.facts, seed
+        self.backend: Final = backend
+        self.stream, self.facts, self.seed = stream, stream.facts, seed
         self._is_simulated = capabilities(backend.name).is_simulated
         rng = random.Random(f"{seed}/scenario")
         self._context = context = StepContext(scenario.cluster, backend, stream, Agenda(), rng)

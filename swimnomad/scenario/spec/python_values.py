@@ -6,12 +6,11 @@ import os
 from datetime import timedelta
 from decimal import Decimal
 from numbers import Integral, Real
-from typing import TypeAlias
 
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.spec.units import parse_duration
 
-Duration: TypeAlias = str | float | timedelta
+Duration = str | float | timedelta
 """A time span: text with a unit, such as `"200ms"` or `"1m30s"`, a number of seconds, or a
 `timedelta`. Inside a mapping, a duration needs a unit or must be a `timedelta`."""
 

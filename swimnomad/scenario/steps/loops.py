@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 from msgspec.structs import replace
 
@@ -23,7 +23,6 @@ EACH = "each"
 """The target that refers to the current batch inside `rolling`."""
 BATCH_ID = "the batch"
 """The internal step ID of the current batch. `each` expands to `of` with this ID."""
-Part = TypeVar("Part")
 
 
 class RepeatStep(StepKind, frozen=True, tag="repeat"):
@@ -158,7 +157,7 @@ def _words(steps: Iterable[TimedStep]) -> str:
     return ", ".join(step.word for step in steps)
 
 
-def _for_batch(part: Part) -> Part:
+def _for_batch[Part](part: Part) -> Part:
     def change(target: str) -> str:
         return f"of {BATCH_ID}" if target == EACH else target
 

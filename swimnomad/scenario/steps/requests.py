@@ -53,7 +53,7 @@ class EventStep(StepKind, frozen=True, tag="event"):
         for name in names:
             try:
                 await self.send(run, name)
-            except (OperationError, UsageError):
+            except OperationError, UsageError:
                 if name == names[0]:  # If it was sent after all, its deliveries show that.
                     run.stream.emit(MessageRefused(run.backend.now, self.SENDS, self.name, start))
                 raise

@@ -6,16 +6,14 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
-from typing import Generic, Literal, TypedDict, TypeVar, Unpack
+from typing import Literal, TypedDict, Unpack
 
 from swimnomad.scenario.spec.python_values import Duration, timed
 from swimnomad.scripting.arguments import CheckSpec, Delay, Rate, StepOptions, StepSpec, Targets
 from swimnomad.scripting.arguments import StepResult
 
-T = TypeVar("T")
 
-
-class StepMethods(Generic[T]):
+class StepMethods[T]:
     """One method for each step of the scenario language."""
 
     def _step(self, spec: StepSpec) -> T:

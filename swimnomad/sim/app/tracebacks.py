@@ -43,7 +43,7 @@ def message_of(error: BaseException) -> str:
     """Return `str(error)`, which runs the application's code and so may fail."""
     try:
         return str(error)
-    except (Exception, SystemExit):
+    except Exception, SystemExit:
         return "<exception str() failed>"
 
 

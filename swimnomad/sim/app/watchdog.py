@@ -111,18 +111,12 @@ def raise_in(thread: int, error: type[BaseException]) -> None:
     """Raise an exception in another thread, as soon as that runs Python code."""
     set_exception = ctypes.pythonapi.PyThreadState_SetAsyncExc
     set_exception(ctypes.c_ulong(thread), ctypes.py_object(error))
-    # Before Python 3.13, the whole interpreter stays interrupted until some thread has raised such
-    # an exception, and traced code makes no progress. A thread that is blocked never raises it.
-    with suppress(InterruptedError):
-        set_exception(ctypes.c_ulong(threading.get_ident()), ctypes.py_object(InterruptedError))
-        while True:
-            pass
 
 
 def _cpu_seconds(thread: int) -> float:
     try:
         return time.clock_gettime(time.pthread_getcpuclockid(thread))
-    except (AttributeError, OSError):  # macOS and Windows
+    except AttributeError, OSError:  # macOS and Windows
         return time.monotonic()
 
 

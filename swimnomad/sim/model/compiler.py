@@ -112,7 +112,7 @@ def _unpacked(archive: Path) -> Iterator[Path | None]:
         try:
             with zipfile.ZipFile(archive) as packed:
                 packed.extractall(name)
-        except (OSError, EOFError, ValueError, RuntimeError, zipfile.BadZipFile, zlib.error):
+        except OSError, EOFError, ValueError, RuntimeError, zipfile.BadZipFile, zlib.error:
             for child in Path(name).iterdir():
                 shutil.rmtree(child)
         yield Path(name)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from functools import lru_cache, partial
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -33,7 +32,6 @@ from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.servers.upstream import UpstreamServer
 from swimnomad.sim.world import World
 
-Listing = TypeVar("Listing", LogEntry, Snapshot)
 DECODED_MAX = 4096
 """Recent commands that the servers share, so that each is decoded and stored only once."""
 
@@ -156,7 +154,7 @@ class Servers:
         disk = self.disk(name)
         before, stored = disk.copy(), disk.load()
 
-        def migrated(item: Listing) -> Listing:
+        def migrated[Listing: (LogEntry, Snapshot)](item: Listing) -> Listing:
             listed = item.configuration
             return replace(item, configuration=listed and migrated_peers(region, listed))
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import TypeVar
 from zlib import crc32
 
 from swimnomad.nomad.server_core.effect_stream import OnWritten
@@ -20,8 +19,6 @@ from swimnomad.sim.schedule import Schedule
 from swimnomad.sim.servers.disk import NO_SPACE, Disk
 from swimnomad.sim.servers.invariants import RaftInvariants
 from swimnomad.sim.servers.process_loop import ProcessLoop
-
-T = TypeVar("T")
 
 
 class DiskAccess:
@@ -124,7 +121,7 @@ class DiskAccess:
         if not self._disk.is_full:
             self._disk.marks = marks
 
-    def work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
+    def work[T](self, task: Callable[[], T], then: Callable[[T], None]) -> None:
         """Run the task immediately; computation takes no simulated time."""
         then(task())
 

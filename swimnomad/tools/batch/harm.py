@@ -318,7 +318,9 @@ def cost_standings(tiers: dict[int, CostTiers]) -> dict[int, Standing]:
     counts = Counter(tiers.values())
     standings = {}
     for costs in counts:
-        better = [other for other in counts if other != costs and all(map(le, other, costs))]
+        better = [
+            other for other in counts if other != costs and all(map(le, other, costs, strict=True))
+        ]
         pairs = zip(COSTS, costs, min(better, default=costs), strict=True)
         worse_in = next((cost.name for cost, tier, best in pairs if tier > best), None)
         standings[costs] = Standing(1 + sum(counts[other] for other in better), worse_in)

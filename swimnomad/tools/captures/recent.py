@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 ENTRIES_MIN: Final = 50_000
-_Value = TypeVar("_Value")
 
 
-class Recent(Generic[_Value]):
+class Recent[Value]:
     """Keeps each entry for one to two `seconds` after it was put, unless `ENTRIES_MIN` follow."""
 
     def __init__(self, seconds: float) -> None:
         self._seconds = seconds
         self._since = 0.0
-        self._new: dict[Hashable, _Value] = {}
-        self._old: dict[Hashable, _Value] = {}
+        self._new: dict[Hashable, Value] = {}
+        self._old: dict[Hashable, Value] = {}
 
-    def get(self, key: Hashable, now: float) -> _Value | None:
+    def get(self, key: Hashable, now: float) -> Value | None:
         """Return the value of a key, or None."""
         # The clock of a capture can also jump backwards.
         age = abs(now - self._since)
@@ -28,6 +27,6 @@ class Recent(Generic[_Value]):
         value = self._new.get(key)
         return self._old.get(key) if value is None else value
 
-    def put(self, key: Hashable, value: _Value) -> None:
+    def put(self, key: Hashable, value: Value) -> None:
         """Store a value, at the time of the last `get`."""
         self._new[key] = value

@@ -164,5 +164,5 @@ def check_code(found: Mapping[str, object]) -> None:
 
 
 def _release(package: str, version: str) -> str:
-    """Return the part of a version that must match, such as 3.13 for Python 3.13.2."""
+    """Return the part of a version that must match, such as 3.15 for Python 3.15.1."""
     return ".".join(version.split(".")[:2]) if package == "python" else version

@@ -27,7 +27,7 @@ from swimnomad.base.prose import plural
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.tools.engines.dask_connection import WORKERS_TIMEOUT, Notify, no_workers
 from swimnomad.tools.engines.dask_worker import Piece, PieceDone, do_piece, program_code, stop_run
-from swimnomad.tools.engines.engine import Answer, Job, JobFailure, WorkerDied
+from swimnomad.tools.engines.engine import JobFailure, WorkerDied
 
 if TYPE_CHECKING:
     from dask.typing import Key
@@ -62,7 +62,7 @@ class DaskEngine:
         self.workers = self._threads = 1
         self._count()
 
-    def run(
+    def run[Job, Answer](
         self, work: Callable[[Job], Answer], jobs: Iterable[Job]
     ) -> Generator[tuple[int, Answer]]:
         """Call `work` on each job; see `Engine.run`."""

@@ -10,12 +10,9 @@ import pickle
 import traceback
 from collections.abc import Callable, Generator, Iterable
 from contextlib import closing
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from swimnomad.errors import OperationError, SwimnomadError
-
-Job = TypeVar("Job")
-Answer = TypeVar("Answer")
 
 
 class Engine(Protocol):
@@ -29,7 +26,7 @@ class Engine(Protocol):
     workers: int
     shares_files: bool
 
-    def run(
+    def run[Job, Answer](
         self, work: Callable[[Job], Answer], jobs: Iterable[Job]
     ) -> Generator[tuple[int, Answer]]:
         """Call `work` on each job, yielding its zero-based index and result as it completes.
@@ -50,7 +47,7 @@ class Engine(Protocol):
         ...
 
 
-def in_order(answers: Generator[tuple[int, Answer]]) -> Generator[Answer]:
+def in_order[Answer](answers: Generator[tuple[int, Answer]]) -> Generator[Answer]:
     """Yield an engine's results in job order, and close `answers` afterwards."""
     early: dict[int, Answer] = {}
     wanted = 0

@@ -14,7 +14,7 @@ from multiprocessing.reduction import ForkingPickler
 from typing import Any
 
 from swimnomad.base.children import safe_path
-from swimnomad.tools.engines.engine import Answer, Job, JobFailure, WorkerDied
+from swimnomad.tools.engines.engine import JobFailure, WorkerDied
 
 
 class SerialEngine:
@@ -23,7 +23,7 @@ class SerialEngine:
     workers = 1
     shares_files = True
 
-    def run(
+    def run[Job, Answer](
         self, work: Callable[[Job], Answer], jobs: Iterable[Job]
     ) -> Generator[tuple[int, Answer]]:
         """Call `work` on each job; see `Engine.run`."""
@@ -44,7 +44,7 @@ class LocalEngine:
         self.workers = workers
         self._idle: list[_Worker] = []
 
-    def run(
+    def run[Job, Answer](
         self, work: Callable[[Job], Answer], jobs: Iterable[Job]
     ) -> Generator[tuple[int, Answer]]:
         """Call `work` on each job; see `Engine.run`."""
@@ -111,7 +111,7 @@ class _Worker:
         """Return the result of job `number`, or a `JobFailure`."""
         try:
             return self.connection.recv()
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             self._process.join()
             status = self._process.exitcode
             raise WorkerDied(number, f"a worker process exited with status {status}") from None
@@ -136,7 +136,7 @@ def _serve(connection: Connection) -> None:
             connection.send_bytes(_pickled(_answer(work, job)))
 
 
-def _answer(work: Callable[[Job], Answer], job: Job) -> Answer | JobFailure:
+def _answer[Job, Answer](work: Callable[[Job], Answer], job: Job) -> Answer | JobFailure:
     try:
         return work(job)
     except Exception as error:

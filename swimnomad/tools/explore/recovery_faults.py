@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from msgspec.structs import replace
 
@@ -15,7 +15,6 @@ from swimnomad.scenario.spec.quantities import Targets
 from swimnomad.scenario.steps import boots, links, machines, nodes, requests, servers
 from swimnomad.scenario.steps.base.step import StepKind
 
-T = TypeVar("T")
 LENGTHS = (0.3, 2.0, 6.0, 25.0)
 EXTRAS_MAX = 2
 
@@ -33,7 +32,7 @@ class Draft:
     extras: int = 0
     lost_disks: int = 0
 
-    def pick(self, *options: T) -> T:
+    def pick[T](self, *options: T) -> T:
         return self.rng.choice(options)
 
     def may_lose_disk(self) -> bool:

@@ -113,7 +113,7 @@ def _run(scenario: Scenario, seed: int, trace: Trace | None = None) -> tuple[Tri
     facts, backend = run.facts, run.backend
     try:
         result = backend.complete(Player(run).play())
-    except (OperationError, ConfigError):
+    except OperationError, ConfigError:
         raise
     except Exception as error:
         text = f"{type(error).__name__}: {error}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from functools import cache, partial
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from starlette.applications import Starlette
@@ -49,7 +49,6 @@ HEADERS: Final = {
 }
 
 Handler = Callable[[Request], Awaitable[Response]]
-Body = TypeVar("Body", bound=msgspec.Struct)
 
 
 class StepRequest(msgspec.Struct):
@@ -270,7 +269,7 @@ class _Api:
         return _json({})
 
 
-async def _read(request: Request, kind: type[Body]) -> Body:
+async def _read[Body: msgspec.Struct](request: Request, kind: type[Body]) -> Body:
     """Decode the JSON body of a request.
 
     Raises:

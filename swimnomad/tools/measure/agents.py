@@ -92,7 +92,7 @@ class SerfEstimates(SerfSource):
                     name: _read_coordinate(await connection.ask("get-coordinate", Node=name))
                     for name in _some(list(regions))
                 }
-            except (TypeError, KeyError, AttributeError, ValueError):
+            except TypeError, KeyError, AttributeError, ValueError:
                 raise Unavailable("the response is not valid Serf RPC") from None
         known = {name: place for name, place in found.items() if place is not None}
         return estimates_between(known, regions)

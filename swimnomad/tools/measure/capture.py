@@ -198,7 +198,7 @@ def study_listing(lines: Iterable[str], source: object) -> Measurement:
             if int(length or 0) > 0:
                 segments += 1
                 again += repeated.lower() not in ("", "0", "false")
-        except (ValueError, IndexError):
+        except ValueError, IndexError:
             text = f"expected {len(names)} columns matching the header, got {line[:80]!r}"
             raise UsageError(f"{source}:{number}: {text}") from None
     if not trips:
@@ -209,7 +209,7 @@ def study_listing(lines: Iterable[str], source: object) -> Measurement:
 def _cells(line: str, separator: str) -> list[str]:
     try:
         cells = next(csv.reader([line], delimiter=separator, skipinitialspace=True))
-    except (csv.Error, StopIteration):
+    except csv.Error, StopIteration:
         cells = [line]
     return [cell.strip() for cell in cells]
 

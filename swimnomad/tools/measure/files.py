@@ -82,7 +82,7 @@ def _documents(lines: Iterable[str], source: str) -> Iterator[object]:
             document, position = decoder.raw_decode(text, found.start())
         except json.JSONDecodeError as error:
             raise UsageError(f"{source}:{error.lineno}: invalid JSON: {error.msg}") from None
-        except (RecursionError, ValueError):
+        except RecursionError, ValueError:
             raise UsageError(f"{source}: JSON nesting or a number exceeds the limits") from None
         yield document
 

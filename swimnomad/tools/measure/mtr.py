@@ -79,7 +79,7 @@ def read_mtr_json(documents: Iterable[Any], source: str) -> Iterator[LastHop]:
     for document in documents:
         try:
             hop = dict(document["report"]["hubs"][-1])
-        except (LookupError, TypeError, ValueError):
+        except LookupError, TypeError, ValueError:
             hop = {}
         yield _last_hop(hop, source)
 

@@ -147,7 +147,7 @@ class Pinger:
             wait = self.nack_wait if path.target else survey.pace.wait
             try:
                 await (self._write if survey.is_tcp else self._send_udp)(packet, address)
-            except (OSError, trio.BrokenResourceError):
+            except OSError, trio.BrokenResourceError:
                 wait = 0
             if survey.is_tcp:
                 await self._wait(answered, wait)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 import socket
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 from msgspec.structs import replace
@@ -54,7 +54,6 @@ _ROUND_MIN, _ROUND_MAX = 5.0, 30.0
 _WATCH_INTERVAL: Final = 0.5
 """Seconds between the pings that watch a member for stalls."""
 
-T = TypeVar("T")
 Progress = Callable[[str], None]
 
 
@@ -64,7 +63,7 @@ async def survey_cluster(request: ProbeRequest, progress: Progress) -> ClusterSu
         return await _Prober(request, progress).run()
 
 
-async def _for_each(test: Callable[[T], Awaitable[object]], items: Iterable[T]) -> None:
+async def _for_each[T](test: Callable[[T], Awaitable[object]], items: Iterable[T]) -> None:
     async with trio.open_nursery() as nursery:
         for item in items:
             nursery.start_soon(test, item)

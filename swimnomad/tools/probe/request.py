@@ -144,7 +144,7 @@ def _address(text: str, port: int, notes: list[str]) -> Address:
     try:
         written = split_address(plain, port)
         written.host.encode("idna")
-    except (BadAddress, UnicodeError):
+    except BadAddress, UnicodeError:
         written = None
     # `NAME/HOST` is a join address, but `10.0.0.0/24` is not: there is no scanning.
     is_host = written and _HOST.fullmatch(written.host) and not written.host.isdecimal()

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeVar, get_args
+from typing import get_args
 
 import msgspec
 
@@ -33,7 +33,6 @@ from swimnomad.tools.report.replay import Replay, names_of
 
 CURVES_MAX = 300
 Json = dict[str, object]
-_Field = TypeVar("_Field")
 
 
 def contents_of(record: RunRecord) -> Json:
@@ -52,7 +51,7 @@ def figures_in(result: Mapping[str, object]) -> Iterator[tuple[str, str]]:
             yield figure.title, show_figure(value, figure.quantity, is_lower_bound=is_bound)
 
 
-def _field_of(result: Mapping[str, object], name: str, kind: type[_Field]) -> _Field | None:
+def _field_of[Field](result: Mapping[str, object], name: str, kind: type[Field]) -> Field | None:
     """Return a field of a result, or None if it is missing or invalid."""
     try:
         return msgspec.convert(result.get(name), kind)
@@ -88,7 +87,7 @@ class _Contents:
             "operations": self._operations(),
         }
 
-    def _field(self, name: str, kind: type[_Field]) -> _Field | None:
+    def _field[Field](self, name: str, kind: type[Field]) -> Field | None:
         return _field_of(self._result, name, kind)
 
     def _figures(self) -> Iterator[tuple[str, str]]:

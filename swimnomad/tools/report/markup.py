@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import TypeAlias
 from xml.etree.ElementTree import Element, tostring
 
 from swimnomad.base.texts import printable
 
-Child: TypeAlias = Element | str | None
+type Child = Element | str | None
 
 
 def tag(name: str, *children: Child, **attributes: str | float | None) -> Element:

@@ -352,7 +352,7 @@ def decode_header(data: bytes) -> Header:
     """
     try:
         header = msgspec.json.decode(data, type=Header)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise UsageError("not a run record: the first line is not a record header") from None
     if not 1 <= header.version <= VERSION:
         raise UsageError(

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from functools import partial
 from ipaddress import IPv4Address
-from typing import Any, TypeVar
+from typing import Any
 
 import outcome
 import trio
@@ -52,7 +52,6 @@ SETTLE_SECONDS = 0.25
 """Simulated time for the followers to apply the last write of the start-up."""
 CLOCK_SLACK = 0.5
 """Seconds by which those clocks may lag before they are set forward."""
-T = TypeVar("T")
 
 
 class ServedCluster:
@@ -145,7 +144,7 @@ class ServedCluster:
         if self._join:
             await self.complete(self.backend.join_outside(self._join))
 
-    async def complete(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    async def complete[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine as a task of the simulation, and wait for its result in real time."""
         results: list[outcome.Outcome[T]] = []
         is_done = trio.Event()

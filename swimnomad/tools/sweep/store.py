@@ -12,7 +12,7 @@ import sqlite3
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Self, TypeVar
+from typing import Self
 
 import msgspec
 
@@ -30,7 +30,6 @@ RESULTS_MAX = 2_000_000
 BUSY_SECONDS = 60.0
 """Seconds to wait for another process to release the database lock."""
 
-_Cached = TypeVar("_Cached", bound=msgspec.Struct)
 _DISK_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 _DISK_CODES = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR)
 """SQLite reports a full disk as an I/O error when it cannot extend its shared-memory file."""
@@ -116,7 +115,7 @@ class RunStore:
         """Cache the result of a run, unless an earlier write failed."""
         self.keep(run_digest(scenario, result.seed, result.backend), result)
 
-    def find(self, key: bytes, kind: type[_Cached]) -> _Cached | None:
+    def find[Cached: msgspec.Struct](self, key: bytes, kind: type[Cached]) -> Cached | None:
         """Return the value with this key, or None if it is missing or unreadable."""
         if not self._can_read:
             return None

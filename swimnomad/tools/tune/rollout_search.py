@@ -192,7 +192,7 @@ class RolloutSearch:
             self._search()
             extras += self._with_quick_elections()
             is_complete = True
-        except (_TimeLimitReached, KeyboardInterrupt):
+        except _TimeLimitReached, KeyboardInterrupt:
             if not self._trials:
                 text = "stopped before any result was available"
                 raise OperationError(text, may_have_happened=False) from None

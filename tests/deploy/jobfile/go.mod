@@ -1,6 +1,6 @@
 module swimnomad/tests/deploy/jobfile
 
-go 1.26
+go 1.27
 
 require (
 	github.com/hashicorp/hcl/v2 v2.25.0

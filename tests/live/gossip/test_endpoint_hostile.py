@@ -179,7 +179,7 @@ async def test_thousands_of_connections_leak_nothing() -> None:
                 async with await trio.open_tcp_stream(*endpoint.address) as peer:
                     await peer.send_all(b"x")
                     await peer.receive_some(1)
-            except (trio.BrokenResourceError, OSError):
+            except trio.BrokenResourceError, OSError:
                 continue  # over the stream limit
 
     with trio.fail_after(120):

@@ -36,8 +36,8 @@ class Sink:
         await trio.lowlevel.checkpoint()
 
 
-def contents_of(data: bytes) -> Callable[[], AsyncGenerator[bytes, None]]:
-    async def pieces() -> AsyncGenerator[bytes, None]:
+def contents_of(data: bytes) -> Callable[[], AsyncGenerator[bytes]]:
+    async def pieces() -> AsyncGenerator[bytes]:
         for start in range(0, len(data), 50_000):
             await trio.lowlevel.checkpoint()
             yield data[start : start + 50_000]
@@ -86,7 +86,7 @@ async def test_snapshot_storage_failure_is_reported_and_connection_stays_open() 
 async def test_interrupted_snapshot_is_reported_on_both_sides() -> None:
     async with world() as made:
 
-        async def pieces() -> AsyncGenerator[bytes, None]:
+        async def pieces() -> AsyncGenerator[bytes]:
             await trio.lowlevel.checkpoint()
             yield CONTENTS[:100_000]
             raise OSError(5, "Input/output error")
@@ -110,7 +110,7 @@ async def test_reading_snapshot_after_disconnect_fails() -> None:
 async def test_snapshot_transfer_may_exceed_call_timeout(autojump_clock: MockClock) -> None:
     async with world() as made:
 
-        async def slowly() -> AsyncGenerator[bytes, None]:
+        async def slowly() -> AsyncGenerator[bytes]:
             for start in range(0, SIZE, 50_000):
                 await trio.sleep(1.5)
                 yield CONTENTS[start : start + 50_000]

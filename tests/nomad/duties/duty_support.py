@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -33,7 +33,6 @@ from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.timings import HeartbeatSettings
 from swimnomad.protocol.serf.events import Member, MemberEvent, Status
 
-E = TypeVar("E")
 EPOCH = 1_700_000_000.0
 
 
@@ -229,6 +228,6 @@ def world(
     return made
 
 
-def only(kind: type[E], effects: list[DutyEffect]) -> list[E]:
+def only[E](kind: type[E], effects: list[DutyEffect]) -> list[E]:
     """Return the effects of one type."""
     return [effect for effect in effects if isinstance(effect, kind)]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from typing import Any, TypeVar
+from typing import Any
 
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
 from swimnomad.protocol.raft.config import RaftConfig
@@ -35,9 +35,6 @@ from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
 from swimnomad.protocol.raft.stats import State
 from swimnomad.protocol.raft.stored import Standing, Stored
 from swimnomad.protocol.raft.timers import ElectionTimeout, RaftTimer
-
-E = TypeVar("E", bound=Event)
-F = TypeVar("F")
 
 
 def servers(names: str, nonvoters: str = "") -> Configuration:
@@ -141,15 +138,15 @@ class Rig:
 
     # --- effects ----------------------------------------------------------------------------------
 
-    def of(self, kind: type[F]) -> list[F]:
+    def of[F](self, kind: type[F]) -> list[F]:
         """Return the effects of this type from the last input."""
         return [effect for effect in self.effects if isinstance(effect, kind)]
 
-    def events(self, kind: type[E]) -> list[E]:
+    def events[E: Event](self, kind: type[E]) -> list[E]:
         """Return the events of this type from the last input."""
         return [e.event for e in self.of(Emit) if isinstance(e.event, kind)]
 
-    def sent(self, kind: type[F]) -> dict[str, tuple[int, F]]:
+    def sent[F](self, kind: type[F]) -> dict[str, tuple[int, F]]:
         """Return the last request of this type per peer, with its request number."""
         return {e.to: (e.number, e.request) for e in self.of(Send) if isinstance(e.request, kind)}
 

@@ -10,7 +10,6 @@ import heapq
 import itertools
 import random
 from collections.abc import Callable, Iterable, Sequence
-from typing import TypeVar
 
 import msgspec
 
@@ -63,9 +62,6 @@ from swimnomad.protocol.swim.inputs import (
     Timer,
 )
 from swimnomad.protocol.wire.keyring import Keyring
-
-EventType = TypeVar("EventType", bound=Event)
-OutcomeType = TypeVar("OutcomeType", bound=Outcome)
 
 LATENCY = 0.002
 
@@ -182,7 +178,9 @@ class Host:
         operation = self._command(lambda op: AnswerQuery(op, query.ltime, query.id, payload))
         return self._outcome(AnswerFinished, operation).error
 
-    def _outcome(self, kind: type[OutcomeType], operation: int) -> OutcomeType:
+    def _outcome[OutcomeType: Outcome](
+        self, kind: type[OutcomeType], operation: int
+    ) -> OutcomeType:
         def found() -> list[OutcomeType]:
             return [event for event in self.announced(kind) if event.operation == operation]
 
@@ -215,7 +213,7 @@ class Host:
     def statuses(self) -> dict[str, str]:
         return {name: member.status.text for name, member in sorted(self.node.members.items())}
 
-    def announced(self, event_type: type[EventType]) -> list[EventType]:
+    def announced[EventType: Event](self, event_type: type[EventType]) -> list[EventType]:
         return [event for _, event in self.events if isinstance(event, event_type)]
 
     def kinds(self, name: str) -> list[str]:

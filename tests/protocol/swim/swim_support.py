@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from swimnomad.base.names import Address, Stream, ip_of_host
 from swimnomad.base.timers import CancelTimer, SetTimer, TimerFired
@@ -48,9 +48,6 @@ OWN = Address("10.0.0.1", 7946)
 PEER = Address("10.0.0.2", 7946)
 OTHER = Address("10.0.0.3", 7946)
 META = b"meta"
-
-E = TypeVar("E", bound=Event)
-F = TypeVar("F")
 
 
 def host(number: int) -> str:
@@ -159,11 +156,11 @@ class Rig:
 
     # --- effects ----------------------------------------------------------------------------------
 
-    def of(self, kind: type[F]) -> list[F]:
+    def of[F](self, kind: type[F]) -> list[F]:
         """Return the effects of this type from the last input."""
         return [effect for effect in self.effects if isinstance(effect, kind)]
 
-    def events(self, kind: type[E]) -> list[E]:
+    def events[E: Event](self, kind: type[E]) -> list[E]:
         """Return the events of this type from the last input."""
         return [e.event for e in self.of(Emit) if isinstance(e.event, kind)]
 

@@ -60,7 +60,7 @@ class LocalPlace(GrowingPlace):
         self.stored, self._has_other_names = stored, bool(names)
         self._logs: dict[str, tuple[Path, int]] = {}
         """Each node's log, with its size when the node was found."""
-        nodes = list(map(self._node_for, names or stored.nodes, stored.nodes))
+        nodes = list(map(self._node_for, names or stored.nodes, stored.nodes, strict=False))
         base = registry.base_of(stored)
         super().__init__(f"the local cluster at {base}", f"local:{base}", nodes)
         self.ledger = Ledger(None, []) if names else ledger_of(stored)
@@ -232,7 +232,7 @@ class LocalPlace(GrowingPlace):
                 record = AgentRecord(name, place, (), label=label, role=role)
                 added[name] = with_command(record, stored.spec, stored.directory / "nodes")
             stored.nodes |= added
-        self.roster.extend(map(self._node_for, names, agent_names))
+        self.roster.extend(map(self._node_for, names, agent_names, strict=False))
 
     async def add_numbered(self, servers: int, clients: int) -> tuple[str, ...]:
         """Add stopped servers and clients with the next names, and return those."""

@@ -42,7 +42,7 @@ RAFT: Final = 2
 """The protocol byte of a Raft connection."""
 _WRITE_BYTES: Final = 64 * 1024
 
-Contents = Callable[[], AsyncGenerator[bytes, None]]
+Contents = Callable[[], AsyncGenerator[bytes]]
 """A function that yields snapshot data in chunks, raising OSError if it cannot be read."""
 
 

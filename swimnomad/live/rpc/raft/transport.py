@@ -263,7 +263,7 @@ class _Incoming:
             except MalformedMessage as error:
                 text = "failed to decode incoming command"
                 self._transport.log("error", text, error=error, remote_addr=self._remote)
-            except (trio.BrokenResourceError, trio.ClosedResourceError):
+            except trio.BrokenResourceError, trio.ClosedResourceError:
                 pass
             nursery.cancel_scope.cancel()
 

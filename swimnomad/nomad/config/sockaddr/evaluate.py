@@ -175,7 +175,7 @@ class _Run:
                 return call(*arguments)
             call, kinds = self._own[name]
             self._check_count(function, len(arguments), len(kinds), len(kinds))
-            return call(*map(checked, kinds, arguments))
+            return call(*map(checked, kinds, arguments, strict=True))
         except syntax.EvaluationError as error:
             raise self._error(at, f"{name}: {error}") from None
 

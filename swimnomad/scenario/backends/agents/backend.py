@@ -7,7 +7,7 @@ import socket  # noqa: TID251 - junk comes from a real socket
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
-from typing import Any, TypeVar
+from typing import Any
 
 import httpx
 import msgspec
@@ -40,7 +40,6 @@ from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.scenario.spec.network import NetworkSpec
 from swimnomad.scenario.steps.base.backend import Backend, Usage, Work
 
-T = TypeVar("T")
 STATUS_TIMEOUT = 0.5
 """Seconds to wait for an agent's status before skipping it, as it may be starved."""
 STARVED_TURN = 0.01
@@ -149,7 +148,7 @@ class AgentsBackend(Backend):
         self._scheduled.add(scope)
         self._nursery.start_soon(wait_and_act)
 
-    async def for_each(self, work: Callable[[T], Awaitable[None]], items: Sequence[T]) -> None:
+    async def for_each[T](self, work: Callable[[T], Awaitable[None]], items: Sequence[T]) -> None:
         errors: list[OperationError | UsageError] = []
 
         async def attempt(item: T, task_status: trio.TaskStatus[None]) -> None:

@@ -202,7 +202,7 @@ def in_sandbox(
                 observer(answer)
             else:
                 on_progress(answer)
-    except (EOFError, pickle.UnpicklingError):
+    except EOFError, pickle.UnpicklingError:
         answer = OperationError("the hosts backend exited unexpectedly", may_have_happened=False)
     finally:
         with interrupts_deferred():

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, islice
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from swimnomad.scenario.spec.targets import matching, of_step, random_pick
 from swimnomad.scenario.steps.base.scenario import Scenario
 from swimnomad.scenario.steps.boots import StartStep
 from swimnomad.scenario.steps.loops import EACH, all_steps
 
-T = TypeVar("T")
 SAMPLE_MAX = 200
 """Maximum sample size. The LZW dictionary is full at this size, so compression levels off."""
 
@@ -96,7 +95,7 @@ def _selected(
         yield from islice(matching(target, regions, places), SAMPLE_MAX)
 
 
-def _spaced(items: Sequence[T]) -> list[T]:
+def _spaced[T](items: Sequence[T]) -> list[T]:
     """Return at most `SAMPLE_MAX` items, at even intervals."""
     count = min(len(items), SAMPLE_MAX)
     return [items[number * len(items) // count] for number in range(count)]

@@ -151,4 +151,4 @@ class ModelObserver:
         own_times = rows["time"][has_own_time]
         times = own_times[own_times.searchsorted(rows["time"])]
         columns = times.tolist(), map(names.__getitem__, rows["observer"].tolist()), scores.tolist()
-        return map(HealthScoreChanged, *columns)
+        return map(HealthScoreChanged, *columns, strict=True)

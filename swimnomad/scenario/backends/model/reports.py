@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import TypeVar
 
 import numpy as np
 from numpy.typing import NDArray
@@ -16,14 +15,13 @@ from swimnomad.scenario.facts.topic import Change
 from swimnomad.sim.model.arrays import Mask, Times
 from swimnomad.sim.model.log import StatusChanges
 
-T = TypeVar("T", bound=np.generic)
 UNTRACKED, UNREPORTED = range(2)
 """The first two rows of the table, which stay empty."""
 RESOLUTION = 5e-5
 """A delay of t seconds in `delay_counts` is too long by at most this fraction of t + 1."""
 
 
-def with_rows(table: NDArray[T], count: int) -> NDArray[T]:
+def with_rows[T: np.generic](table: NDArray[T], count: int) -> NDArray[T]:
     """Return a table with at least this many rows. If it has fewer, a copy has twice as many."""
     if count <= len(table):
         return table

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Coroutine, Generator
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
-T = TypeVar("T")
 Task = Coroutine[Any, Any, None]
 
 
@@ -38,7 +37,7 @@ class VirtualAlarm:
     def ring(self) -> None:
         self.has_rung = True
 
-    def __await__(self) -> Generator[VirtualAlarm, None, None]:
+    def __await__(self) -> Generator[VirtualAlarm]:
         yield self
 
 
@@ -61,7 +60,7 @@ class VirtualTasks:
         self._started += 1
         self._step(self._started, coroutine)
 
-    def run(
+    def run[T](
         self, coroutine: Coroutine[Any, Any, T], after_event: Callable[[], None] | None = None
     ) -> T:
         """Run a coroutine to completion, advancing the world as far as necessary.

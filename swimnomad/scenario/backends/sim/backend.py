@@ -8,7 +8,7 @@ from copy import copy
 from functools import cached_property, partial
 from itertools import product
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -69,7 +69,6 @@ if TYPE_CHECKING:
     from swimnomad.sim.idle_traffic import IdleLoad
     from swimnomad.sim.invariants import Invariants
 
-T = TypeVar("T")
 START_UP_MAX = 1.0
 """Seconds for which the next node waits while a program that has just started is computing."""
 Observe = Callable[[World], None]
@@ -149,7 +148,7 @@ class SimBackend(Backend):
 
         return ClientNodes(self.cluster, self._stream, self.client_hosts)
 
-    def complete(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    def complete[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Return the result of a coroutine, and advance the simulated time while it waits."""
         with collected_rarely():
             return self.tasks.run(coroutine, self._observe)

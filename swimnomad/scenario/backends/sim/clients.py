@@ -14,7 +14,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from functools import partial
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -39,7 +39,6 @@ from swimnomad.sim.servers.transport import MESSAGE_BYTES
 NO_LEADER = TokenAnswer(AccessOutcome.NOT_DONE, why="No cluster leader")
 REFUSED = TokenAnswer(AccessOutcome.NOT_DONE, why="connection refused")
 SILENCE = TokenAnswer(AccessOutcome.UNKNOWN, why="no answer")
-T = TypeVar("T")
 HOLD_JITTER = 16
 """A held request is retried after a random time of up to 1/16 of the hold time."""
 LOOK_INTERVAL = 0.1
@@ -135,7 +134,7 @@ class OutsideClients:
             back = partial(self._carry, to.name, name, call.then)
             self._carry(name, to.name, partial(self._receive, to.name), call._replace(then=back))
 
-    def _carry(self, source: str, target: str, deliver: Callable[[T], None], message: T) -> None:
+    def _carry[T](self, source: str, target: str, deliver: Callable[[T], None], message: T) -> None:
         """Deliver a message on the one TCP connection between two agents, behind earlier ones."""
         one, two = self._cluster.host(source), self._cluster.host(target)
         delay = self._cluster.world.network.stream_delay(

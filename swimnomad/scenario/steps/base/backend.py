@@ -11,7 +11,7 @@ that only one step uses is defined next to that step.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast, runtime_checkable
+from typing import TYPE_CHECKING, Any, Protocol, cast, runtime_checkable
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.base.names import Value
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from swimnomad.sim.excess import Excess
     from swimnomad.sim.idle import IdleSkipper
 
-T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, None]]
 
 
@@ -92,7 +91,7 @@ class Backend(Protocol):
         """Schedule an action that never waits in virtual time, and that no run waits for."""
         ...
 
-    async def for_each(self, work: Callable[[T], Awaitable[None]], items: Sequence[T]) -> None:
+    async def for_each[T](self, work: Callable[[T], Awaitable[None]], items: Sequence[T]) -> None:
         """Do the work for all items: in order in virtual time, and otherwise concurrently."""
         for item in items:
             await work(item)
@@ -306,12 +305,12 @@ class IdleSkipping(Protocol):
         ...
 
 
-def ability(backend: Backend, kind: Callable[..., T]) -> T:
+def ability[T](backend: Backend, kind: Callable[..., T]) -> T:
     """Return a backend as one of the optional protocols, which validation has found in it."""
     return cast("T", backend)
 
 
-def run_to_end(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_to_end[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Return the result of a coroutine that never suspends, such as a query of the simulator."""
     try:
         coroutine.send(None)

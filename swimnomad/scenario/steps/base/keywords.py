@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 from types import ModuleType
-from typing import TypeVar
 
 import msgspec
-
-Kind = TypeVar("Kind", bound=msgspec.Struct)
 
 
 def word_of(kind: type[msgspec.Struct]) -> str:
@@ -15,7 +12,7 @@ def word_of(kind: type[msgspec.Struct]) -> str:
     return str(kind.__struct_config__.tag or "")
 
 
-def by_word(base: type[Kind], *modules: ModuleType) -> dict[str, type[Kind]]:
+def by_word[Kind: msgspec.Struct](base: type[Kind], *modules: ModuleType) -> dict[str, type[Kind]]:
     """Return the steps or checks that these modules define, by name and in order."""
     found = [one for module in modules for one in vars(module).values() if isinstance(one, type)]
     return {word_of(one): one for one in found if issubclass(one, base) and word_of(one)}

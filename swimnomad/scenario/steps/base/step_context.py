@@ -6,7 +6,7 @@ import random
 from collections.abc import Container, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import msgspec
 
@@ -32,7 +32,6 @@ from swimnomad.scenario.steps.base.backend import (
     ability,
 )
 
-Args = TypeVar("Args", bound=msgspec.Struct)
 ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
 JOIN_SEEDS_MAX = 3
 """Maximum number of running nodes that a started or restarted node joins."""
@@ -211,7 +210,7 @@ class StepContext:
         if group.cpu is not None:
             await ability(self.backend, CpuLimits).limit_cpu(name, group.cpu)
 
-    async def settled(self, args: Args) -> Args:
+    async def settled[Args: msgspec.Struct](self, args: Args) -> Args:
         """Return the arguments with Raft roles and `of STEP` replaced by nodes or zones.
 
         Raises:

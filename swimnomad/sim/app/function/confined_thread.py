@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import outcome
 
@@ -22,7 +22,6 @@ from swimnomad.sim.app.confinement import (
 from swimnomad.sim.app.scheduler import Gate
 from swimnomad.sim.app.watchdog import raise_in, watchdog
 
-T = TypeVar("T")
 GRACE_SECONDS = 1.0
 """Real time in which a call may still end after its caller was interrupted."""
 
@@ -34,7 +33,7 @@ class _Park(BaseException):
         Gate().wait()  # The interpreter creates the instance in that thread.
 
 
-class _Call(Generic[T]):
+class _Call[T]:
     """A function, and its outcome once it has ended."""
 
     __slots__ = ("ended", "ending", "function")
@@ -82,7 +81,7 @@ class ConfinedThread:
         is_owner = threading.get_ident() == self._creator or is_thread_confined()
         return is_owner and not self.is_lost
 
-    def call(self, function: Callable[[], T]) -> T:
+    def call[T](self, function: Callable[[], T]) -> T:
         """Return the result of a function that runs on the thread."""
         if self._thread is None:
             return function()

@@ -46,6 +46,14 @@ def _in_seconds(read: Callable[..., int]) -> Simulated:
     return lambda *arguments: read(*arguments) / 1e9
 
 
+def _asctime(_: Process, parts: time.struct_time | None = None) -> object:
+    return original(time, "asctime")(parts or time.localtime())
+
+
+def _ctime(_: Process, seconds: float | None = None) -> str:
+    return time.asctime(time.localtime(seconds))
+
+
 def _sleep(process: Process, seconds: float) -> None:
     if not seconds >= 0:
         raise ValueError("sleep length must be non-negative")
@@ -62,7 +70,7 @@ _CLOCKS: dict[str, Callable[..., int]] = {
 FUNCTIONS: dict[str, Simulated] = {
     **{f"time:{name}_ns": read for name, read in _CLOCKS.items()},
     **{f"time:{name}": _in_seconds(read) for name, read in _CLOCKS.items()},
-    "time:asctime": lambda _, parts=None: original(time, "asctime")(parts or time.localtime()),
-    "time:ctime": lambda _, seconds=None: time.asctime(time.localtime(seconds)),
+    "time:asctime": _asctime,
+    "time:ctime": _ctime,
     "time:sleep": _sleep,
 }

@@ -11,7 +11,7 @@ import queue
 import sys
 import threading
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakSet
 
 from swimnomad.sim.app.hooks.redirect import Simulated, replace_objects
@@ -19,7 +19,6 @@ from swimnomad.sim.app.installation import is_installed
 from swimnomad.sim.app.process import Process, running
 from swimnomad.sim.app.watchdog import Hang
 
-T = TypeVar("T")
 REAL_WAIT = 0.05
 """Real seconds to wait for a lock that a thread outside the simulation may hold briefly."""
 _REAL = (_thread.allocate_lock, _thread.RLock, _thread.LockType)
@@ -142,7 +141,7 @@ class RLock(Lock):
         return lambda: self._releases != releases
 
 
-class SimpleQueue(queue.SimpleQueue[T]):
+class SimpleQueue[T](queue.SimpleQueue[T]):
     """The queue of the same name, whose C code would wait on a real lock."""
 
     def __init__(self) -> None:
@@ -172,8 +171,6 @@ def adopt_locks() -> None:
     kinds = {_REAL[1], _REAL[2], Lock, RLock, threading.Condition}
     found = [one for one in gc.get_objects() if type(one) in kinds]
     _seen.update(one._real for one in found if type(one) in (Lock, RLock))
-    # Before Python 3.13, the scheduler joins a thread through this lock.
-    _seen.update(filter(None, (vars(one).get("_tstate_lock") for one in threading.enumerate())))
     locks = [one for one in found if type(one) in _REAL and one not in _seen]
     _seen.update(locks)
     wrappers = {id(one): RLock(one) if type(one) is _REAL[1] else Lock(one) for one in locks}

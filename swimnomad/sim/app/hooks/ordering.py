@@ -28,7 +28,6 @@ _NUMBERED = (
     concurrent.futures.Future,
     socket.socket,
 )
-_EAGER_FACTORY = getattr(asyncio, "eager_task_factory", object())
 _hashes: dict[int, tuple[int, object]] = {}
 """The hash of each numbered object by its ID, with the weak reference that removes the entry."""
 
@@ -68,7 +67,7 @@ def _numbered_task(
 ) -> Any:
     """Create a task whose hash and default name are its number in the process."""
     factory = loop.get_task_factory()
-    if loop.is_closed() or factory not in (None, _EAGER_FACTORY):
+    if loop.is_closed() or factory not in (None, asyncio.eager_task_factory):
         return original(asyncio.BaseEventLoop, "create_task")(loop, coro, **options)
     task: Any = _Task.__new__(_Task)
     task.number = number = next(process.numbers)

@@ -118,7 +118,7 @@ class FunctionHooks:
         for path, simulated in list(self._missing.items()):
             try:
                 real = resolve_name(path)
-            except (AttributeError, ImportError):  # Not on this platform, or not in this Python.
+            except AttributeError, ImportError:  # Not on this platform, or not in this Python.
                 del self._missing[path]
                 continue
             if _is_genuine(real, path):

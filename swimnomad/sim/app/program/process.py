@@ -89,7 +89,7 @@ class ChildProcess:
             self._channel.send_wakeup(wakeup)
             if self._replies.poll(SILENCE_MAX * 1000):
                 return self._channel.receive_turn()
-        except (EOFError, OSError):  # It has crashed.
+        except EOFError, OSError:  # It has crashed.
             self._status = self._template.reap(self._pid)
             return Turn(wakeup.now, wakeup.now, [Exit(self._status)])
         failure = self._failure("Hang", f"did not return from C code for {SILENCE_MAX:g} s")

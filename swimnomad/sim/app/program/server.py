@@ -82,8 +82,7 @@ def _prepare(borrowed_paths: Sequence[str]) -> bool:
         for descriptor in (1, 2):
             os.dup2(output.fileno(), descriptor)
     resource.setrlimit(resource.RLIMIT_CORE, (0, resource.getrlimit(resource.RLIMIT_CORE)[1]))
-    only_python = {"c_stack": False} if sys.version_info >= (3, 14) else {}
-    faulthandler.enable(2, all_threads=False, **only_python)
+    faulthandler.enable(2, all_threads=False, c_stack=False)
     faulthandler.register(signal.SIGSYS, 2, all_threads=False, chain=True)
     gc.freeze()
     return confine_process()

@@ -139,7 +139,7 @@ class Template:
             for descriptor in descriptors:
                 send_handle(self._control, descriptor, self._process.pid)
             reply: int | None = self._control.recv()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             self.close()
             return None
         except BaseException:  # A late reply would be taken for the next one.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ctypes
 from collections.abc import Callable
-from typing import Annotated, Any, TypeVar, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 Int8 = Annotated[int, ctypes.c_int8]
 Int16 = Annotated[int, ctypes.c_int16]
@@ -15,12 +15,10 @@ Struct = ctypes.Structure
 LOOPS: list[Callable[..., object]] = []
 """The functions that compiled code may call."""
 
-_F = TypeVar("_F", bound=Callable[..., object])
-_S = TypeVar("_S", bound=type[Struct])
 _C_TYPES: dict[type, Any] = {int: ctypes.c_int64, float: ctypes.c_double, bool: ctypes.c_bool}
 
 
-def loop(function: _F) -> _F:
+def loop[F: Callable[..., object]](function: F) -> F:
     """Mark a function as one that Numba compiles. It is returned unchanged."""
     LOOPS.append(function)
     return function
@@ -30,7 +28,7 @@ def prefetch(_item: Struct | list[float]) -> None:
     """Ask the CPU to load a struct into its cache. This has an effect only in compiled code."""
 
 
-def struct(cls: _S) -> _S:
+def struct[S: type[Struct]](cls: S) -> S:
     """Give a struct the fields in its annotations.
 
     `list[T]` is a pointer to a table of T, and `Annotated[list[T], 5]` is five T in the struct.

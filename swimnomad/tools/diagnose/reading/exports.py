@@ -130,7 +130,7 @@ def _values(text: str) -> list[object]:
         while (space := _SPACE.match(text, position)) and space.end() < len(text):
             value, position = _DECODER.raw_decode(text, space.end())
             values.append(value)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return []
     return values
 

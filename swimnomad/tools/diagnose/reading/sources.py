@@ -183,7 +183,7 @@ class _Unpacker:
             for entry in archive.infolist():
                 try:
                     member = archive.open(entry)
-                except (RuntimeError, NotImplementedError):
+                except RuntimeError, NotImplementedError:
                     raise UnreadableFile("the archive is encrypted or not supported") from None
                 with member:
                     self._read_member(f"{name}/{entry.filename}", member, entry.file_size, 0)

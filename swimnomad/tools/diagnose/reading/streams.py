@@ -199,7 +199,7 @@ class Collector:
     def _read_metadata(self, directory: str, data: bytes) -> bool:
         try:
             metadata = msgspec.json.decode(data, type=_Metadata | list[_Member])
-        except (msgspec.DecodeError, UnicodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeError, RecursionError:
             return False
         if isinstance(metadata, _Metadata) and metadata.config:
             self.owners[directory] = metadata.config.node_name

@@ -33,7 +33,7 @@ def wrap_of(start: bytes) -> Wrap | None:
     """Return how the file that starts with this text was wrapped, or None if it was not."""
     lines = _lines(start[:_SAMPLE_BYTES])
     width = max(map(len, lines), default=0)
-    is_plain = all(map(_are_alike, lines, lines[1:]))
+    is_plain = all(map(_are_alike, lines, lines[1:], strict=False))
     if is_plain or width not in _WIDTHS or not any(map(_starts_message, lines)):
         return None
     continued = [

@@ -6,7 +6,7 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from operator import attrgetter
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from swimnomad.products.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
@@ -17,14 +17,11 @@ class _HasTime(Protocol):
 
 
 BY_TIME = attrgetter("time")
-_T = TypeVar("_T")
-_Key = TypeVar("_Key")
-_Timed = TypeVar("_Timed", bound=_HasTime)
 
 
-def grouped(items: Iterable[_T], key: Callable[[_T], _Key]) -> dict[_Key, list[_T]]:
+def grouped[T, Key](items: Iterable[T], key: Callable[[T], Key]) -> dict[Key, list[T]]:
     """Return the items for each key, in their order. A missing key gives an empty list."""
-    groups: dict[_Key, list[_T]] = defaultdict(list)
+    groups: dict[Key, list[T]] = defaultdict(list)
     for item in items:
         groups[key(item)].append(item)
     return groups
@@ -35,14 +32,14 @@ def by_writer(events: Iterable[LogEvent]) -> dict[str, list[LogEvent]]:
     return grouped(events, lambda event: event.writer)
 
 
-def between(items: Sequence[_Timed], start: float, end: float) -> Sequence[_Timed]:
+def between[Timed: _HasTime](items: Sequence[Timed], start: float, end: float) -> Sequence[Timed]:
     """Return the part of sorted events or symptoms that lies in a period."""
     return items[bisect_left(items, start, key=BY_TIME) : bisect_right(items, end, key=BY_TIME)]
 
 
-def bursts(items: Iterable[_Timed], gap: float) -> list[list[_Timed]]:
+def bursts[Timed: _HasTime](items: Iterable[Timed], gap: float) -> list[list[Timed]]:
     """Split items that are sorted by time wherever more than `gap` seconds pass."""
-    groups: list[list[_Timed]] = []
+    groups: list[list[Timed]] = []
     for item in items:
         if groups and item.time - groups[-1][-1].time <= gap:
             groups[-1].append(item)

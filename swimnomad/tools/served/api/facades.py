@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import lru_cache
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -38,7 +38,6 @@ from swimnomad.scenario.spec.cluster import NodeSettings, ScenarioCluster
 from swimnomad.sim.host import Host
 from swimnomad.tools.served.api.machine import MACHINE
 
-Reply = TypeVar("Reply")
 NO_RAFT: Final = "this simulated node only gossips, and the request needs Raft or RPC"
 
 
@@ -54,7 +53,7 @@ class GossipFacade(SimFacade):
     regions: Callable[[], Sequence[str]]
     """Returns the regions that the node knows, sorted."""
 
-    async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
+    async def ask[Reply](self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
         match request:
             case StatusMembers():
                 return cast(Reply, members_of(self.config, self.require_server()))

@@ -10,7 +10,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress
 from functools import partial
 from ipaddress import IPv4Address
-from typing import Final, Protocol, TypeVar, cast
+from typing import Final, Protocol, cast
 
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError, SwimnomadError
@@ -30,7 +30,6 @@ from swimnomad.tools.served.api.tasks import SimTasks
 
 logger = logging.getLogger(__name__)
 
-T = TypeVar("T")
 _END: Final = object()
 
 
@@ -54,7 +53,7 @@ class SimRemote:
         self._sessions = sessions
         self._agent_named = agent_named
 
-    async def ask(self, server: Address, region: str, request: Request[T]) -> T:
+    async def ask[T](self, server: Address, region: str, request: Request[T]) -> T:
         async def answer(agent: Agent) -> T:
             agent.meter.note_rpc()
             try:
@@ -72,7 +71,7 @@ class SimRemote:
     async def stream(
         self, server: Address, region: str, request: Streamed
     ) -> AsyncIterator[Pieces]:
-        sources: dict[Agent, AsyncGenerator[bytes | None, None]] = {}
+        sources: dict[Agent, AsyncGenerator[bytes | None]] = {}
 
         async def next_piece(agent: Agent) -> object:
             if not sources:
@@ -80,7 +79,7 @@ class SimRemote:
             # Otherwise the node has restarted.
             return await anext(sources[agent], _END) if agent in sources else _END
 
-        async def pieces() -> AsyncGenerator[bytes | None, None]:
+        async def pieces() -> AsyncGenerator[bytes | None]:
             try:
                 while (piece := await self._call(server, next_piece, is_read=True)) is not _END:
                     yield cast(bytes | None, piece)
@@ -99,7 +98,7 @@ class SimRemote:
             return server.port != RPC_PORT or not self._world.has_used(IPv4Address(server.host))
         return True
 
-    async def _call(
+    async def _call[T](
         self, to: Address, work: Callable[[Agent], Awaitable[T]], *, is_read: bool
     ) -> T:
         """Run `work` on another agent. A read ends when its caller does; a write continues."""
@@ -136,7 +135,7 @@ class SimRemote:
         return cast(T, reply[0])
 
 
-async def monitor_pieces(agent: Agent, request: Streamed) -> AsyncGenerator[bytes | None, None]:
+async def monitor_pieces(agent: Agent, request: Streamed) -> AsyncGenerator[bytes | None]:
     """Yield the pieces of a stream that another agent has asked for."""
     async with (agent.client or agent).monitor(request) as pieces:
         async for piece in pieces:
@@ -170,7 +169,7 @@ class ClientLink:
         self._remote, self._client = remote, client
         self.established = established
 
-    async def ask(self, request: Request[T]) -> T:
+    async def ask[T](self, request: Request[T]) -> T:
         return await self._remote.ask(self._client, "", request)
 
     def stream(self, request: Streamed) -> AbstractAsyncContextManager[Pieces]:

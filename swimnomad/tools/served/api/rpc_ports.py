@@ -12,7 +12,6 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 import outcome
 import trio
@@ -36,8 +35,7 @@ from swimnomad.tools.served.api.agent import SimAgent
 from swimnomad.tools.served.api.api import SimApi
 from swimnomad.tools.served.api.rpc import monitor_pieces
 
-T = TypeVar("T")
-Call = Callable[[], Awaitable[T]]
+type Call[T] = Callable[[], Awaitable[T]]
 Piece = bytes | None
 
 
@@ -85,7 +83,7 @@ class RpcPort:
         if self._agent.host.is_paused:
             await self._in_process(self._agent.tasks.checkpoint)
 
-    async def ask(self, request: Request[T], link: NodeLink | None = None) -> T:
+    async def ask[T](self, request: Request[T], link: NodeLink | None = None) -> T:
         if isinstance(request, SwimnomadIdentity):  # The caller would add it as a Raft peer.
             raise RpcFailed("a simulated server cannot be the Raft peer of a real one")
         call = partial(self._agent.facade.ask, request, link and RealClientLink(self, link))
@@ -102,7 +100,7 @@ class RpcPort:
 
     # --- between the two event loops --------------------------------------------------------------
 
-    async def _in_process(self, call: Call[T], *, is_write: bool = False) -> T:
+    async def _in_process[T](self, call: Call[T], *, is_write: bool = False) -> T:
         """Run a call in the simulated process. A write that has started outlives its caller."""
         result: outcome.Outcome[T] = outcome.Error(
             RpcFailed(CONNECTION_LOST, may_have_happened=True)
@@ -141,7 +139,7 @@ class RpcPort:
         contextvars.Context().run(self._nursery.start_soon, run)
         return scope
 
-    async def on_trio(self, call: Call[T]) -> T:
+    async def on_trio[T](self, call: Call[T]) -> T:
         """Run a call on trio, for a task of the simulated process."""
         scopes: list[trio.CancelScope] = []
 
@@ -182,7 +180,7 @@ class RealClientLink:
     def is_callable(self) -> bool:
         return self.session.is_callable
 
-    async def ask(self, request: Request[T]) -> T:
+    async def ask[T](self, request: Request[T]) -> T:
         return await self.port.on_trio(partial(self.session.ask, request))
 
     @asynccontextmanager
@@ -209,7 +207,7 @@ class RealClientLink:
             relaying.cancel()
 
 
-async def _pulled(next_piece: Call[Piece]) -> AsyncGenerator[Piece, None]:
+async def _pulled(next_piece: Call[Piece]) -> AsyncGenerator[Piece]:
     """Yield pieces until `next_piece` raises `StopAsyncIteration`."""
     while True:
         try:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import ipaddress
 import random
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
-from typing import NoReturn, TypeVar
+from ipaddress import IPv4Address, ip_address
+from typing import NoReturn
 
 from swimnomad.base.faults import FaultTable, LinkFault
 from swimnomad.base.names import OUTSIDE_HOST, Operation
@@ -29,8 +29,6 @@ from swimnomad.sim.servers.waits import Wait
 from swimnomad.sim.world import World
 from swimnomad.tools.served.api.machine import idle_reading
 from swimnomad.tools.served.api.tasks import SimTasks
-
-T = TypeVar("T")
 
 
 def _refuse(missing: str) -> NoReturn:
@@ -62,8 +60,8 @@ class ApiFaults(HostFaults):
     def set_fault(self, name: str, fault: LinkFault) -> None:
         fault.validate()
         hosts = fault.hosts if self._world.network.gateway else ()
-        for ip in map(ipaddress.ip_address, hosts):
-            if ip.version == 4 and ip.is_loopback and not self._world.has_used(ip):
+        for ip in map(ip_address, hosts):
+            if isinstance(ip, IPv4Address) and ip.is_loopback and not self._world.has_used(ip):
                 text = f"hosts: {ip} is not simulated; {OUTSIDE_HOST} stands for all outside peers"
                 raise UsageError(text)
         super().set_fault(name, fault)
@@ -91,18 +89,18 @@ class SimServices:
         if node := self._world.hosts.get(host):
             return [node.address.host]
         try:
-            return [str(ipaddress.ip_address(host))]
+            return [str(ip_address(host))]
         except ValueError:
             raise socket.gaierror(socket.EAI_NONAME, "Name or service not known") from None
 
     async def sleep(self, seconds: float) -> None:
         await self._tasks.signal().wait(self.now() + seconds)
 
-    async def all_of(self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
+    async def all_of[T](self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
         results = await self._tasks.gather(calls, len(calls))
         return [results[position] for position in range(len(calls))]
 
-    async def compute(self, work: Callable[[], T]) -> T:
+    async def compute[T](self, work: Callable[[], T]) -> T:
         return work()
 
     def wall_time(self) -> float:

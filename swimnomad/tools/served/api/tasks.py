@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import outcome
 
@@ -27,7 +27,6 @@ from swimnomad.sim.schedule import Schedule
 from swimnomad.sim.servers.process_loop import ProcessLoop
 from swimnomad.sim.servers.waits import Wait, Wake
 
-T = TypeVar("T")
 Task = Coroutine[Wait, Any, None]
 
 
@@ -122,7 +121,7 @@ class SimTasks:
         token = CURRENT_LOOP.set(self)
         try:
             wait = self._tasks[task] = resume()
-        except (StopIteration, Cancelled):
+        except StopIteration, Cancelled:
             del self._tasks[task]
         except Exception:
             del self._tasks[task]
@@ -138,7 +137,9 @@ class SimTasks:
             # Deferred, because the caller may be a core that the task would call again.
             self._schedule.at(self._schedule.now, self._run_in_time)
 
-    async def gather(self, calls: Sequence[Callable[[], Awaitable[T]]], count: int) -> dict[int, T]:
+    async def gather[T](
+        self, calls: Sequence[Callable[[], Awaitable[T]]], count: int
+    ) -> dict[int, T]:
         """Run calls until `count` have ended, and return their results by position."""
         ended: dict[int, outcome.Outcome[T]] = {}
         signal = self.signal()
@@ -167,7 +168,7 @@ class SimTasks:
     async def checkpoint(self) -> None:
         """Do nothing: a task can be busy only while the simulated time stands still."""
 
-    async def first_of(
+    async def first_of[T](
         self, main: Callable[[], Awaitable[T]], other: Callable[[], Awaitable[T]]
     ) -> T:
         return next(iter((await self.gather([main, other], 1)).values()))
@@ -176,10 +177,10 @@ class SimTasks:
         """Return no limit: real sockets have theirs in `listeners.py`, in real time."""
         return nullcontext(_NoLimit())
 
-    async def run_sliced(self, work: Incremental[T]) -> T:
+    async def run_sliced[T](self, work: Incremental[T]) -> T:
         return run_now(work)
 
-    async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
+    async def offload[T](self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
         return call()
 
 

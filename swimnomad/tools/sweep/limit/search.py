@@ -20,7 +20,7 @@ import math
 from collections import Counter
 from collections.abc import Generator, Iterable, Sequence
 from functools import lru_cache
-from typing import Literal, NamedTuple, TypeVar
+from typing import Literal, NamedTuple
 
 from swimnomad.scenario.facts.events import Outcome
 from swimnomad.tools.batch.statistics import CONFIDENCE
@@ -66,8 +66,7 @@ class Finding(NamedTuple):
     failing: int | None = None
 
 
-_Answer = TypeVar("_Answer")
-Steps = Generator[Request, Outcome, _Answer]
+type Steps[Answer] = Generator[Request, Outcome, Answer]
 """Yields requests, and is sent the outcome of the run with the first seed of each."""
 
 

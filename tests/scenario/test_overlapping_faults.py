@@ -97,6 +97,12 @@ def test_slow_election_names_the_delay_as_well_as_an_earlier_crash():
     assert re.search(r"still electing a leader while \S+ had added latency", text)
 
 
+def test_election_of_a_few_milliseconds_has_a_cause():
+    text = summary(RAFT, "transfer-leadership: follower")
+    assert re.search(r"no leader for \S+ ms", text)
+    assert "still electing a leader" in text
+
+
 def test_outages_through_a_paused_follower_are_explained():
     cluster = "{nodes: 9, servers: 3, profile: lan, start: ready}"
     assert "Clients do not retry" in summary(cluster, WRITE, "pause: {target: follower, for: 9s}")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from swimnomad.protocol.cluster_events import LifeChanged, RunEvent
 from swimnomad.scenario.facts.faults import FaultInjected
 from swimnomad.scenario.facts.history import Workload
+from swimnomad.scenario.facts.leadership import LeadershipClaimed
 from swimnomad.scenario.facts.nomad_clients import ClientLifeChanged
 from swimnomad.scenario.facts.raft import CausesSampled, OutageCause, QuorumLost
 from swimnomad.scenario.spec.capabilities import runs_raft
@@ -39,6 +40,7 @@ class OutageWatch:
         self._is_watching = runs_raft(self._run.cluster, self._backend.name)
         for kind in (FaultInjected, LifeChanged, ClientLifeChanged):
             self._run.stream.listen(kind, self._on_fault)
+        self._run.stream.listen(LeadershipClaimed, self._on_claim)
 
     def stop(self) -> None:
         """Schedule no further samples."""
@@ -70,7 +72,16 @@ class OutageWatch:
 
     def _on_fault(self, event: RunEvent) -> None:
         has_ended = isinstance(event, LifeChanged | ClientLifeChanged) and event.life == "running"
-        if self._is_watching and not (has_ended or self._is_sample_pending):
+        if not has_ended:
+            self._sample_soon()
+
+    def _on_claim(self, event: LeadershipClaimed) -> None:
+        # The next election can be over before `poll` sees that there is no leader.
+        if not event.is_leader:
+            self._sample_soon()
+
+    def _sample_soon(self) -> None:
+        if self._is_watching and not self._is_sample_pending:
             self._is_sample_pending = True
             self._backend.do_at(self._backend.now, self._sample)
 

@@ -190,13 +190,13 @@ def check_saved_simulation(document):
         assert getattr(saved, field) == getattr(live, field), field
 
 
-def test_summary_assumes_no_cause_for_a_handover_that_ends_before_a_sample():
+def test_script_reports_the_cause_of_a_brief_handover():
     with Cluster(3, raft=True) as cluster:
         cluster.transfer_leadership("follower")
         cluster.run("5s")
         cluster.recover()
         result = cluster.result()
     assert "there was no leader for" in result.headline.lower()
-    assert "Outage cause" not in result.facts
+    assert result.facts["Outage cause"] == "the servers were still electing a leader"
     assert "transferred leadership to" in result.summary[-1]
     assert "undid all faults" in result.summary[-1]

@@ -38,6 +38,8 @@ async def fill_in_settings(lab: LabTab, settings: dict[str, object]) -> None:
             f"{field}.{attribute} = {json.dumps(value)};"
             f"for (const kind of ['input', 'change']) {field}.dispatchEvent(new Event(kind))"
         )
+    # A response that changes the fields moves the buttons, so a click could miss.
+    await lab.tab.until(f"!{select('.fields[aria-busy=true]')}")
 
 
 async def _follow(lab: LabTab, step: LessonStep) -> None:

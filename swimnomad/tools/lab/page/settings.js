@@ -24,6 +24,7 @@ export class Settings {
     this.edits = new Map(); // what the user has entered, by name; the server fills in the rest
     this.inputs = new Map(); // by name
     this.version = 0; // changes with the form, so that a late response can be ignored
+    this.previews = 0; // requests in flight, whose responses may add or remove fields
     this.isApplying = false;
     this.revision = 0;
     const button = (label, onclick, more) =>
@@ -155,8 +156,11 @@ export class Settings {
   }
 
   async preview() {
+    this.previews++;
+    this.fields.ariaBusy = true;
     const settings = await this.send("/api/settings/preview");
     if (settings) this.showFields(settings);
+    this.fields.ariaBusy = --this.previews > 0;
   }
 
   /** The panel closes when the new run begins, so that a lesson can open it again afterwards. */

@@ -66,6 +66,7 @@ async def serve_rpc(
     raft: RaftHandler | None = None,
     log: RpcLog = no_log,
     faults: StreamFaults | None = None,
+    before_accept: Callable[[], Awaitable[None]] | None = None,
     task_status: trio.TaskStatus[Address] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Serve RPC until cancelled, then close all connections.
@@ -79,6 +80,8 @@ async def serve_rpc(
         raft: The handler for Raft connections; without one, they are closed.
         log: The log sink.
         faults: Fault rules to apply to connections, if any.
+        before_accept: Awaited when a connection arrives. Until it returns, the connection stays in
+            the backlog, where no timeout applies.
         task_status: Receives the bound address.
 
     Raises:
@@ -91,7 +94,7 @@ async def serve_rpc(
         acceptor = Acceptor(RpcServer(service, limits, log), tls, raft, faults)
         async with trio.open_nursery() as nursery:
             task_status.started(local)
-            await accept_forever(listener, acceptor, nursery)
+            await accept_forever(listener, acceptor, nursery, before_accept)
 
 
 def open_listener(wanted: Address) -> socket.socket:
@@ -113,7 +116,10 @@ def open_listener(wanted: Address) -> socket.socket:
 
 
 async def accept_forever(
-    listener: socket.socket, acceptor: Acceptor, nursery: trio.Nursery
+    listener: socket.socket,
+    acceptor: Acceptor,
+    nursery: trio.Nursery,
+    before_accept: Callable[[], Awaitable[None]] | None = None,
 ) -> None:
     """Accept connections until cancelled.
 
@@ -123,6 +129,8 @@ async def accept_forever(
     pause = 0.0
     while True:
         await trio.lowlevel.wait_readable(listener)
+        if before_accept is not None:
+            await before_accept()
         for _ in range(_ACCEPTS_PER_WAKE):
             try:
                 sock, name = listener.accept()

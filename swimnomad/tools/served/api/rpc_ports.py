@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextvars
 import socket
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -68,7 +68,16 @@ class RpcPort:
         async with trio.open_nursery() as nursery:
             await nursery.start(links.run)
             await trio.lowlevel.checkpoint_if_cancelled()  # Then the socket has been closed.
-            await serve_rpc(listener, methods, limits, log=self._log, faults=self)
+            await serve_rpc(
+                listener, methods, limits, log=self._log, faults=self, before_accept=self._resumed
+            )
+
+    async def _resumed(self) -> None:
+        """Wait while the process is paused. If it is killed instead, the caller is cancelled."""
+        if self._agent.host.is_paused:
+            with suppress(RpcFailed):
+                await self._in_process(self._agent.tasks.checkpoint)
+            await trio.lowlevel.checkpoint_if_cancelled()
 
     def _forget(self, link: NodeLink) -> None:
         self._agent.facade.forget_link(RealClientLink(self, link))
@@ -80,8 +89,7 @@ class RpcPort:
 
     async def hold_stream(self, inbound: bool, remote: str, data: bytes) -> None:
         """Wait while the process is paused, so that it does not even answer a keepalive."""
-        if self._agent.host.is_paused:
-            await self._in_process(self._agent.tasks.checkpoint)
+        await self._resumed()
 
     async def ask[T](self, request: Request[T], link: NodeLink | None = None) -> T:
         if isinstance(request, SwimnomadIdentity):  # The caller would add it as a Raft peer.

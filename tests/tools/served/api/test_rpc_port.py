@@ -8,6 +8,7 @@ import httpx
 import msgspec
 import pytest
 
+from swimnomad.live.rpc.limits import RpcLimits
 from tests.cli.test_attach_local import cluster_at, run  # noqa: F401 - a fixture
 from tests.containers.containers_support import wait_for
 from tests.tools.served.api.test_cluster_up import get
@@ -26,7 +27,9 @@ def test_faults_apply_and_raft_is_refused(cluster_at):
                 connection.sendall(refused)
                 assert connection.recv(1) == b""
         run("cluster", "pause", "s2")
-        with socket.create_connection(address, timeout=0.5) as connection:
+        # A paused server has not accepted the connection, so its handshake cannot time out.
+        pause = RpcLimits().handshake_timeout + 1
+        with socket.create_connection(address, timeout=pause) as connection:
             connection.sendall(PING)
             with pytest.raises(TimeoutError):
                 connection.recv(1)
@@ -38,6 +41,25 @@ def test_faults_apply_and_raft_is_refused(cluster_at):
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(address)
         run("cluster", "restart", "s2")
+        run("cluster", "restart", "s2")
+        with socket.create_connection(address, timeout=60) as connection:
+            connection.sendall(PING)
+            assert b"Status.Ping" in connection.recv(1000)
+
+
+def test_server_that_is_killed_while_paused_drops_its_connections(cluster_at):
+    address = "127.65.9.2", 4647
+    with cluster_at("127.65.9.1", "--on", "sim", "-n", "3"):
+        with socket.create_connection(address, timeout=60) as accepted:
+            accepted.sendall(PING)
+            assert b"Status.Ping" in accepted.recv(1000)
+            run("cluster", "pause", "s2")
+            accepted.sendall(PING[1:])
+            with socket.create_connection(address, timeout=60) as waiting:
+                run("cluster", "kill", "s2")
+                assert accepted.recv(1) == b""
+                with pytest.raises(ConnectionResetError):
+                    waiting.recv(1)
         run("cluster", "restart", "s2")
         with socket.create_connection(address, timeout=60) as connection:
             connection.sendall(PING)

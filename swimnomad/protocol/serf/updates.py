@@ -90,6 +90,8 @@ class Updates:
         key, version = _HEADER.unpack_from(message)
         if (known := self.held.get(key)) is not None and known.version >= version:
             return
+        if message.count(0, _HEADER.size) < len(message) - _HEADER.size:
+            return  # Junk, which an application would fail to decode.
         size = self._size_before_stream(len(message)) if event.by_stream else len(message)
         if self._take(Update(key, version, min(size, UPDATE_BYTES_MAX))) and not event.by_stream:
             self._queue(key, message)

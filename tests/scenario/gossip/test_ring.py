@@ -192,3 +192,17 @@ def test_ring_settings_of_other_components_are_not_taken_for_those_of_the_ingest
     path = tmp_path / "mimir.yaml"
     path.write_text("ruler: {ring: {heartbeat_period: 1s}}\ningester: {ring: {num_tokens: 512}}\n")
     assert read_configuration(path, product_named("mimir")).settings == {"num_tokens": 512}
+
+
+@pytest.mark.parametrize("size", [9, 12, 512])
+def test_junk_is_neither_a_ring_entry_nor_a_delivered_update(size):
+    flood = f"flood: {{target: node-1, size: {size}, for: 5s}}"
+    result = run(loki(), flood, "broadcast: true", expect=["ring-quorum"], more="duration: 20s")
+    assert outcomes(result) == ["passed"]
+    assert (result.unhealthy_entries, result.updates_missed) == (0, 0)
+
+
+def test_junk_is_not_relayed():
+    quiet = run(loki(), more="duration: 20s")
+    flooded = run(loki(), "flood: {target: node-1, for: 5s}", more="duration: 20s")
+    assert flooded.bytes == pytest.approx(quiet.bytes, rel=0.1)

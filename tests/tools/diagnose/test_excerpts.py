@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import shutil
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -50,6 +53,15 @@ def test_excerpt_has_exactly_the_expected_finding(name):
     assert finding.cause == cause
     assert list(finding.nodes) == [node.replace(WRITER, Path(name).stem) for node in nodes]
     assert phrase in " ".join([finding.summary, *finding.advice])
+
+
+@pytest.mark.parametrize("day", [7, 8, 9, 10, 11])
+def test_log_without_a_year_is_not_split_when_copied_on_its_anniversary(tmp_path, day):
+    copy = shutil.copy(DIRECTORY / "invented-clock-skew.log", tmp_path)
+    copied_at = datetime(2027, 1, day, 13, tzinfo=UTC).timestamp()
+    os.utime(copy, (copied_at, copied_at))
+    (finding,) = diagnose(Path(copy)).findings
+    assert "for at least 4 h" in finding.summary
 
 
 @pytest.mark.parametrize("subject", ["number of nodes in header", "user state length"])

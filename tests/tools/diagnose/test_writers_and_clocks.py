@@ -186,6 +186,15 @@ def test_skew_and_time_zones_are_corrected(name, skews):
     assert "Corrected for clock skew" in logs.notes[-1]
 
 
+def test_log_without_years_may_cover_a_whole_year(tmp_path):
+    path = tmp_path / "syslog"
+    times = ("Jan  9 10:00:00", "Jan  4 10:00:00")
+    path.write_text("".join(f"{time} a app: {SUSPECT.format('b')}\n" for time in times))
+    os.utime(path, (0, datetime(2024, 1, 5, tzinfo=UTC).timestamp()))
+    [logs] = read_logs([path])
+    assert [rfc3339(event.time)[:10] for event in logs.events] == ["2023-01-09", "2024-01-04"]
+
+
 def test_missing_year_is_inferred_from_file_mtime(tmp_path):
     path = tmp_path / "syslog"
     times = ("Dec 31 23:59:59", "Jan  1 00:00:01")

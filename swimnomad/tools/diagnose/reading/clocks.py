@@ -6,11 +6,12 @@ import statistics
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from typing import Final
 
 from swimnomad.products.logs.kinds import GOSSIP_KINDS
 from swimnomad.products.logs.messages import MessageKind
-from swimnomad.products.logs.timestamps import Precision
+from swimnomad.products.logs.timestamps import Precision, with_year
 from swimnomad.tools.diagnose.model import MEMBER_CHANGES, LogEvent
 from swimnomad.tools.diagnose.reading.lives import PREAMBLE, Life
 from swimnomad.tools.diagnose.reading.records import KeptLine, LogStream
@@ -43,6 +44,9 @@ def complete_times(streams: Sequence[LogStream]) -> list[str]:
         reference = _first_dated(stream) or dated
         for record in stream.records:
             record.time = stream.utc_time(record, reference)
+    if dated is None:
+        _keep_in_one_year(streams)
+    for stream in streams:
         _fill_in(stream.records)
     precisions = {
         (record.precision, stream.utc_offset)
@@ -55,6 +59,24 @@ def complete_times(streams: Sequence[LogStream]) -> list[str]:
     if precisions & {(Precision.NO_YEAR, None), (Precision.NO_ZONE, None)}:
         notes.append("Timestamps without a time zone were read as UTC.")
     return notes
+
+
+def _keep_in_one_year(streams: Sequence[LogStream]) -> None:
+    """Reunite lines without a year that the age of their files has put almost a year apart.
+
+    That happens to a log that is copied on about its anniversary. It then ends at its longest gap.
+    """
+    records = (record for stream in streams for record in stream.records)
+    yearless = [record for record in records if record.precision is Precision.NO_YEAR]
+    times = [record.time for record in yearless]
+    if not times or not 358 * 86400 < max(times) - min(times) <= 366 * 86400:
+        return
+    if max(times) <= max(stream.modified for stream in streams) + 86400:
+        return  # No line is newer than its file, so the log may really cover a year.
+    end, _ = max(pairwise(sorted(times)), key=lambda pair: pair[1] - pair[0])
+    for record in yearless:
+        if record.time > end:
+            record.time = with_year(record.time, end)
 
 
 def _adopt_zone(records: Sequence[KeptLine]) -> None:

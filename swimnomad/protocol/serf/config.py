@@ -16,8 +16,8 @@ from swimnomad.protocol.wire.dialect import is_writable
 PROTOCOL_VERSIONS = range(2, 6)
 USER_EVENT_BYTES_CAP = 9216
 """Serf's hard limit on the size of a user event, in bytes."""
-UPDATE_BYTES_MIN = 8
-"""The size of a simulated update's key and version."""
+UPDATE_BYTES_MIN = 16
+"""The size of a simulated update's key and version, plus eight zeros, which junk does not have."""
 UPDATE_BYTES_MAX = 65_000
 """A compound message stores the length of each part in 16 bits."""
 UPDATES_MAX = 1_000_000

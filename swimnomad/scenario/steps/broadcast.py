@@ -34,7 +34,8 @@ class BroadcastStep(StepKind, frozen=True, tag="broadcast"):
     It sends `count` updates at once (default: 1), or `rate` per second, `for` a time or until it
     has sent `count`. Each comes from a random running node of `target` (default: all). With `keys`,
     the updates take that many keys in turn, and each replaces the previous one with its key. On a
-    product with Serf, they are user events with a payload of `size` bytes.
+    product with Serf, they are user events with a payload of `size` bytes. `size` can be from 16
+    to 65,000.
     """
 
     NEEDS_MEMBER: ClassVar[bool] = True

@@ -194,7 +194,10 @@ def test_ring_settings_of_other_components_are_not_taken_for_those_of_the_ingest
     assert read_configuration(path, product_named("mimir")).settings == {"num_tokens": 512}
 
 
-@pytest.mark.parametrize("size", [9, 12, 512])
+JUNK_SIZES = [9, 12, 17, 512]
+
+
+@pytest.mark.parametrize("size", JUNK_SIZES)
 def test_junk_is_neither_a_ring_entry_nor_a_delivered_update(size):
     flood = f"flood: {{target: node-1, size: {size}, for: 5s}}"
     result = run(loki(), flood, "broadcast: true", expect=["ring-quorum"], more="duration: 20s")
@@ -202,7 +205,9 @@ def test_junk_is_neither_a_ring_entry_nor_a_delivered_update(size):
     assert (result.unhealthy_entries, result.updates_missed) == (0, 0)
 
 
-def test_junk_is_not_relayed():
+@pytest.mark.parametrize("size", JUNK_SIZES)
+def test_junk_is_not_relayed(size):
     quiet = run(loki(), more="duration: 20s")
-    flooded = run(loki(), "flood: {target: node-1, for: 5s}", more="duration: 20s")
+    flood = f"flood: {{target: node-1, size: {size}, for: 5s}}"
+    flooded = run(loki(), flood, more="duration: 20s")
     assert flooded.bytes == pytest.approx(quiet.bytes, rel=0.1)

@@ -101,14 +101,13 @@ class SimRing(IdleLoad):
         running = self._nodes.with_life("running")
         observers: dict[tuple[int, int], int] = defaultdict(int)
         is_ageing = False
-        lowest_key = -len(self._nodes.numbering.names)  # Junk as short as a header has any key.
         for name in running:
             host = self._world.hosts.get(name)
             if host is None or not host.is_running or not (updates := serf_node(host.core).updates):
                 continue
             now, listed, unhealthy = host.clock_time, 0, 0
             for key, update in updates.held.items():
-                if lowest_key <= key < 0 and not update.version & 1:
+                if key < 0 and not update.version & 1:
                     listed |= (bit := 1 << -1 - key)
                     if (age := now - update.version // 2) >= timeout:
                         unhealthy |= bit

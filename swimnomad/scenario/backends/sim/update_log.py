@@ -126,8 +126,7 @@ class UpdateLog:
             self._report_soon()
 
     def _on_event(self, now: float, node: str, event: Event) -> None:
-        # Junk that is as short as a header passes for an update, with a key that no step has sent.
-        if type(event) is UpdateReceived and event.key < len(self._versions):
+        if type(event) is UpdateReceived:
             self._receive(now, node, event.key, event.version)
         elif type(event) is UserEventReceived and event.payload in self._event_keys:
             self._receive(now, node, self._event_keys[event.payload], 0)

@@ -55,7 +55,7 @@ class PodTunnels:
     async def route(self, url: str) -> AsyncIterator[str]:
         pod, address = self._pods[url], urlsplit(url)
         if not pod.is_running:
-            raise NoReply("silent", "its container is not running")
+            raise NoReply("silent", "the container is not running")
         forward = await self._open(url, pod)
         forward.has_failed.clear()
         try:
